@@ -65,7 +65,7 @@ async function measureTree(page: Page, url: string): Promise<void> {
     'flat directory': [],
     'nested directory': [],
   };
-  for (let turn = 0; turn < 5; turn++) {
+  for (let round = 0; round < 5; round++) {
     await page.goto('about:blank');
     await page.goto(`${url}#/keys`, { waitUntil: 'commit' });
     times['page and first level']?.push(await page.evaluate<number>(drawn(1)));

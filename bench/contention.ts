@@ -35,11 +35,11 @@ async function handOver(clients: readonly Kvorum[], concurrent: number): Promise
   for (let round = 0; round < rounds; round++) {
     await Promise.all(times(concurrent, (at) => clientAt(clients, at).withLock(name, () => undefined)));
   }
-  const turns = rounds * concurrent;
+  const iterations = rounds * concurrent;
   return {
-    ms: (performance.now() - beganMs) / turns,
-    requests: (counts.requests - requests) / turns,
-    entries: (counts.entries - entries) / turns,
+    ms: (performance.now() - beganMs) / iterations,
+    requests: (counts.requests - requests) / iterations,
+    entries: (counts.entries - entries) / iterations,
   };
 }
 

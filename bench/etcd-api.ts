@@ -1,13 +1,13 @@
 // npm run bench:run -- etcd-api: compares kvorum's etcd API with etcd, both through etcd's Go client on three nodes.
 // Needs Go, the client and etcd (bench/etcd/etcd.sh install, or ETCD_BIN). Takes about 2 minutes.
 //
-//   npm run bench:run -- etcd-api [rates] [list] [failover] [--seconds 1] [--turns 3] [--keys 100000] [--no-etcd]
+//   npm run bench:run -- etcd-api [rates] [list] [failover] [--seconds 1] [--rounds 3] [--keys 100000] [--no-etcd]
 //
 // rates: puts and linearizable gets of 256-byte values of 1,000 keys, by 64 and by 1,000 clients.
 // list: the time to read `--keys` keys at a new revision in pages of 500, with the count of every page checked.
 // failover: the longest time without a successful put by 8 clients, when the leader gets SIGKILL. A put times
 // out after 100 ms, because etcd never responds to one that a follower has forwarded to the dead leader.
-// The systems take turns, and each ratio is the median of the turns.
+// The systems take turns, and each ratio is the median of the rounds.
 
 import { parseArgs } from 'node:util';
 import { defined } from '../src/base/assert.js';
@@ -24,7 +24,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: 'string', default: '1' },
-    turns: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '3' },
     keys: { type: 'string', default: '100000' },
     'no-etcd': { type: 'boolean', default: false },
   },
@@ -131,12 +131,12 @@ async function fill(system: System, keys: number): Promise<void> {
 }
 
 /** Measures the systems in turns, and returns each system's results. */
-async function inTurns<T, Result>(
+async function alternately<T, Result>(
   systems: readonly T[],
   measure: (system: T) => Promise<Result>,
 ): Promise<Result[][]> {
   const results = systems.map((): Result[] => []);
-  for (let turn = 0; turn < Number(values.turns); turn++) {
+  for (let round = 0; round < Number(values.rounds); round++) {
     for (const [index, system] of systems.entries()) results[index]?.push(await measure(system));
   }
   return results;
@@ -150,7 +150,7 @@ function rowOf<Result>(
 ): string[] {
   const columns = results.map((ofSystem) => ofSystem.map(pick));
   const [ours = [], theirs] = columns;
-  const ratios = theirs?.map((value, turn) => (ours[turn] ?? NaN) / value);
+  const ratios = theirs?.map((value, round) => (ours[round] ?? NaN) / value);
   const comparison = ratios && [
     median(ratios).toFixed(2),
     ratios.map((ratio) => ratio.toFixed(2)).join(' '),
@@ -167,7 +167,7 @@ async function compareRates(systems: readonly System[]): Promise<string[][]> {
     for (const operation of ['put', 'get']) {
       const loads = systems.map((system) => open(system, clients, rateKeys, `-op=${operation}`));
       for (const load of loads) await runWithoutFailures(load, warmUp);
-      const results = await inTurns(loads, (load) =>
+      const results = await alternately(loads, (load) =>
         runWithoutFailures(load, { seconds: Number(values.seconds) }),
       );
       for (const load of loads) load.close();
@@ -199,13 +199,13 @@ async function compareListing(systems: readonly System[]): Promise<string[][]> {
   const keys = Number(values.keys);
   for (const system of systems) await fill(system, keys);
   const loads = systems.map((system) => open(system, 1, keys, '-op=list', '-timeout=10m'));
-  const results = await inTurns(loads, (load) => runWithoutFailures(load, { operationsMax: 1 }));
+  const results = await alternately(loads, (load) => runWithoutFailures(load, { operationsMax: 1 }));
   for (const load of loads) load.close();
   return [rowOf(`ms to list ${keys} keys`, '<= 2', results, (run) => run.p50Ms)];
 }
 
 async function compareFailover(systems: readonly System[]): Promise<string[][]> {
-  const results = await inTurns(systems, async (system) => {
+  const results = await alternately(systems, async (system) => {
     const leader = await untilServing(system);
     const load = open(system, 8, rateKeys, '-timeout=100ms');
     await load.run({ seconds: 0.3 });
@@ -227,7 +227,7 @@ try {
   const head = [
     '',
     ...systems.map(({ name }) => name),
-    ...(systems.length > 1 ? ['ratio', 'turns', 'goal'] : []),
+    ...(systems.length > 1 ? ['ratio', 'rounds', 'goal'] : []),
   ];
   for (const [name, part] of Object.entries({
     rates: compareRates,

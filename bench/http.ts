@@ -1,11 +1,11 @@
 // npm run bench:run -- http: compares the HTTP API with etcd's JSON gateway, and measures the memory of
 // server-sent event watchers. Needs wrk, and etcd in ETCD_BIN or PATH. Takes about 80 s.
 //
-//   npm run bench:run -- http [rates] [watchers] [--seconds 2] [--turns 3] [--connections 64] [--watchers 1000]
+//   npm run bench:run -- http [rates] [watchers] [--seconds 2] [--rounds 3] [--connections 64] [--watchers 1000]
 //                             [--follower] [--no-etcd]
 //
 // rates: wrk puts and linearizably gets 256-byte values of 1,000 keys, on the leader of three nodes or with
-// `--follower` on a follower. The systems take turns after a warm-up, and the ratio is the median of the turns.
+// `--follower` on a follower. The systems take turns after a warm-up, and the ratio is the median of the rounds.
 // watchers: the growth of one node's resident memory with that many watches, after each has received 20 changes.
 
 import { execFile } from 'node:child_process';
@@ -14,7 +14,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { defined } from '../src/base/assert.js';
-import { CpuMeter, memoryOf, type NodeProcess } from '../src/cli/bench/processes.js';
+import { CpuMeter, measureMemory, type NodeProcess } from '../src/cli/bench/processes.js';
 import { freePorts } from '../src/local/local-cluster.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import {
@@ -32,7 +32,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: 'string', default: '2' },
-    turns: { type: 'string', default: '3' },
+    rounds: { type: 'string', default: '3' },
     connections: { type: 'string', default: '64' },
     watchers: { type: 'string', default: '1000' },
     follower: { type: 'boolean', default: false },
@@ -161,15 +161,15 @@ async function compareRates(): Promise<void> {
   for (const system of systems) await writeAllKeys(system);
   const rows = [['', ...systems.flatMap(({ name }) => [`${name}, per s`, 'CPU µs']), 'ratio']];
   for (const operation of ['put', 'get'] as const) {
-    const turns: { rate: number; cpuUs: number }[][] = [];
-    for (let turn = -2; turn < Number(values.turns); turn++) {
+    const rounds: { rate: number; cpuUs: number }[][] = [];
+    for (let round = -2; round < Number(values.rounds); round++) {
       const results = [];
       for (const system of systems) results.push(await measure(system, operation));
-      if (turn >= 0) turns.push(results);
+      if (round >= 0) rounds.push(results);
     }
     const medianOf = (at: number, field: 'rate' | 'cpuUs'): string =>
-      median(turns.map((results) => results[at]?.[field] ?? NaN)).toFixed(0);
-    const ratio = median(turns.map(([own, other]) => (own?.rate ?? NaN) / (other?.rate ?? NaN)));
+      median(rounds.map((results) => results[at]?.[field] ?? NaN)).toFixed(0);
+    const ratio = median(rounds.map(([own, other]) => (own?.rate ?? NaN) / (other?.rate ?? NaN)));
     const cells = systems.flatMap((_, at) => [medianOf(at, 'rate'), medianOf(at, 'cpuUs')]);
     rows.push([operation, ...cells, Number.isNaN(ratio) ? '' : ratio.toFixed(2)]);
   }
@@ -178,7 +178,7 @@ async function compareRates(): Promise<void> {
 
 async function measureWatchers(): Promise<void> {
   const { url, processes } = await startKvorum();
-  const residentBytes = (): number => defined(memoryOf(processes)[0], 'the memory of the node').rssAnonBytes;
+  const residentBytes = (): number => defined(measureMemory(processes)[0], 'the memory of the node').rssAnonBytes;
   const put = async (body: string): Promise<unknown> =>
     (await fetch(`${url}/v1/kv/watched`, { method: 'PUT', body })).text();
   await put(value);

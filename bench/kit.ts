@@ -50,12 +50,12 @@ const counterparts: Readonly<Record<string, string>> = {
   'DBOS saga': 'saga',
 };
 
-interface Figures {
+interface Stats {
   readonly perSecond: number;
   readonly cpuUs: number;
 }
 
-async function measure(load: KitLoad, count: number): Promise<Figures> {
+async function measure(load: KitLoad, count: number): Promise<Stats> {
   await load.prepare?.(count);
   const [meter, startMs] = [new CpuMeter(load.processes()), performance.now()];
   await load.run(count);
@@ -68,17 +68,17 @@ async function measure(load: KitLoad, count: number): Promise<Figures> {
 const median = (numbers: number[]): number => numbers.sort((a, b) => a - b)[numbers.length >> 1] ?? NaN;
 
 async function compare(loads: readonly KitLoad[]): Promise<void> {
-  const runs = new Map(loads.map(({ name }) => [name, [] as Figures[]]));
+  const runs = new Map(loads.map(({ name }) => [name, [] as Stats[]]));
   // The loads alternate, so that all see the same machine. The first round only warms up.
   for (let round = 0; round <= rounds; round++) {
     for (const load of loads) {
       // A pool closes idle connections, and the meter misses the PostgreSQL processes of new ones.
       if (load.name in counterparts) await measure(load, inFlight);
-      const figures = await measure(load, loadSize);
-      if (round > 0) runs.get(load.name)?.push(figures);
+      const stats = await measure(load, loadSize);
+      if (round > 0) runs.get(load.name)?.push(stats);
     }
   }
-  const of = (name: string, field: keyof Figures): number =>
+  const of = (name: string, field: keyof Stats): number =>
     median((runs.get(name) ?? []).map((run) => run[field]));
   const rows = loads.map(({ name }) => {
     const [perSecond, cpuUs, own] = [of(name, 'perSecond'), of(name, 'cpuUs'), counterparts[name]];

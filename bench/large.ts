@@ -70,8 +70,8 @@ async function largeEtcd(): Promise<Large> {
     open: (workload) => openEtcdLoad([], workload, keys),
     pids,
     async leader() {
-      const answers = await Promise.all(all.map(status));
-      return answers.findIndex(({ header, leader }) => header.member_id === leader);
+      const responses = await Promise.all(all.map(status));
+      return responses.findIndex(({ header, leader }) => header.member_id === leader);
     },
     revision: async () => Number((await status(0)).header.revision),
     kill(nodeIndexes) {

@@ -13,7 +13,7 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
-import { localProcesses, memoryOf, CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
+import { localProcesses, measureMemory, CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
 import { connect, type KvorumClient } from '../src/client/index.js';
 import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
@@ -124,28 +124,28 @@ async function putRate(
 async function kept(bench: Bench): Promise<void> {
   await putRate(bench);
   const before = await putRate(bench);
-  const rssBefore = memoryOf(bench.nodes);
+  const rssBefore = measureMemory(bench.nodes);
   const connections = 10;
-  const asked: LeaseClients = {
+  const requested: LeaseClients = {
     endpoints: bench.endpoints,
     connections,
     leases: leaseCount / connections,
     ttlMs,
   };
   const path = fileURLToPath(new URL('lease-clients.ts', import.meta.url));
-  const keeper = fork(path, [JSON.stringify(asked)], { execArgv: process.execArgv });
+  const keeper = fork(path, [JSON.stringify(requested)], { execArgv: process.execArgv });
   onCleanup(() => keeper.kill('SIGKILL'));
-  const answer = (): Promise<unknown> => new Promise((resolve) => keeper.once('message', resolve));
-  await answer();
+  const response = (): Promise<unknown> => new Promise((resolve) => keeper.once('message', resolve));
+  await response();
   await aWhile(ttlMs);
-  const grown = memoryOf(bench.nodes).map(
+  const grown = measureMemory(bench.nodes).map(
     ({ rssAnonBytes }, at) => rssAnonBytes - (rssBefore[at]?.rssAnonBytes ?? 0),
   );
   keeper.send('figures');
-  await answer();
+  await response();
   const during = await putRate(bench, holdSeconds);
   keeper.send('figures');
-  const { lost, processorMicroseconds } = (await answer()) as LeaseStats;
+  const { lost, processorMicroseconds } = (await response()) as LeaseStats;
   keeper.disconnect();
   await aWhile(ttlMs + 2_000);
   const after = await putRate(bench);

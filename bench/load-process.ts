@@ -21,6 +21,6 @@ for await (const line of createInterface({ input: process.stdin })) {
   const limits = { keys, operationsMax, durationMs: seconds * 1_000, timeoutMs: 30_000 };
   const result = await runLoad(clients, workload, limits);
   const { user, system } = process.cpuUsage(before);
-  console.log(JSON.stringify({ ...result, loadProcessorMicroseconds: user + system }));
+  console.log(JSON.stringify({ ...result, loadCpuMicroseconds: user + system }));
 }
 await Promise.all(clients.map((client) => client.close()));

@@ -15,7 +15,7 @@ import { connect as connectTls } from 'node:tls';
 import { WebSocket } from 'ws';
 import { encodeFrame } from '../src/gateway/etcd/grpc/framing.js';
 import { toJson } from '../src/gateway/etcd/proto/json.js';
-import { grpcPathOf, methods, type MethodName } from '../src/gateway/etcd/proto/methods.js';
+import { grpcPath, methods, type MethodName } from '../src/gateway/etcd/proto/methods.js';
 import type { MessageInit } from '../src/gateway/etcd/proto/schema.js';
 import { changesAfter } from '../src/gateway/http/watch-queue.js';
 import { encodeClientFrames } from '../src/wire/clients/request-codec.js';
@@ -350,7 +350,7 @@ export class Grpc extends Protocol {
   }
 
   private call(session: ClientHttp2Session, name: MethodName): ClientHttp2Stream {
-    const headers = { ':method': 'POST', ':path': grpcPathOf(name), 'content-type': 'application/grpc' };
+    const headers = { ':method': 'POST', ':path': grpcPath(name), 'content-type': 'application/grpc' };
     return session.request(headers).on('error', () => undefined);
   }
 }

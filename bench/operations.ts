@@ -13,7 +13,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { memoryOf } from '../src/cli/bench/processes.js';
+import { measureMemory } from '../src/cli/bench/processes.js';
 import type { KvorumClient } from '../src/client/index.js';
 import { ChangingCluster, untilVoters } from '../test/e2e/changing-cluster.js';
 import {
@@ -63,7 +63,7 @@ async function putsDuring(
   secondsMin = 0,
 ): Promise<Stats> {
   const nodes = [...cluster.seats].map(([id, { command }]) => ({ id, pid: command.child.pid ?? 0 }));
-  const before = new Map(memoryOf(nodes).map(({ id, rssAnonBytes }) => [id, rssAnonBytes]));
+  const before = new Map(measureMemory(nodes).map(({ id, rssAnonBytes }) => [id, rssAnonBytes]));
   const tookMs: number[] = [];
   const startedMs = performance.now();
   let [isRunning, lastMs, longestGapMs, grownBytes] = [true, startedMs, 0, 0];
@@ -77,15 +77,15 @@ async function putsDuring(
       lastMs = nowMs;
     }
   };
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     for (; isRunning; await aWhile(100)) {
-      for (const { id, rssAnonBytes } of memoryOf(nodes)) {
+      for (const { id, rssAnonBytes } of measureMemory(nodes)) {
         grownBytes = Math.max(grownBytes, rssAnonBytes - (before.get(id) ?? rssAnonBytes));
       }
     }
   };
   const writers = Array.from({ length: writerCount }, (_, writer) => write(writer));
-  const looking = look();
+  const looking = poll();
   await Promise.all([action(), aWhile(secondsMin * 1_000)]);
   isRunning = false;
   await Promise.all([...writers, looking]);

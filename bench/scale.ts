@@ -14,7 +14,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { benchKey } from '../src/cli/bench/keys.js';
-import { memoryOf } from '../src/cli/bench/processes.js';
+import { measureMemory } from '../src/cli/bench/processes.js';
 import { freePorts, LocalCluster } from '../src/local/local-cluster.js';
 import { savedPorts } from '../src/cli/commands/dev-directory.js';
 import { integerParser } from '../src/cli/terminal/options.js';
@@ -110,7 +110,7 @@ async function measure({ keys, cluster, client, connections }: Loaded): Promise<
     results[`CPU µs per ${operation}`] = processorMicroseconds;
     await untilAllCaughtUp(cluster, client);
   }
-  const rssBytes = Math.max(...memoryOf(processes).map(({ rssAnonBytes }) => rssAnonBytes));
+  const rssBytes = Math.max(...measureMemory(processes).map(({ rssAnonBytes }) => rssAnonBytes));
   return { ...results, 'RSS, MiB': rssBytes / 1_048_576 };
 }
 

@@ -83,12 +83,12 @@ export async function compareCpu(
   candidates: readonly Side[],
   options: SliceOptions,
 ): Promise<Estimate[]> {
-  const turns = candidates.map((side) => ({ side, pairs: [] as [number, number][] }));
+  const rounds = candidates.map((side) => ({ side, pairs: [] as [number, number][] }));
   const runBoth = (side: Side, sliceSize: number): Promise<[Slice, Slice]> =>
     Promise.all([runSlice(reference, { ...options, sliceSize }), runSlice(side, { ...options, sliceSize })]);
   let last: Side | undefined;
   for (const endMs = performance.now() + options.durationMs; performance.now() < endMs;) {
-    for (const { side, pairs } of [...turns, ...[...turns].reverse()]) {
+    for (const { side, pairs } of [...rounds, ...[...rounds].reverse()]) {
       if (side !== last) {
         await side.prepare?.();
         await runBoth(side, options.workload.clients);
@@ -100,7 +100,7 @@ export async function compareCpu(
       pairs.push([cpuMicrosecondsOf(reference.pids) - before[0], cpuMicrosecondsOf(side.pids) - before[1]]);
     }
   }
-  return turns.map(({ pairs }) => estimateRatioOfSums(pairs));
+  return rounds.map(({ pairs }) => estimateRatioOfSums(pairs));
 }
 
 async function runSlice({ connections, pids }: Side, options: SliceOptions): Promise<Slice> {

@@ -78,12 +78,12 @@ try {
         operation === 'put' ? total / increase('kvorum_raft_commit_index') : clients / 4,
       );
       const logNs = bookkeepingNs(operation, size);
-      const figures = [
+      const stats = [
         (requestNs / 1_000).toFixed(1),
         logNs.toFixed(0),
         `${((100 * logNs) / requestNs).toFixed(2)}%`,
       ];
-      rows.push([operation, String(clients), String(size), ...figures]);
+      rows.push([operation, String(clients), String(size), ...stats]);
       before = after;
     }
   }

@@ -78,9 +78,9 @@ async function expectKey(
 }
 
 /** Each writer owns its keys. It writes a few of them repeatedly, so their versions land in nearby groups. */
-async function writeKeys(client: KvorumClient, writer: number, goesOn: () => boolean): Promise<void> {
+async function writeKeys(client: KvorumClient, writer: number, continues: () => boolean): Promise<void> {
   const ownKeys = Math.ceil((keyCount - writer) / writerCount);
-  while (goesOn()) {
+  while (continues()) {
     const numbers = Array.from({ length: 4 }, () => writer + writerCount * randomInt(ownKeys));
     for (const number of numbers) await expectKey(client, number, 'the cluster', false);
     for (const number of [...numbers, ...numbers, ...numbers]) {

@@ -11,7 +11,7 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { memoryOf } from '../src/cli/bench/processes.js';
+import { measureMemory } from '../src/cli/bench/processes.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { runLoad } from '../src/cli/bench/load.js';
 import { cleanUpAll, connectTo, temporaryDirectory } from '../test/e2e/processes.js';
@@ -100,7 +100,7 @@ try {
       slowestSyncMs(probePath, load),
     ]);
     const largest = await scrape(endpoints);
-    const rssBytes = Math.max(...memoryOf(processes).map(({ rssAnonBytes }) => rssAnonBytes));
+    const rssBytes = Math.max(...measureMemory(processes).map(({ rssAnonBytes }) => rssAnonBytes));
     const sizes = [rssBytes, largest('kvorum_db_bytes'), largest('kvorum_log_bytes')];
     printRow([
       interval * intervalSeconds,

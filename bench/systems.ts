@@ -129,12 +129,12 @@ export function openLoadProcess(
       child.stdin.write(`${operationsMax} ${seconds}\n`);
       const line = await lines.next();
       if (line.done === true) throw new Error(`the load generator ${program} exited during a run`);
-      const { loadProcessorMicroseconds, ...stats } = JSON.parse(line.value) as Stats & {
-        loadProcessorMicroseconds: number;
+      const { loadCpuMicroseconds, ...stats } = JSON.parse(line.value) as Stats & {
+        loadCpuMicroseconds: number;
       };
       const { operations } = stats;
       const { processorMicroseconds, processorMicrosecondsOf } = meter.read(operations);
-      const ofLoad = operations === 0 ? 0 : loadProcessorMicroseconds / operations;
+      const ofLoad = operations === 0 ? 0 : loadCpuMicroseconds / operations;
       return {
         ...stats,
         processorMicroseconds: processorMicroseconds + ofLoad,

@@ -1,7 +1,7 @@
 // The child process of tls.ts: many clients connect to one node at once, and each does one get.
 
 import { randomBytes } from 'node:crypto';
-import { tlsOf } from '../src/client/arguments.js';
+import { checkTls } from '../src/client/arguments.js';
 import { KvorumClient } from '../src/client/client.js';
 import { ClientEngine } from '../src/client/engine/engine.js';
 import { resolveLimits } from '../src/client/engine/limits.js';
@@ -21,18 +21,18 @@ export interface StormStats {
   readonly seconds: number;
   readonly failed: number;
   /** This process's CPU time per client. */
-  readonly processorMs: number;
+  readonly cpuMs: number;
 }
 
 const { address, tls, count } = JSON.parse(process.argv[2] ?? '') as StormOptions;
 // Read the credentials once, not in each `connect`. Real services read theirs at startup, on their own
 // machines.
-const credentials = new CredentialSource(await readCredentials(tlsOf(tls)), undefined);
+const credentials = new CredentialSource(await readCredentials(checkTls(tls)), undefined);
 const limits = resolveLimits({});
 
 function connectAndGet(): Promise<unknown> {
   const bufferedBytesMax = limits.connectionBufferBytesMax;
-  const network = new WebSocketClient({ bufferedBytesMax, holdsProcess: true, credentials });
+  const network = new WebSocketClient({ bufferedBytesMax, keepsProcessAlive: true, credentials });
   const env = { clock: systemClock, timers: systemTimers, entropy: { bytes: randomBytes }, network };
   const engine = new ClientEngine(env, { endpoints: [address], endpointsOnly: true, limits });
   network.attach(engine.handler);
@@ -48,7 +48,7 @@ async function storm(): Promise<void> {
   process.send?.({
     seconds: (performance.now() - startedMs) / 1_000,
     failed: ends.filter(({ status }) => status === 'rejected').length,
-    processorMs: (user + system) / 1_000 / count,
+    cpuMs: (user + system) / 1_000 / count,
   } satisfies StormStats);
 }
 

@@ -1,6 +1,6 @@
 // npm run bench:run -- tls: measures the cost of TLS, on this machine. Takes about three minutes.
 //
-//   npm run bench:run -- tls [storm] [cost] [--connections 1000] [--turns 11] [--seconds 1]
+//   npm run bench:run -- tls [storm] [cost] [--connections 1000] [--rounds 11] [--seconds 1]
 //
 // storm: `--connections` clients connect to the leader at once, each for one get. Reports the time until all
 // are served, another client's put latency meanwhile, and whether the leader changes. Then repeats without
@@ -18,7 +18,7 @@ import { runLoad, type LoadResult, type Workload } from '../src/cli/bench/load.j
 import { startTemporaryCluster } from '../src/cli/bench/temporary-cluster.js';
 import { CpuMeter, type NodeProcess, type CpuUsage } from '../src/cli/bench/processes.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
-import { tlsOf } from '../src/client/arguments.js';
+import { checkTls } from '../src/client/arguments.js';
 import { readCredentials } from '../src/client/links/tls-credentials.js';
 import { connect, type KvorumClient, type TlsOptions } from '../src/client/index.js';
 import { splitAddress } from '../src/server/config/address.js';
@@ -30,13 +30,13 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     connections: { type: 'string', default: '1000' },
-    turns: { type: 'string', default: '11' },
+    rounds: { type: 'string', default: '11' },
     seconds: { type: 'string', default: '1' },
   },
 });
 const count = Number(values.connections);
-const turns = Number(values.turns);
-const turnMs = Number(values.seconds) * 1_000;
+const rounds = Number(values.rounds);
+const roundMs = Number(values.seconds) * 1_000;
 const keys = 1_000;
 const timeoutMs = 30_000;
 const puts: Workload = { operation: 'put', clients: 64, valueBytes: 256, distribution: 'sequential' };
@@ -47,7 +47,7 @@ interface Side {
   readonly tls: TlsOptions | undefined;
 }
 
-type Turn = LoadResult & CpuUsage;
+type Round = LoadResult & CpuUsage;
 
 /** Cleanup functions for everything that the current part has started. */
 const closers: (() => unknown)[] = [];
@@ -63,7 +63,7 @@ async function startSide(isSecure: boolean): Promise<Side> {
   return { connections, tls, nodes: nodes.map(({ id }) => ({ id, pid: own.cluster.pid(id) ?? 0 })) };
 }
 
-async function load({ connections, nodes }: Side, workload: Workload, durationMs: number): Promise<Turn> {
+async function load({ connections, nodes }: Side, workload: Workload, durationMs: number): Promise<Round> {
   const meter = new CpuMeter(nodes);
   const result = await runLoad(connections, workload, {
     keys,
@@ -109,7 +109,7 @@ async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<
  * be half the cost of a handshake.
  */
 async function negotiatedParameters({ address, tls }: StormOptions): Promise<string> {
-  const { context: secureContext } = await readCredentials(tlsOf(tls));
+  const { context: secureContext } = await readCredentials(checkTls(tls));
   const socket = connectTls({
     ...splitAddress(address),
     secureContext,
@@ -133,8 +133,8 @@ async function storm(): Promise<void> {
   const crowd = { address, tls: defined(side.tls, 'certificates'), count };
   console.log(await negotiatedParameters(crowd));
   const [first, second] = [await prepareStorm(crowd), await prepareStorm(crowd)];
-  await load(side, { ...puts, clients: 1 }, 5 * turnMs);
-  const calmMs = await p99MsUntil(client, aWhile(4 * turnMs));
+  await load(side, { ...puts, clients: 1 }, 5 * roundMs);
+  const calmMs = await p99MsUntil(client, aWhile(4 * roundMs));
   const coming = first();
   const stormMs = await p99MsUntil(client, coming);
   const { seconds, failed } = await coming;
@@ -148,7 +148,7 @@ async function storm(): Promise<void> {
   const nodeMs = (meter.read(count).processorMicrosecondsOf[leader] ?? NaN) / 1_000;
   console.log(
     `without puts in ${alone.seconds.toFixed(1)} s, ${alone.failed} failed; processor time for handshake, ` +
-      `greeting and get: node ${nodeMs.toFixed(2)} ms, client ${alone.processorMs.toFixed(2)} ms`,
+      `greeting and get: node ${nodeMs.toFixed(2)} ms, client ${alone.cpuMs.toFixed(2)} ms`,
   );
   console.log((await client.status()).term === term ? 'the leader stayed' : 'there was an election');
 }
@@ -156,13 +156,13 @@ async function storm(): Promise<void> {
 /** The median rate, p50 and CPU time without TLS, and the per-pair ratio of each with TLS. */
 async function compare(plain: Side, secure: Side, workload: Workload): Promise<string[]> {
   // Warm up the JIT.
-  for (const side of [plain, secure]) await load(side, workload, 2 * turnMs);
-  const pairs: (readonly [without: Turn, withTls: Turn])[] = [];
-  for (let turn = 0; turn < turns; turn++) {
+  for (const side of [plain, secure]) await load(side, workload, 2 * roundMs);
+  const pairs: (readonly [without: Round, withTls: Round])[] = [];
+  for (let round = 0; round < rounds; round++) {
     // A store's background work spills into the next run, so alternate which side goes first.
-    const isPlainFirst = turn % 2 === 0;
-    const first = await load(isPlainFirst ? plain : secure, workload, turnMs);
-    const second = await load(isPlainFirst ? secure : plain, workload, turnMs);
+    const isPlainFirst = round % 2 === 0;
+    const first = await load(isPlainFirst ? plain : secure, workload, roundMs);
+    const second = await load(isPlainFirst ? secure : plain, workload, roundMs);
     pairs.push(isPlainFirst ? [first, second] : [second, first]);
   }
   return (['operationsPerSecond', 'p50Ms', 'processorMicroseconds'] as const).flatMap((figure) => [

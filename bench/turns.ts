@@ -1,4 +1,4 @@
-// npm run bench:run -- turns: measures how long the largest transaction blocks a node's event loop. Runs its
+// npm run bench:run -- blocking: measures how long the largest transaction blocks a node's event loop. Runs its
 // phases one by one over a real store, as a node does. With other processes running, blocking could not be
 // distinguished from waiting for a CPU.
 

@@ -15,7 +15,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { memoryOf, CpuMeter, localProcesses, type NodeProcess } from '../src/cli/bench/processes.js';
+import { measureMemory, CpuMeter, localProcesses, type NodeProcess } from '../src/cli/bench/processes.js';
 import type { KvorumClient, WatchOptions } from '../src/client/index.js';
 import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
@@ -69,17 +69,17 @@ class Watchers {
   }
 
   async begin(): Promise<void> {
-    await this.ask('begin');
+    await this.request('begin');
   }
 
   async stats(): Promise<readonly WatchStats[]> {
-    return (await this.ask('figures')) as WatchStats[];
+    return (await this.request('figures')) as WatchStats[];
   }
 
-  private ask(what: string): Promise<unknown[]> {
-    const answers = this.children.map((child) => responseOf(child));
+  private request(what: string): Promise<unknown[]> {
+    const responses = this.children.map((child) => responseOf(child));
     for (const child of this.children) child.send(what);
-    return Promise.all(answers);
+    return Promise.all(responses);
   }
 
   end(): void {
@@ -92,9 +92,9 @@ function responseOf(child: ChildProcess): Promise<unknown> {
     const failed = (code: number | null): void =>
       reject(new Error(`a process of watches ended with ${code}`));
     child.once('exit', failed);
-    child.once('message', (answer) => {
+    child.once('message', (response) => {
       child.off('exit', failed);
-      resolve(answer);
+      resolve(response);
     });
   });
 }
@@ -193,11 +193,11 @@ async function report(what: string, expected: number, watchers: Watchers, meter:
 async function idle(bench: Bench): Promise<void> {
   await putRate(64, bench);
   const before = await putRate(64, bench);
-  const rssBefore = memoryOf(bench.nodes);
+  const rssBefore = measureMemory(bench.nodes);
   const watches: WatchOptions[] = Array.from({ length: 1_000 }, (_, at) => ({ prefix: `idle/${at}/` }));
   const watchers = await Watchers.start([{ endpoints: bench.endpoints, connections: 10, watches }]);
   await aWhile(3_000);
-  const grownBytes = memoryOf(bench.nodes).map(
+  const grownBytes = measureMemory(bench.nodes).map(
     ({ rssAnonBytes }, at) => rssAnonBytes - (rssBefore[at]?.rssAnonBytes ?? 0),
   );
   const during = await putRate(64, bench);
@@ -255,7 +255,7 @@ async function range(bench: Bench): Promise<void> {
   }
   await aWhile(3_000);
   const own = (): number => process.memoryUsage().rss;
-  const [before, ownBefore] = [memoryOf(bench.nodes), own()];
+  const [before, ownBefore] = [measureMemory(bench.nodes), own()];
   const most = before.map(({ rssAnonBytes }) => rssAnonBytes);
   let ownMost = ownBefore;
   const startedMs = performance.now();
@@ -263,7 +263,7 @@ async function range(bench: Bench): Promise<void> {
   for await (const { version } of bench.writer.range({ prefix: 'r/' })) {
     entries += version;
     if (entries % 10_000 !== 0) continue;
-    memoryOf(bench.nodes).forEach(
+    measureMemory(bench.nodes).forEach(
       ({ rssAnonBytes }, at) => (most[at] = Math.max(most[at] ?? 0, rssAnonBytes)),
     );
     ownMost = Math.max(ownMost, own());

@@ -2,7 +2,7 @@
 // each Vitest worker takes its ports from a range of its own, and hands them out in order.
 
 import { randomInt } from 'node:crypto';
-import { takenPort } from '../src/local/local-cluster.js';
+import { findPortInUse } from '../src/local/local-cluster.js';
 
 /** Above 10080, which `fetch` and browsers refuse, and below the ports that `chaos` and `bench` choose. */
 const [portMin, portMax] = [10_100, 22_000];
@@ -20,7 +20,7 @@ export async function freePorts(count: number): Promise<number[]> {
     if (offset + count > rangeSize) offset = 0;
     const ports = Array.from({ length: count }, (_, index) => rangeStart + offset + index);
     offset += count;
-    if ((await takenPort(ports)) === undefined) return ports;
+    if ((await findPortInUse(ports)) === undefined) return ports;
     // Another test run may be working through this part of the range.
     offset = randomInt(rangeSize);
   }

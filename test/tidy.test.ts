@@ -199,20 +199,20 @@ function checkCaps(source: Source): string[] {
 
 function checkBans(source: Source): string[] {
   const violations: string[] = [];
-  const complain = (node: ts.Node, message: string): void =>
+  const report = (node: ts.Node, message: string): void =>
     void violations.push(`${locationOf(source, node)}: ${message}`);
   const pure = pureDirectories.includes(directoryOf(source.path) ?? '');
   visit(source.tree, (node) => {
-    if (ts.isEnumDeclaration(node)) complain(node, 'enum: use a union of strings');
-    if (ts.isModuleDeclaration(node)) complain(node, 'namespace: use a module');
+    if (ts.isEnumDeclaration(node)) report(node, 'enum: use a union of strings');
+    if (ts.isModuleDeclaration(node)) report(node, 'namespace: use a module');
     const isDefault =
       ts.canHaveModifiers(node) &&
       ts.getModifiers(node)?.some(({ kind }) => kind === ts.SyntaxKind.DefaultKeyword);
     if (source.path.startsWith('src/') && (ts.isExportAssignment(node) || isDefault === true)) {
-      complain(node, 'default export: use a name');
+      report(node, 'default export: use a name');
     }
-    if (isFocusedTest(node)) complain(node, 'a test that is left out, or leaves out others');
-    if (pure) checkPurity(node, complain);
+    if (isFocusedTest(node)) report(node, 'a test that is left out, or leaves out others');
+    if (pure) checkPurity(node, report);
   });
   const unfinished = new RegExp(`\\b(TO${'DO'}|FIX${'ME'}|X${'XX'})\\b(?! \\(issue \\d+\\))`);
   source.text.split('\n').forEach((line, index) => {
@@ -222,11 +222,11 @@ function checkBans(source: Source): string[] {
   return violations;
 }
 
-function checkPurity(node: ts.Node, complain: (node: ts.Node, message: string) => void): void {
+function checkPurity(node: ts.Node, report: (node: ts.Node, message: string) => void): void {
   if (ts.isAwaitExpression(node) || node.kind === ts.SyntaxKind.AsyncKeyword)
-    complain(node, 'promises in pure code');
+    report(node, 'promises in pure code');
   if (ts.isPropertyAccessExpression(node) && node.getText() === 'Math.random')
-    complain(node, 'Math.random in pure code');
+    report(node, 'Math.random in pure code');
   if (!ts.isIdentifier(node) || !bannedInPureDirectories.has(node.text)) return;
   const { parent } = node;
   const isMemberName =
@@ -235,7 +235,7 @@ function checkPurity(node: ts.Node, complain: (node: ts.Node, message: string) =
       parent.expression.getText() !== 'globalThis') ||
     ((ts.isPropertyAssignment(parent) || ts.isPropertySignature(parent) || ts.isMethodDeclaration(parent)) &&
       parent.name === node);
-  if (!isMemberName) complain(node, `${node.text} in pure code`);
+  if (!isMemberName) report(node, `${node.text} in pure code`);
 }
 
 function isFocusedTest(node: ts.Node): boolean {
@@ -259,34 +259,34 @@ const timersAllowed: Readonly<Record<string, string>> = {
 function checkWaiting({ path, tree }: Source): string[] {
   if (!path.startsWith('test/') || path === 'test/waiting.ts') return [];
   const violations: string[] = [];
-  const complain = (node: ts.Node, message: string): void => {
+  const report = (node: ts.Node, message: string): void => {
     const { line } = tree.getLineAndCharacterOfPosition(node.getStart());
     violations.push(`${path}:${line + 1}: ${message}`);
   };
   visit(tree, (node) => {
     if (ts.isImportDeclaration(node) && /setTimeout.*timers\/promises/s.test(node.getText())) {
-      if (timersAllowed[path] === undefined) complain(node, 'a timer: use test/waiting.ts');
+      if (timersAllowed[path] === undefined) report(node, 'a timer: use test/waiting.ts');
     }
     const isLimit = (value: ts.Node | undefined): boolean =>
       value !== undefined && ts.isNumericLiteral(value) && Number(value.text) >= 1_000;
     if (ts.isPropertyAssignment(node) && isLimit(node.initializer)) {
-      if (/^(t|testT|hookT)imeout$/.test(node.name.getText())) complain(node, 'a limit of its own');
+      if (/^(t|testT|hookT)imeout$/.test(node.name.getText())) report(node, 'a limit of its own');
     }
     if (!ts.isCallExpression(node)) return;
     const called = node.expression.getText();
     const [, , limit] = node.arguments;
     if (/^set(Timeout|Interval)$/.test(called) && timersAllowed[path] === undefined) {
-      complain(node, 'a timer: use test/waiting.ts');
+      report(node, 'a timer: use test/waiting.ts');
     }
     if (/^(vi\.wait(For|Until)|expect\.poll)$/.test(called))
-      complain(node, 'a wait with its own timeout: use until');
+      report(node, 'a wait with its own timeout: use until');
     if (/^(before|after)(All|Each)$/.test(called) && node.arguments.length > 1)
-      complain(node, 'a limit of its own');
+      report(node, 'a limit of its own');
     if (/^(test|it)\b/.test(called) && (isLimit(limit) || /Ms$/.test(limit?.getText() ?? ''))) {
-      complain(node, 'a limit of its own');
+      report(node, 'a limit of its own');
     }
     if (/\b(performance|Date)\.now\(\)[^]*\.toBeLessThan(OrEqual)?$/.test(called)) {
-      complain(node, 'an upper bound of time');
+      report(node, 'an upper bound of time');
     }
   });
   return violations;

@@ -31,7 +31,7 @@ export async function until<T>(
 ): Promise<Exclude<T, false | undefined>> {
   const giveUpAt = performance.now() + waitTimeoutMs;
   let last: unknown;
-  for (let lookMs = pollMsMin; ; lookMs = Math.min(lookMs * 1.2, pollMsMax)) {
+  for (let pollMs = pollMsMin; ; pollMs = Math.min(pollMs * 1.2, pollMsMax)) {
     try {
       const value = await condition();
       if (value !== false && value !== undefined) return value as Exclude<T, false | undefined>;
@@ -41,7 +41,7 @@ export async function until<T>(
       last = error;
     }
     if (performance.now() > giveUpAt) break;
-    await aWhile(lookMs);
+    await aWhile(pollMs);
   }
   const message = inspect(seen === undefined ? last : await seen());
   throw new Error(`waited ${waitTimeoutMs / 1_000} s in vain for ${what}; seen last: ${message}`, {

@@ -7,10 +7,10 @@
 //            13  2  key length in bytes
 //            15     key
 //            then, if written: u64 createRevision, u64 version, u64 leaseId, u32 length, value
-//   moments   u64 revision, u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes, repeated
-//   end       u64 versions, u64 deletions, u64 moments, u64 bytes of keys and values
+//   times     u64 revision, u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes, repeated
+//   end       u64 versions, u64 deletions, u64 revision times, u64 bytes of keys and values
 
-import { numberAt, writeByteString, writeNumber, writeWord } from '../base/bytes.js';
+import { uint64At, writeByteString, putUint64, putUint32 } from '../base/bytes.js';
 import { kvLimits } from '../kv/commands.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
 import type { SavedVersion } from '../kv/backup/types.js';
@@ -21,23 +21,23 @@ export interface BackupTotals {
   /** Written versions, including superseded ones. */
   readonly versions: number;
   readonly deletions: number;
-  readonly moments: number;
+  readonly revisionTimes: number;
   /** Total size of keys and values. */
   readonly bytes: number;
 }
 
-export const noTotals: BackupTotals = { versions: 0, deletions: 0, moments: 0, bytes: 0 };
+export const noTotals: BackupTotals = { versions: 0, deletions: 0, revisionTimes: 0, bytes: 0 };
 
-const written = 1;
-const deleted = 2;
-const headBytes = 15;
+const kindPut = 1;
+const kindDelete = 2;
+const versionHeaderBytes = 15;
 const writtenBytes = 28;
 const revisionTimeBytes = 32;
 const totalsBytes = 32;
 const noBytes = new Uint8Array(0);
 
 export function versionBytes({ key, deleted: isDeleted, value }: SavedVersion): number {
-  return headBytes + key.length + (isDeleted ? 0 : writtenBytes + value.length);
+  return versionHeaderBytes + key.length + (isDeleted ? 0 : writtenBytes + value.length);
 }
 
 export function encodeVersions(versions: readonly SavedVersion[]): Uint8Array {
@@ -51,16 +51,16 @@ export function encodeVersions(versions: readonly SavedVersion[]): Uint8Array {
 
 function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   const { revision, sub, key, value } = version;
-  writeNumber(body, revision, at);
-  writeWord(body, sub, at + 8);
-  body[at + 12] = version.deleted ? deleted : written;
+  putUint64(body, revision, at);
+  putUint32(body, sub, at + 8);
+  body[at + 12] = version.deleted ? kindDelete : kindPut;
   body.writeUInt16BE(key.length, at + 13);
-  const next = writeByteString(body, at + headBytes, key);
+  const next = writeByteString(body, at + versionHeaderBytes, key);
   if (version.deleted) return next;
-  writeNumber(body, version.createRevision, next);
-  writeNumber(body, version.version, next + 8);
-  writeNumber(body, version.leaseId, next + 16);
-  writeWord(body, value.length, next + 24);
+  putUint64(body, version.createRevision, next);
+  putUint64(body, version.version, next + 8);
+  putUint64(body, version.leaseId, next + 16);
+  putUint32(body, value.length, next + 24);
   body.set(value, next + writtenBytes);
   return next + writtenBytes + value.length;
 }
@@ -87,15 +87,15 @@ export function checkVersions(
   for (let at = 0; at < body.length;) {
     const end = endOfVersion(body, at, valueBytesMax);
     if (typeof end === 'string') return end;
-    const revision = numberAt(body, at);
+    const revision = uint64At(body, at);
     const sub = body.readUInt32BE(at + 8);
     const follows = revision > last || (revision === last && sub > lastSub);
     if (!follows || revision > revisionMax)
       return `version ${revision}.${sub} is out of order: it comes after ${last}.${lastSub}`;
-    const isDeleted = body[at + 12] === deleted;
+    const isDeleted = body[at + 12] === kindDelete;
     if (isDeleted) deletions++;
     else versions++;
-    bytes += end - at - headBytes - (isDeleted ? 0 : writtenBytes);
+    bytes += end - at - versionHeaderBytes - (isDeleted ? 0 : writtenBytes);
     last = revision;
     lastSub = sub;
     at = end;
@@ -107,14 +107,14 @@ export function checkVersions(
 }
 
 function endOfVersion(body: Buffer, at: number, valueBytesMax: number): number | string {
-  if (at + headBytes > body.length) return 'the frame ends inside a version';
+  if (at + versionHeaderBytes > body.length) return 'the frame ends inside a version';
   const kind = body[at + 12];
   const keyBytes = body.readUInt16BE(at + 13);
-  const next = at + headBytes + keyBytes;
-  if (kind !== written && kind !== deleted) return `a key version has the unknown kind ${kind}`;
+  const next = at + versionHeaderBytes + keyBytes;
+  if (kind !== kindPut && kind !== kindDelete) return `a key version has the unknown kind ${kind}`;
   if (keyBytes > kvLimits.keyBytesMax) return `a key of ${keyBytes} bytes is over the limit`;
-  if (next + (kind === written ? writtenBytes : 0) > body.length) return 'the frame ends inside a key';
-  if (kind === deleted) return next;
+  if (next + (kind === kindPut ? writtenBytes : 0) > body.length) return 'the frame ends inside a key';
+  if (kind === kindDelete) return next;
   const valueBytes = body.readUInt32BE(next + 24);
   if (valueBytes > valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
   const end = next + writtenBytes + valueBytes;
@@ -133,11 +133,11 @@ export function decodeVersions(body: Buffer): SavedVersion[] {
 }
 
 function readVersion(body: Buffer, at: number): SavedVersion {
-  const revision = numberAt(body, at);
+  const revision = uint64At(body, at);
   const sub = body.readUInt32BE(at + 8);
-  const next = at + headBytes + body.readUInt16BE(at + 13);
-  const key = body.toString('latin1', at + headBytes, next);
-  if (body[at + 12] === deleted) {
+  const next = at + versionHeaderBytes + body.readUInt16BE(at + 13);
+  const key = body.toString('latin1', at + versionHeaderBytes, next);
+  if (body[at + 12] === kindDelete) {
     return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
   }
   const end = next + writtenBytes + body.readUInt32BE(next + 24);
@@ -149,19 +149,19 @@ function readVersion(body: Buffer, at: number): SavedVersion {
     key,
     deleted: false,
     value: body.subarray(next + writtenBytes, end),
-    createRevision: numberAt(body, next),
-    version: numberAt(body, next + 8),
-    leaseId: numberAt(body, next + 16),
+    createRevision: uint64At(body, next),
+    version: uint64At(body, next + 8),
+    leaseId: uint64At(body, next + 16),
   };
 }
 
 export function encodeRevisionTimes(revisionTimes: readonly RevisionTime[]): Uint8Array {
   const body = Buffer.allocUnsafe(revisionTimeBytes * revisionTimes.length);
   for (const [at, revisionTime] of revisionTimes.entries()) {
-    writeNumber(body, revisionTime.revision, revisionTimeBytes * at);
-    writeNumber(body, revisionTime.clusterTimeMs, revisionTimeBytes * at + 8);
-    writeNumber(body, revisionTime.wallTimeMs, revisionTimeBytes * at + 16);
-    writeNumber(body, revisionTime.supersededBytes, revisionTimeBytes * at + 24);
+    putUint64(body, revisionTime.revision, revisionTimeBytes * at);
+    putUint64(body, revisionTime.clusterTimeMs, revisionTimeBytes * at + 8);
+    putUint64(body, revisionTime.wallTimeMs, revisionTimeBytes * at + 16);
+    putUint64(body, revisionTime.supersededBytes, revisionTimeBytes * at + 24);
   }
   return body;
 }
@@ -169,31 +169,31 @@ export function encodeRevisionTimes(revisionTimes: readonly RevisionTime[]): Uin
 export function decodeRevisionTimes(body: Buffer): RevisionTime[] | string {
   if (body.length % revisionTimeBytes !== 0) return 'the frame ends inside a revision timestamp';
   return Array.from({ length: body.length / revisionTimeBytes }, (_, at) => ({
-    revision: numberAt(body, revisionTimeBytes * at),
-    clusterTimeMs: numberAt(body, revisionTimeBytes * at + 8),
-    wallTimeMs: numberAt(body, revisionTimeBytes * at + 16),
-    supersededBytes: numberAt(body, revisionTimeBytes * at + 24),
+    revision: uint64At(body, revisionTimeBytes * at),
+    clusterTimeMs: uint64At(body, revisionTimeBytes * at + 8),
+    wallTimeMs: uint64At(body, revisionTimeBytes * at + 16),
+    supersededBytes: uint64At(body, revisionTimeBytes * at + 24),
   }));
 }
 
 export function encodeTotals({
   versions,
   deletions,
-  moments: revisionTimes,
+  revisionTimes,
   bytes,
 }: BackupTotals): Uint8Array {
   const body = Buffer.allocUnsafe(totalsBytes);
   for (const [at, total] of [versions, deletions, revisionTimes, bytes].entries())
-    writeNumber(body, total, 8 * at);
+    putUint64(body, total, 8 * at);
   return body;
 }
 
 export function decodeTotals(body: Buffer): BackupTotals | string {
   if (body.length !== totalsBytes) return `the end frame has ${body.length} bytes, not ${totalsBytes}`;
   const [versions = 0, deletions = 0, revisionTimes = 0, bytes = 0] = [0, 8, 16, 24].map((at) =>
-    numberAt(body, at),
+    uint64At(body, at),
   );
-  return { versions, deletions, moments: revisionTimes, bytes };
+  return { versions, deletions, revisionTimes, bytes };
 }
 
 /** Returns `totals` with `versions` counted in. */

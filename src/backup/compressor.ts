@@ -12,7 +12,7 @@ const incompressibleMax = 16;
  * The number of frames that may be deflated while the next frame is read. Together with that next frame, they
  * use three of the four pool threads, which leaves one for writes.
  */
-const aheadDefault = 2;
+const inFlightDefault = 2;
 
 interface PendingFrame {
   readonly frame: Frame;
@@ -24,11 +24,11 @@ export class BackupCompressor {
   private readonly writer = new FrameWriter();
   private readonly pending: PendingFrame[] = [];
   private incompressibleCount = 0;
-  private readonly aheadMax: number;
+  private readonly inFlightMax: number;
 
-  /** With `aheadMax` 0, one frame is deflated at a time and none is held back. */
-  constructor(aheadMax = aheadDefault) {
-    this.aheadMax = aheadMax;
+  /** With `inFlightMax` 0, one frame is deflated at a time and none is held back. */
+  constructor(inFlightMax = inFlightDefault) {
+    this.inFlightMax = inFlightMax;
   }
 
   /**
@@ -36,31 +36,31 @@ export class BackupCompressor {
    * to two frames are held back, and the last frame flushes them. Calls must not overlap.
    */
   async pack(frame: Frame): Promise<Uint8Array[]> {
-    const { kind, packing, body, number } = frame;
+    const { kind, compression, body, number } = frame;
     this.writer.version = frame.version;
     const isSkipped = this.incompressibleCount >= incompressibleMax && number % incompressibleMax !== 0;
-    const isTried = kind === 'versions' && packing === 'plain' && body.length >= bodyBytesMin && !isSkipped;
-    const compressed = isTried ? deflated(body) : undefined;
+    const isTried = kind === 'versions' && compression === 'plain' && body.length >= bodyBytesMin && !isSkipped;
+    const compressed = isTried ? deflateBody(body) : undefined;
     // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame
     // may never be awaited.
     compressed?.catch(() => undefined);
     this.pending.push({ frame, compressed });
-    const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? this.aheadMax : 0));
+    const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? this.inFlightMax : 0));
     const packed: Uint8Array[] = [];
     for (const due of this.pending.splice(0, dueCount))
       packed.push(this.write(due.frame, await due.compressed));
     return packed;
   }
 
-  private write({ kind, packing, body }: Frame, compressed: Uint8Array | undefined): Uint8Array {
-    if (compressed === undefined) return this.writer.write(kind, body, packing);
-    const isWorthIt = compressed.length < (body.length * 7) / 8;
-    this.incompressibleCount = isWorthIt ? 0 : this.incompressibleCount + 1;
-    return isWorthIt ? this.writer.write(kind, compressed, 'deflated') : this.writer.write(kind, body);
+  private write({ kind, compression, body }: Frame, compressed: Uint8Array | undefined): Uint8Array {
+    if (compressed === undefined) return this.writer.write(kind, body, compression);
+    const savesEnough = compressed.length < (body.length * 7) / 8;
+    this.incompressibleCount = savesEnough ? 0 : this.incompressibleCount + 1;
+    return savesEnough ? this.writer.write(kind, compressed, 'deflated') : this.writer.write(kind, body);
   }
 }
 
-function deflated(body: Uint8Array): Promise<Uint8Array> {
+function deflateBody(body: Uint8Array): Promise<Uint8Array> {
   // Use the fastest level, because twice the CPU time would save only a tenth of the size. Use one large
   // chunk, because each chunk costs a round trip to the thread pool.
   const options = { level: 1, chunkSize: body.length };

@@ -29,10 +29,10 @@ export type BackupPart =
 /** The frame kinds that may follow each kind. */
 const allowedNext: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
   nothing: ['header'],
-  header: ['access', 'versions', 'moments', 'end'],
-  access: ['access', 'versions', 'moments', 'end'],
-  versions: ['versions', 'moments', 'end'],
-  moments: ['moments', 'end'],
+  header: ['access', 'versions', 'revisionTimes', 'end'],
+  access: ['access', 'versions', 'revisionTimes', 'end'],
+  versions: ['versions', 'revisionTimes', 'end'],
+  revisionTimes: ['revisionTimes', 'end'],
   end: [],
 };
 
@@ -57,7 +57,7 @@ export class BackupDecoder {
   }
 
   /** Totals read so far. They must equal those in the end frame. */
-  get found(): BackupTotals {
+  get totalsRead(): BackupTotals {
     return this.totals;
   }
 
@@ -72,7 +72,7 @@ export class BackupDecoder {
   /** Like `push`, but also yields each part's frame, for a caller that forwards it. */
   *read(bytes: Uint8Array): Generator<{ readonly frame: Frame; readonly part: BackupPart }> {
     for (const frame of this.frames.push(bytes)) {
-      const part = this.partOf(frame);
+      const part = this.decodePart(frame);
       if (typeof part === 'string') throw corruptBackup(frame.offset, part);
       yield { frame, part };
     }
@@ -83,12 +83,12 @@ export class BackupDecoder {
     this.frames.end();
   }
 
-  private partOf(frame: Frame): BackupPart | string {
+  private decodePart(frame: Frame): BackupPart | string {
     const { kind } = frame;
     if (!allowedNext[this.last].includes(kind))
       return `unexpected frame order: ${kind} comes after ${this.last}`;
     this.last = kind;
-    const body = bodyOf(frame);
+    const body = unpackBody(frame);
     if (typeof body === 'string') return body;
     switch (kind) {
       case 'header': {
@@ -113,10 +113,10 @@ export class BackupDecoder {
         this.totals = read.totals;
         return { kind, versions: decodeVersions(body) };
       }
-      case 'moments': {
+      case 'revisionTimes': {
         const revisionTimes = decodeRevisionTimes(body);
         if (typeof revisionTimes === 'string') return revisionTimes;
-        return this.checkRevisionTimes(revisionTimes) ?? { kind, moments: revisionTimes };
+        return this.checkRevisionTimes(revisionTimes) ?? { kind, revisionTimes };
       }
       case 'end': {
         const totals = decodeTotals(body);
@@ -132,13 +132,13 @@ export class BackupDecoder {
 
   private checkRevisionTimes(revisionTimes: readonly RevisionTime[]): string | undefined {
     const invalid = revisionTimes.find(({ revision }) => revision > this.revision);
-    this.totals = { ...this.totals, moments: this.totals.moments + revisionTimes.length };
+    this.totals = { ...this.totals, revisionTimes: this.totals.revisionTimes + revisionTimes.length };
     return invalid && `it has a timestamp for revision ${invalid.revision}, which is newer than the backup`;
   }
 }
 
-function bodyOf({ packing, body }: Frame): Buffer | string {
-  if (packing === 'plain') return asBuffer(body);
+function unpackBody({ compression, body }: Frame): Buffer | string {
+  if (compression === 'plain') return asBuffer(body);
   try {
     return inflateRawSync(body, { maxOutputLength: bodyBytesMax });
   } catch {

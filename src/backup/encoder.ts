@@ -14,7 +14,7 @@ import {
   type BackupTotals,
 } from './bodies.js';
 import { bodyBytesTarget, FrameWriter } from './frames.js';
-import { backupVersionOf, encodeHeader, type BackupHeader } from './header.js';
+import { requiredFormatVersion, encodeHeader, type BackupHeader } from './header.js';
 
 export class BackupEncoder {
   private readonly frames = new FrameWriter();
@@ -22,7 +22,7 @@ export class BackupEncoder {
 
   /** Encodes the header frame. Call this first. */
   begin(header: BackupHeader): Uint8Array {
-    this.frames.version = backupVersionOf(header);
+    this.frames.version = requiredFormatVersion(header);
     return this.frames.write('header', encodeHeader(header));
   }
 
@@ -32,12 +32,12 @@ export class BackupEncoder {
    */
   part(part: SavedPart): Uint8Array[] {
     if (part.kind === 'access') return [this.frames.write('access', encodeAccessItems(part.items))];
-    if (part.kind === 'moments') {
-      this.totals = { ...this.totals, moments: this.totals.moments + part.moments.length };
-      return [this.frames.write('moments', encodeRevisionTimes(part.moments))];
+    if (part.kind === 'revisionTimes') {
+      this.totals = { ...this.totals, revisionTimes: this.totals.revisionTimes + part.revisionTimes.length };
+      return [this.frames.write('revisionTimes', encodeRevisionTimes(part.revisionTimes))];
     }
     this.totals = addVersions(this.totals, part.versions);
-    return chunksOf(part.versions).map((versions) =>
+    return splitIntoChunks(part.versions).map((versions) =>
       this.frames.write('versions', asBuffer(encodeVersions(versions))),
     );
   }
@@ -48,7 +48,7 @@ export class BackupEncoder {
   }
 }
 
-function chunksOf(versions: readonly SavedVersion[]): SavedVersion[][] {
+function splitIntoChunks(versions: readonly SavedVersion[]): SavedVersion[][] {
   const chunks: SavedVersion[][] = [];
   let bytes = Infinity;
   for (const version of versions) {

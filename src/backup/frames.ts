@@ -8,7 +8,7 @@
 //                        the first frame is seeded with the CRC-32 of the 12 bytes before it
 //          4  4  length  of the body in bytes
 //          8  4  number  0, 1, 2 …
-//         12  1  kind    header, versions, moments, end or access
+//         12  1  kind    header, versions, revisionTimes, end or access
 //         13  1  packing 0: uncompressed; 1: raw deflate (RFC 1951)
 //         14  2  zero
 //         16     body
@@ -21,7 +21,7 @@ import { KvorumError } from '../base/errors.js';
 const formatVersionMax = 3;
 const magic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
-const frameHeadBytes = 16;
+const frameHeaderBytes = 16;
 
 /** The body size that a writer aims for. */
 export const bodyBytesTarget = 262_144;
@@ -31,15 +31,15 @@ export const bodyBytesTarget = 262_144;
  */
 export const bodyBytesMax = 2 * 1_048_576;
 
-export const frameKinds = { header: 1, versions: 2, moments: 3, end: 4, access: 5 } as const;
+export const frameKinds = { header: 1, versions: 2, revisionTimes: 3, end: 4, access: 5 } as const;
 export type FrameKind = keyof typeof frameKinds;
 const kindNames = Object.keys(frameKinds) as FrameKind[];
 
-export type Packing = 'plain' | 'deflated';
+export type Compression = 'plain' | 'deflated';
 
 export interface Frame {
   readonly kind: FrameKind;
-  readonly packing: Packing;
+  readonly compression: Compression;
   /** A view into the file's bytes. */
   readonly body: Uint8Array;
   /** The frame's number, counted from 0. The frame starts at byte `offset` of the file. */
@@ -57,9 +57,9 @@ export class FrameWriter {
   private count = 0;
 
   /** Encodes the next frame. The first one is preceded by the file's preamble. */
-  write(kind: FrameKind, body: Uint8Array, packing: Packing = 'plain'): Uint8Array {
+  write(kind: FrameKind, body: Uint8Array, packing: Compression = 'plain'): Uint8Array {
     const begin = this.count === 0 ? preambleBytes : 0;
-    const bytes = Buffer.allocUnsafe(begin + frameHeadBytes + body.length);
+    const bytes = Buffer.allocUnsafe(begin + frameHeaderBytes + body.length);
     if (begin > 0) {
       bytes.set(magic);
       bytes.writeUInt32BE(this.version, magic.length);
@@ -70,7 +70,7 @@ export class FrameWriter {
     bytes[begin + 12] = frameKinds[kind];
     bytes[begin + 13] = packing === 'deflated' ? 1 : 0;
     bytes.writeUInt16BE(0, begin + 14);
-    bytes.set(body, begin + frameHeadBytes);
+    bytes.set(body, begin + frameHeaderBytes);
     this.check = crc32(bytes.subarray(begin + 4), this.check);
     bytes.writeUInt32BE(this.check, begin);
     return bytes;
@@ -111,20 +111,20 @@ export class FrameReader {
       if (this.check === undefined) {
         this.check = checkPreamble(window);
         this.version = window.readUInt32BE(magic.length);
-        this.take(window, preambleBytes, frameHeadBytes);
+        this.take(window, preambleBytes, frameHeaderBytes);
         continue;
       }
       const length = window.readUInt32BE(4);
       if (length > bodyBytesMax) {
         throw corruptBackup(this.offset, `a frame of ${length} bytes is over the limit of ${bodyBytesMax}`);
       }
-      const frameBytes = frameHeadBytes + length;
+      const frameBytes = frameHeaderBytes + length;
       if (window.length < frameBytes) {
         this.neededBytes = frameBytes;
         return;
       }
-      const frame = this.frameOf(window.subarray(0, frameBytes), this.check);
-      this.take(window, frameBytes, frameHeadBytes);
+      const frame = this.parseFrame(window.subarray(0, frameBytes), this.check);
+      this.take(window, frameBytes, frameHeaderBytes);
       yield frame;
     }
   }
@@ -144,7 +144,7 @@ export class FrameReader {
     this.neededBytes = this.hasEnded ? 0 : neededBytes;
   }
 
-  private frameOf(bytes: Buffer, before: number): Frame {
+  private parseFrame(bytes: Buffer, before: number): Frame {
     const check = crc32(bytes.subarray(4), before);
     const number = this.count;
     if (bytes.readUInt32BE(0) !== check) {
@@ -159,9 +159,9 @@ export class FrameReader {
     this.check = check;
     this.count++;
     this.hasEnded = kind === 'end';
-    const body = bytes.subarray(frameHeadBytes);
+    const body = bytes.subarray(frameHeaderBytes);
     const { offset, version } = this;
-    return { kind, packing: packing === 1 ? 'deflated' : 'plain', body, number, offset, version };
+    return { kind, compression: packing === 1 ? 'deflated' : 'plain', body, number, offset, version };
   }
 }
 

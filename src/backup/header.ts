@@ -50,7 +50,7 @@ function isSalvageSummary(value: unknown): boolean {
   return isList && isCount(affectedKeys) && typeof isAccessLost === 'boolean';
 }
 
-const fields: Readonly<Record<keyof BackupHeader, Check>> = {
+const fieldChecks: Readonly<Record<keyof BackupHeader, Check>> = {
   clusterId: isText,
   earlierIds: (value) => Array.isArray(value) && value.length <= 16 && value.every(isText),
   clusterName: (value) => value === null || isText(value),
@@ -75,19 +75,19 @@ const fields: Readonly<Record<keyof BackupHeader, Check>> = {
   salvage: (value) => value === undefined || isSalvageSummary(value),
 };
 
-const names = Object.keys(fields) as (keyof BackupHeader)[];
+const fieldNames = Object.keys(fieldChecks) as (keyof BackupHeader)[];
 
 /** The lowest format version that can hold the backup, so that older releases read it where they can. */
-export function backupVersionOf(header: BackupHeader): number {
+export function requiredFormatVersion(header: BackupHeader): number {
   // An older release would ignore the `salvage` field, and restore an incomplete backup as if it were
   // complete.
   if (header.salvage !== undefined) return 3;
   return header.hasLargeValues === true || header.accessItems !== undefined ? 2 : 1;
 }
 
-/** Always writes the properties in the order of `fields`. */
+/** Always writes the properties in the order of `fieldChecks`. */
 export function encodeHeader(header: BackupHeader): Uint8Array {
-  return Buffer.from(JSON.stringify(Object.fromEntries(names.map((name) => [name, header[name]]))));
+  return Buffer.from(JSON.stringify(Object.fromEntries(fieldNames.map((name) => [name, header[name]]))));
 }
 
 /** Returns the header, or a description of the problem. */
@@ -100,9 +100,9 @@ export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
   }
   if (typeof parsed !== 'object' || parsed === null) return 'its header is not an object';
   const header = parsed as Readonly<Record<string, unknown>>;
-  const invalid = names.find((name) => !fields[name](header[name]));
+  const invalid = fieldNames.find((name) => !fieldChecks[name](header[name]));
   if (invalid !== undefined) return `its header has no valid "${invalid}"`;
-  const present = names.filter((name) => header[name] !== undefined);
+  const present = fieldNames.filter((name) => header[name] !== undefined);
   const known = Object.fromEntries(present.map((name) => [name, header[name]])) as unknown as BackupHeader;
   return known.compactedRevision > known.revision
     ? 'its header has a compactedRevision above its revision'

@@ -3,7 +3,7 @@
 // reduced to a digest of fixed size and spooled in a partition that its key selects. At the end, the partitions
 // are replayed one at a time.
 
-import { numberAt, writeNumber } from '../base/bytes.js';
+import { uint64At, putUint64 } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
 import { followsVersion, hashSavedVersion, incompleteBackup } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
@@ -98,12 +98,12 @@ export class KeyHistories {
     }
     const { tail } = partition;
     let at = partition.tailBytes;
-    for (const words of [first, second, hashSavedVersion(saved)]) {
-      at = tail.writeInt32BE(words[1], tail.writeInt32BE(words[0], at));
+    for (const description of [first, second, hashSavedVersion(saved)]) {
+      at = tail.writeInt32BE(description[1], tail.writeInt32BE(description[0], at));
     }
-    writeNumber(tail, saved.revision, at);
-    writeNumber(tail, saved.createRevision, at + 8);
-    writeNumber(tail, saved.version, at + 16);
+    putUint64(tail, saved.revision, at);
+    putUint64(tail, saved.createRevision, at + 8);
+    putUint64(tail, saved.version, at + 16);
     tail[at + 24] = saved.deleted ? 1 : 0;
     partition.tailBytes += digestBytes;
     return partition;
@@ -141,9 +141,9 @@ function readDigest(block: Buffer, at: number): Digest {
   return {
     hashHigh: block.readInt32BE(at),
     hashLow: block.readInt32BE(at + 4),
-    revision: numberAt(block, at + 8),
-    createRevision: numberAt(block, at + 16),
-    version: numberAt(block, at + 24),
+    revision: uint64At(block, at + 8),
+    createRevision: uint64At(block, at + 16),
+    version: uint64At(block, at + 24),
     deleted: block[at + 32] === 1,
   };
 }

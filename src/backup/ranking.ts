@@ -4,7 +4,7 @@
 import type { BackupHeader } from './header.js';
 
 /** Groups backups by cluster, the most up-to-date first. Backups of different clusters are not comparable. */
-export function ranked<Backup extends { readonly header: BackupHeader }>(
+export function rankBackups<Backup extends { readonly header: BackupHeader }>(
   backups: readonly Backup[],
 ): Backup[][] {
   const byCluster = new Map<string, Backup[]>();

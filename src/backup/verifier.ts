@@ -8,9 +8,9 @@ import type { ByteString } from '../base/bytes.js';
 import { restoredAccessRecord } from '../kv/backup/access.js';
 import { checkContent, checkState, incompleteBackup } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
-import { checkKnownLevel, thisSoftware } from '../kv/format-level.js';
+import { checkKnownLevel, currentSoftware } from '../kv/format-level.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
-import { isNextPosition, lossMarginMin } from '../kv/revision-gaps.js';
+import { isNextPosition, revisionMarginMin } from '../kv/revision-gaps.js';
 import { BackupDecoder, type BackupPart } from './decoder.js';
 import type { Frame } from './frames.js';
 import type { BackupHeader } from './header.js';
@@ -39,7 +39,7 @@ export class BackupVerifier {
     this.histories = new KeyHistories(options);
   }
 
-  get progress(): Pick<BackupDecoder, 'bytesRead' | 'revisionRead' | 'found'> {
+  get progress(): Pick<BackupDecoder, 'bytesRead' | 'revisionRead' | 'totalsRead'> {
     return this.decoder;
   }
 
@@ -82,9 +82,9 @@ export class BackupVerifier {
       case 'header':
         this.header = part.header;
         if (this.options.checksFormatLevel === true) {
-          checkKnownLevel(part.header.formatLevel, thisSoftware, 'the backup has');
+          checkKnownLevel(part.header.formatLevel, currentSoftware, 'the backup has');
         }
-        return checkState(part.header, part.header.keepsRevisions === true ? 0 : lossMarginMin);
+        return checkState(part.header, part.header.keepsRevisions === true ? 0 : revisionMarginMin);
       case 'access':
         for (const item of part.items)
           this.lastAccessKey = restoredAccessRecord(item, this.lastAccessKey).key;
@@ -92,8 +92,8 @@ export class BackupVerifier {
       case 'versions':
         this.checkPositions(part.versions);
         return await this.histories.add(part.versions);
-      case 'moments':
-        for (const { revision } of part.moments) {
+      case 'revisionTimes':
+        for (const { revision } of part.revisionTimes) {
           if (revision <= this.lastTimedRevision) {
             throw incompleteBackup(`the timestamp of revision ${revision} is out of order`);
           }

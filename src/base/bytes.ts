@@ -98,29 +98,29 @@ export function toHex(bytes: Uint8Array): string {
  * Combines the high and low 32 bits of a number. Skips the multiplication when `high` is 0, because V8 boxes
  * every product with 2^32, however small.
  */
-export function joinWords(high: number, low: number): number {
+export function joinUint32s(high: number, low: number): number {
   return high === 0 ? low : high * 0x1_0000_0000 + low;
 }
 
 /** Like `readInt32BE`, but three times faster because it has no bounds check. */
-export function signedWordAt(source: Uint8Array, at: number): number {
+export function int32At(source: Uint8Array, at: number): number {
   const high = ((source[at] as number) << 8) | (source[at + 1] as number);
   const low = ((source[at + 2] as number) << 8) | (source[at + 3] as number);
   return (high << 16) | low;
 }
 
 /** Reads a big-endian u32 without a bounds check. */
-export function wordAt(source: Uint8Array, at: number): number {
-  return signedWordAt(source, at) >>> 0;
+export function uint32At(source: Uint8Array, at: number): number {
+  return int32At(source, at) >>> 0;
 }
 
 /** Reads a big-endian u64 without a bounds check. */
-export function numberAt(source: Uint8Array, at: number): number {
-  return joinWords(wordAt(source, at), wordAt(source, at + 4));
+export function uint64At(source: Uint8Array, at: number): number {
+  return joinUint32s(uint32At(source, at), uint32At(source, at + 4));
 }
 
 /** Writes the low 32 bits of a signed or unsigned integer, big-endian, without a bounds check. */
-export function writeWord(target: Uint8Array, value: number, at: number): void {
+export function putUint32(target: Uint8Array, value: number, at: number): void {
   target[at] = value >> 24;
   target[at + 1] = value >> 16;
   target[at + 2] = value >> 8;
@@ -128,14 +128,14 @@ export function writeWord(target: Uint8Array, value: number, at: number): void {
 }
 
 /** Writes an integer of 0 .. 2^53-1 in 8 bytes, big endian. */
-export function writeNumber(target: Buffer, value: number, offset: number): void {
+export function putUint64(target: Buffer, value: number, offset: number): void {
   const isWord = value >>> 0 === value;
   assert(
     (isWord || value >= 0) && offset + 8 <= target.length,
     'a number is too large for its fixed-width field',
   );
-  writeWord(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
-  writeWord(target, value | 0, offset + 4);
+  putUint32(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
+  putUint32(target, value | 0, offset + 4);
 }
 
 /** Up to this length a loop is faster than a call into Node's native code. */

@@ -15,7 +15,7 @@ let table: Uint32Array | undefined;
 export const crc32: Crc32 = (zlib as { readonly crc32?: Crc32 }).crc32 ?? portableCrc32;
 
 export function portableCrc32(data: Uint8Array | string, previous = 0): number {
-  table ??= Uint32Array.from({ length: 256 }, (_, byte) => remainderOf(byte));
+  table ??= Uint32Array.from({ length: 256 }, (_, byte) => byteRemainder(byte));
   let crc = ~previous;
   for (const byte of typeof data === 'string' ? new TextEncoder().encode(data) : data) {
     crc = (table[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
@@ -23,7 +23,7 @@ export function portableCrc32(data: Uint8Array | string, previous = 0): number {
   return ~crc >>> 0;
 }
 
-function remainderOf(byte: number): number {
+function byteRemainder(byte: number): number {
   let remainder = byte;
   for (let bit = 0; bit < 8; bit++) remainder = (remainder >>> 1) ^ (remainder & 1 ? reversedPolynomial : 0);
   return remainder;

@@ -18,7 +18,7 @@ export function decodeText(bytes: Uint8Array): string | undefined {
 
 const hiddenCharacter = new RegExp(`[${hiddenCharacters}]`, 'g');
 /** Also escapes U+FFFD, which `checkArguments` rejects on a command line. */
-const notVerbatim = new RegExp(`[${hiddenCharacters}\\ufffd\\\\]`, 'g');
+const needsEscapePattern = new RegExp(`[${hiddenCharacters}\\ufffd\\\\]`, 'g');
 
 const lineEscapes = new Map([
   ['\n', '\\n'],
@@ -31,7 +31,7 @@ const lineEscapes = new Map([
  * UTF-8 as `\n`, `\t`, `\r` or `\xNN`, a backslash as `\\`.
  */
 export function escapeBytes(bytes: Uint8Array): string {
-  return escapeWith(bytes, (character) => lineEscapes.get(character) ?? hexOf(character));
+  return escapeWith(bytes, (character) => lineEscapes.get(character) ?? hexEscape(character));
 }
 
 /**
@@ -39,18 +39,18 @@ export function escapeBytes(bytes: Uint8Array): string {
  * space at either end, so that the key survives a shell and is not taken for an option.
  */
 export function escapeKey(bytes: Uint8Array): string {
-  return escapeWith(bytes, hexOf).replace(/^[-\s]|\s$/g, hexOf);
+  return escapeWith(bytes, hexEscape).replace(/^[-\s]|\s$/g, hexEscape);
 }
 
 function escapeWith(bytes: Uint8Array, escape: (character: string) => string): string {
   const escapeText = (text: string): string =>
-    text.replace(notVerbatim, (character) => (character === '\\' ? '\\\\' : escape(character)));
+    text.replace(needsEscapePattern, (character) => (character === '\\' ? '\\\\' : escape(character)));
   const text = decodeText(bytes);
   if (text !== undefined) return escapeText(text);
   return [...bytes].map((byte) => (byte < 0x80 ? escapeText(String.fromCharCode(byte)) : hex(byte))).join('');
 }
 
-function hexOf(character: string): string {
+function hexEscape(character: string): string {
   return [...Buffer.from(character)].map(hex).join('');
 }
 
@@ -75,14 +75,14 @@ export function parseKey(text: string): Uint8Array {
 }
 
 /** Escapes the control characters of untrusted text for one line. Backslashes are unchanged. */
-export function visible(text: string): string {
-  return text.replace(hiddenCharacter, (character) => lineEscapes.get(character) ?? hexOf(character));
+export function escapeControls(text: string): string {
+  return text.replace(hiddenCharacter, (character) => lineEscapes.get(character) ?? hexEscape(character));
 }
 
-/** Like `visible`, but keeps line feeds and tabs. */
-export function visibleLines(text: string): string {
+/** Like `escapeControls`, but keeps line feeds and tabs. */
+export function escapeLines(text: string): string {
   return text.replace(hiddenCharacter, (character) =>
-    /[\n\t]/.test(character) ? character : hexOf(character),
+    /[\n\t]/.test(character) ? character : hexEscape(character),
   );
 }
 
@@ -91,11 +91,11 @@ const lineParts = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenChar
 
 /** Escapes every control character except line feeds, tabs and the colours of `paint`. */
 export function sanitize(lines: string): string {
-  return lines.replace(lineParts, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexOf(part)));
+  return lines.replace(lineParts, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexEscape(part)));
 }
 
 /** The value as JSON on one line, without control characters. */
-export function jsonOf(value: unknown): string {
+export function toJsonLine(value: unknown): string {
   return visibleJson(JSON.stringify(value));
 }
 

@@ -76,14 +76,14 @@ export class Hash64 {
    * number.
    */
   signedWords(): [high: number, low: number] {
-    const high = finish(this.high ^ this.length);
-    const low = finish(this.low ^ high);
-    return [finish(high ^ low), low];
+    const high = finalMix(this.high ^ this.length);
+    const low = finalMix(this.low ^ high);
+    return [finalMix(high ^ low), low];
   }
 
   /** Only the low word of `signedWords`. */
   lowWord(): number {
-    return finish(this.low ^ finish(this.high ^ this.length));
+    return finalMix(this.low ^ finalMix(this.high ^ this.length));
   }
 
   private addWordsByByte(bytes: Uint8Array, start: number, end: number): void {
@@ -133,22 +133,22 @@ function mixHigh(high: number, word: number): number {
   let k = Math.imul(word, 0xcc9e2d51);
   k = Math.imul((k << 15) | (k >>> 17), 0x1b873593);
   const mixed = high ^ k;
-  return (timesFive((mixed << 13) | (mixed >>> 19)) + (0xe6546b64 | 0)) | 0;
+  return (multiplyBy5((mixed << 13) | (mixed >>> 19)) + (0xe6546b64 | 0)) | 0;
 }
 
 function mixLow(low: number, word: number): number {
   let m = Math.imul(word, 0x85ebca6b);
   m = Math.imul((m << 16) | (m >>> 16), 0xc2b2ae35);
   const mixed = low ^ m;
-  return (timesFive((mixed << 11) | (mixed >>> 21)) + 0x38495ab5) | 0;
+  return (multiplyBy5((mixed << 11) | (mixed >>> 21)) + 0x38495ab5) | 0;
 }
 
 /** A shift and an add have lower latency than a multiplication, and the next word depends on the result. */
-function timesFive(word: number): number {
+function multiplyBy5(word: number): number {
   return ((word << 2) + word) | 0;
 }
 
-function finish(word: number): number {
+function finalMix(word: number): number {
   let h = word;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);

@@ -60,12 +60,12 @@ export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;
  * Returns the unverified bearer token of a request. An `Authorization` header with another scheme, such as
  * basic authentication for a proxy, is ignored because it is not meant for the node.
  */
-export function bearerTokenOf(headers: ApiRequest['headers']): string | undefined {
+export function parseBearerToken(headers: ApiRequest['headers']): string | undefined {
   return /^bearer\b(.*)$/is.exec(headers['authorization']?.toString() ?? '')?.[1]?.trim();
 }
 
 /** The address for per-address limits and the audit log. Empty for a loopback connection. */
-export function addressOf({ address, isLocal }: Origin): string {
+export function clientAddress({ address, isLocal }: Origin): string {
   return isLocal ? '' : address;
 }
 

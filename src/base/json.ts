@@ -8,8 +8,8 @@
 const depthMax = 64;
 
 const whitespace = /[ \t\r\n]*/y;
-const stringPart = /[^"\\\u0000-\u001f]+|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
-const literal = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)(?![\w.])/y;
+const stringPartPattern = /[^"\\\u0000-\u001f]+|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
+const literalPattern = /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)(?![\w.])/y;
 
 export interface JsonOptions {
   /** The most values, at all levels together. More throw a `RangeError`. Default: no limit. */
@@ -17,7 +17,7 @@ export interface JsonOptions {
   /** The most properties of one object. More throw a `RangeError`. Default: no limit. */
   readonly propertiesMax?: number;
   /** Converts a number, given as it was written. Default: `Number`. */
-  readonly numberOf?: (written: string) => unknown;
+  readonly parseNumber?: (written: string) => unknown;
 }
 
 /** Throws a `SyntaxError` whose message starts with `line L, column C: `. */
@@ -39,12 +39,12 @@ class JsonParser {
   document(): unknown {
     const value = this.value(0);
     this.skip(whitespace);
-    if (this.offset < this.text.length) throw this.unexpected('the end of the file');
+    if (this.offset < this.text.length) throw this.syntaxError('the end of the file');
     return value;
   }
 
   private value(depth: number): unknown {
-    const { valuesMax = Infinity, numberOf = Number } = this.options;
+    const { valuesMax = Infinity, parseNumber = Number } = this.options;
     if (depth > depthMax) throw this.error(`values are nested more than ${depthMax} levels deep`);
     if (++this.values > valuesMax) throw new RangeError(`it has more than ${valuesMax} values`);
     if (this.accept('{')) {
@@ -61,9 +61,9 @@ class JsonParser {
     }
     if (this.peek() === '"') return this.string();
     const start = this.offset;
-    if (!this.skip(literal)) throw this.unexpected('a value');
+    if (!this.skip(literalPattern)) throw this.syntaxError('a value');
     const written = this.text.slice(start, this.offset);
-    return /^[tfn]/.test(written) ? JSON.parse(written) : numberOf(written);
+    return /^[tfn]/.test(written) ? JSON.parse(written) : parseNumber(written);
   }
 
   private items(close: string, item: () => void): void {
@@ -71,14 +71,14 @@ class JsonParser {
     for (;;) {
       item();
       if (this.accept(close)) return;
-      if (!this.accept(',')) throw this.unexpected(`a comma or ${close}`);
+      if (!this.accept(',')) throw this.syntaxError(`a comma or ${close}`);
       const commaOffset = this.offset - 1;
       if (this.peek() === close) throw this.error(`remove the comma before ${close}`, commaOffset);
     }
   }
 
   private property(keyOffsets: Map<string, number>, depth: number): [string, unknown] {
-    if (this.peek() !== '"') throw this.unexpected('a key in double quotes');
+    if (this.peek() !== '"') throw this.syntaxError('a key in double quotes');
     const start = this.offset;
     const key = this.string();
     const earlier = keyOffsets.get(key);
@@ -89,15 +89,15 @@ class JsonParser {
     const { propertiesMax = Infinity } = this.options;
     if (keyOffsets.set(key, start).size > propertiesMax)
       throw new RangeError(`an object has more than ${propertiesMax} properties`);
-    if (!this.accept(':')) throw this.unexpected('a colon');
+    if (!this.accept(':')) throw this.syntaxError('a colon');
     return [key, this.value(depth + 1)];
   }
 
   private string(): string {
     const start = this.offset++;
-    while (this.skip(stringPart));
+    while (this.skip(stringPartPattern));
     if (this.text[this.offset] === '\\') throw this.error('invalid escape; write a backslash as \\\\');
-    if (this.text[this.offset] !== '"') throw this.unexpected('a closing double quote');
+    if (this.text[this.offset] !== '"') throw this.syntaxError('a closing double quote');
     return JSON.parse(this.text.slice(start, ++this.offset)) as string;
   }
 
@@ -120,7 +120,7 @@ class JsonParser {
     return true;
   }
 
-  private unexpected(expected: string): SyntaxError {
+  private syntaxError(expected: string): SyntaxError {
     const rest = this.text.slice(this.offset, this.offset + 10);
     if (/^(?:\/[/*]|#)/.test(rest)) return this.error('JSON does not allow comments');
     return this.error(`expected ${expected}, found ${describeStart(rest)}`);

@@ -15,7 +15,7 @@ export interface Setting {
   /** Also shown in the generated settings table. */
   readonly unit: 'ms' | 'bytes' | 'count';
   /** The description in the generated settings table. */
-  readonly words: string;
+  readonly description: string;
 }
 
 export type Settings = Readonly<Record<string, Setting>>;
@@ -23,7 +23,7 @@ export type Settings = Readonly<Record<string, Setting>>;
 /** A value for each setting. */
 export type ValuesOf<S extends Settings> = { readonly [Name in keyof S]: number };
 
-export function defaultsOf<S extends Settings>(settings: S): ValuesOf<S> {
+export function defaultValues<S extends Settings>(settings: S): ValuesOf<S> {
   const values = Object.entries(settings).map(([name, setting]) => [name, setting.default]);
   return Object.fromEntries(values) as ValuesOf<S>;
 }

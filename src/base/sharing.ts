@@ -15,7 +15,7 @@ export class SharedValues<Value> {
   }
 
   /** Returns the value of this name, and creates it if it is not remembered. `valueBytes` is its size. */
-  obtain(name: string, valueBytes: number, create: () => Value): Value {
+  getOrCreate(name: string, valueBytes: number, create: () => Value): Value {
     const known = this.entries.get(name);
     const entry = known ?? { value: create(), bytes: valueBytes + name.length };
     if (known === undefined) this.bytes += entry.bytes;

@@ -24,7 +24,7 @@ export function visibleJson(json: string): string {
  * to follow the file name.
  */
 export function decodeFileText(bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes);
+  const encoding = detectEncoding(bytes);
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (cause) {
@@ -33,7 +33,7 @@ export function decodeFileText(bytes: Uint8Array): string {
 }
 
 /** Detects UTF-16 by its byte order mark, common on Windows, or by a zero byte in the first character. */
-function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+function detectEncoding([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
   return 'utf-8';

@@ -22,7 +22,7 @@ export interface Chain {
 }
 
 /** The most CA certificates that a peer may present. This bounds the signature checks for one handshake. */
-const presentedMax = 16;
+const presentedCertificatesMax = 16;
 
 /**
  * Builds the chain of `leaf`. Checks signatures only, not dates or key usage. If two CAs are equally
@@ -59,14 +59,14 @@ export function buildChain(
 export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certificate[]): Chain {
   const presented: X509Certificate[] = [];
   let next = leaf.issuerCertificate;
-  for (; next !== undefined && presented.length <= presentedMax; next = next.issuerCertificate) {
+  for (; next !== undefined && presented.length <= presentedCertificatesMax; next = next.issuerCertificate) {
     if (next === (presented.at(-1) ?? leaf)) break;
     presented.push(next);
   }
   // Reject a longer list instead of truncating it, because a denied CA could hide in the part that is not
   // searched.
-  if (presented.length > presentedMax) {
-    throw new KvorumError('IDENTITY', `more than ${presentedMax} CA certificates were sent in the handshake`);
+  if (presented.length > presentedCertificatesMax) {
+    throw new KvorumError('IDENTITY', `more than ${presentedCertificatesMax} CA certificates were sent in the handshake`);
   }
   return buildChain(leaf, presented, cas);
 }

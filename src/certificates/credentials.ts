@@ -5,7 +5,7 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import { buildChain, isTrustAnchor, type Chain } from './chain.js';
-import { allowsPurpose, findConstraintFault, type Purpose } from './constraints.js';
+import { allowsPurpose, findConstraintProblem, type Purpose } from './constraints.js';
 import { objectId, sequence } from './der.js';
 import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
 import { expiryMsOf, isCaCertificate, isSelfIssued, oneLine, purposes } from './x509.js';
@@ -26,11 +26,11 @@ export interface CredentialTexts {
 }
 
 /**
- * The `earlyMs` tolerance for a process that is starting. Such a process has no older certificate to fall
+ * The `clockSkewMs` tolerance for a process that is starting. Such a process has no older certificate to fall
  * back on, and a new certificate may not be valid yet if the CA's clock is ahead and the CA does not
  * backdate. Connections are retried until the certificate is valid.
  */
-export const startupEarlyMs = 60_000;
+export const startupClockSkewMs = 60_000;
 
 /** Options in the form that node:tls takes. */
 export interface TlsMaterial {
@@ -39,9 +39,9 @@ export interface TlsMaterial {
   readonly key?: string;
 }
 
-interface Time {
+interface ValidityClock {
   readonly nowMs: number;
-  readonly earlyMs: number;
+  readonly clockSkewMs: number;
 }
 
 export class Credentials {
@@ -54,12 +54,12 @@ export class Credentials {
   readonly #key: KeyObject | undefined;
 
   /**
-   * `earlyMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the file or
+   * `clockSkewMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the file or
    * option and what is wrong with it.
    */
-  constructor(texts: CredentialTexts, nowMs: number, earlyMs = 0) {
+  constructor(texts: CredentialTexts, nowMs: number, clockSkewMs = 0) {
     const { ca, certificate, key, passphrase } = texts;
-    const time = { nowMs, earlyMs };
+    const time = { nowMs, clockSkewMs };
     const cas = readCertificates(ca);
     checkCas(cas, ca.source, time);
     const anchors = cas.filter((one) => !isSelfIssued(one) && isTrustAnchor(one, cas));
@@ -73,11 +73,11 @@ export class Credentials {
       const [given, missing] = certificate === undefined ? [key, 'certificate'] : [certificate, 'key'];
       throw new KvorumError('CONFIG', `${given?.source} cannot be used without its ${missing}: give both`);
     }
-    const inFile = bestFirst(readCertificates(certificate), time);
+    const inFile = sortByValidity(readCertificates(certificate), time);
     this.#key = readKey(key, passphrase);
     const leaf = findLeaf(inFile, this.#key, certificate.source, key.source);
     checkTimes(leaf, certificate.source, time);
-    const chain = chooseChain(leaf, inFile, bestFirst(cas, time), time);
+    const chain = chooseChain(leaf, inFile, sortByValidity(cas, time), time);
     if (!chain.isTrusted) throw untrustedError(chain, cas, certificate.source, ca.source);
     for (const one of chain.path.slice(1)) {
       checkTimes(one, `a CA in ${cas.includes(one) ? ca.source : certificate.source}`, time);
@@ -100,7 +100,7 @@ export class Credentials {
    * `needed` purposes.
    */
   checkUsableAs(needed: readonly Purpose[], source: string): void {
-    const fault = findConstraintFault(this.chain?.path ?? [], needed);
+    const fault = findConstraintProblem(this.chain?.path ?? [], needed);
     if (fault !== undefined) throw new KvorumError('CONFIG', `${source}: ${fault}`);
   }
 
@@ -110,11 +110,11 @@ export class Credentials {
    */
   hasValidAnchor({ issuers }: Chain, nowMs: number): boolean {
     const { cas } = this;
-    const time = { nowMs, earlyMs: 0 };
+    const time = { nowMs, clockSkewMs: 0 };
     return issuers.some((one) => cas.includes(one) && isCurrent(one, time) && isTrustAnchor(one, cas));
   }
 
-  forTls(): TlsMaterial {
+  toTlsMaterial(): TlsMaterial {
     const ca = this.#ca;
     if (this.chain === undefined || this.#key === undefined) return { ca };
     const cert = [this.chain.leaf, ...this.chain.presented].join('');
@@ -135,15 +135,15 @@ function encodeTrustAnchor(ca: X509Certificate): string {
   return encodePem('TRUSTED CERTIFICATE', Buffer.concat([ca.raw, settings]));
 }
 
-function isCurrent(certificate: X509Certificate, { nowMs, earlyMs }: Time): boolean {
-  return Date.parse(certificate.validFrom) <= nowMs + earlyMs && nowMs <= expiryMsOf(certificate);
+function isCurrent(certificate: X509Certificate, { nowMs, clockSkewMs }: ValidityClock): boolean {
+  return Date.parse(certificate.validFrom) <= nowMs + clockSkewMs && nowMs <= expiryMsOf(certificate);
 }
 
 /**
  * Sorts currently valid certificates first, and then by latest expiry. A file may hold both a renewed
  * certificate and its predecessor.
  */
-function bestFirst(certificates: readonly X509Certificate[], time: Time): X509Certificate[] {
+function sortByValidity(certificates: readonly X509Certificate[], time: ValidityClock): X509Certificate[] {
   const rank = (one: X509Certificate): number => Number(isCurrent(one, time));
   return [...certificates].sort((a, b) => rank(b) - rank(a) || expiryMsOf(b) - expiryMsOf(a));
 }
@@ -170,7 +170,7 @@ function chooseChain(
   leaf: X509Certificate,
   inFile: readonly X509Certificate[],
   cas: readonly X509Certificate[],
-  time: Time,
+  time: ValidityClock,
 ): Chain {
   const isValid = (one: X509Certificate): boolean => isCurrent(one, time);
   const any = buildChain(leaf, inFile, cas);
@@ -195,7 +195,7 @@ function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Cer
  * Validates the CA file. An expired CA is an error only if the file has no valid CA, so that one expired CA
  * does not block the others.
  */
-function checkCas(cas: readonly X509Certificate[], source: string, time: Time): void {
+function checkCas(cas: readonly X509Certificate[], source: string, time: ValidityClock): void {
   const nonCa = cas.find((one) => !isCaCertificate(one));
   if (nonCa !== undefined) {
     throw new KvorumError(
@@ -207,7 +207,7 @@ function checkCas(cas: readonly X509Certificate[], source: string, time: Time): 
   for (const ca of cas) checkTimes(ca, source, time);
 }
 
-function checkTimes(certificate: X509Certificate, source: string, time: Time): void {
+function checkTimes(certificate: X509Certificate, source: string, time: ValidityClock): void {
   if (isCurrent(certificate, time)) return;
   const { subject, validFrom, validTo } = certificate;
   const label = `${source} (${oneLine(subject)})`;

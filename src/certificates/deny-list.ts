@@ -2,14 +2,14 @@
 // certificate or a key, which may be that of a CA. `#` begins a comment.
 
 import { KvorumError } from '../base/errors.js';
-import { identityOfUri } from './identity.js';
+import { parseIdentityUri } from './identity.js';
 import type { NamedText } from './pem.js';
 
 export interface DenyList {
   /** The entries, in the form of `IdentityRules.denied`. */
   readonly entries: Set<string>;
   /** The problem with the first invalid line. */
-  readonly fault: string | undefined;
+  readonly problem: string | undefined;
 }
 
 /** What precedes the digits in the output of `openssl x509 -fingerprint`, `openssl dgst` and similar tools. */
@@ -19,30 +19,30 @@ const fingerprintLabel = /^sha2?-?256(?: fingerprint|\(.*\))?\s*[=:]/i;
  * The entries of the list. Throws `CONFIG` for a line that is not valid or names another cluster than
  * `cluster`, because the certificate it was meant to deny would still be trusted.
  */
-export function deniedIn(file: NamedText, cluster?: string): Set<string> {
-  const { entries, fault } = parseDenyList(file, cluster);
-  if (fault !== undefined) throw new KvorumError('CONFIG', fault);
+export function checkDenyList(file: NamedText, cluster?: string): Set<string> {
+  const { entries, problem } = parseDenyList(file, cluster);
+  if (problem !== undefined) throw new KvorumError('CONFIG', problem);
   return entries;
 }
 
-/** As `deniedIn`, but returns the valid entries even if other lines are not valid. */
+/** As `checkDenyList`, but returns the valid entries even if other lines are not valid. */
 export function parseDenyList({ source, text }: NamedText, cluster?: string): DenyList {
   const entries = new Set<string>();
-  let fault: string | undefined;
+  let problem: string | undefined;
   for (const [index, line] of text.split(/\r\n|[\r\n\u0085\u2028\u2029]/).entries()) {
     const entry = line.replace(/#.*$/, '').trim().replace(/^URI:/, '');
     if (entry === '') continue;
     const digits = entry.replace(fingerprintLabel, '').replace(/[:\s]/g, '').toLowerCase();
-    const identity = identityOfUri(entry);
+    const identity = parseIdentityUri(entry);
     const where = `${source}: line ${index + 1}`;
     if (/^[0-9a-f]{64}$/.test(digits)) entries.add(digits);
     else if (/^(?:sha1fingerprint=)?[0-9a-f]{40}$/.test(digits)) {
-      fault ??= `${where} must be a SHA-256 fingerprint, not a SHA-1 fingerprint or a serial number: kvorum cert show prints it`;
+      problem ??= `${where} must be a SHA-256 fingerprint, not a SHA-1 fingerprint or a serial number: kvorum cert show prints it`;
     } else if (identity === undefined) {
-      fault ??= `${where} must be a URI such as kvorum://shop/node/n1 or a SHA-256 fingerprint of 64 digits`;
+      problem ??= `${where} must be a URI such as kvorum://shop/node/n1 or a SHA-256 fingerprint of 64 digits`;
     } else if (cluster !== undefined && identity.cluster !== cluster) {
-      fault ??= `${where} must name the cluster ${cluster}`;
+      problem ??= `${where} must name the cluster ${cluster}`;
     } else entries.add(entry);
   }
-  return { entries, fault };
+  return { entries, problem };
 }

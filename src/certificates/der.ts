@@ -50,7 +50,7 @@ export function objectId(dotted: string): Uint8Array {
 }
 
 /** Parses the consecutive elements in `bytes`. Throws `IDENTITY` if one is truncated. */
-export function elementsOf(bytes: Uint8Array): Element[] {
+export function parseElements(bytes: Uint8Array): Element[] {
   const elements: Element[] = [];
   for (let start = 0; start < bytes.length;) {
     const { from, length } = readLength(bytes, start + 1);

@@ -12,9 +12,9 @@ export const defaultCertDirectory = 'certs';
 /** The files shared by all nodes and users. */
 export interface CommonFiles {
   /** The trusted CA certificates. */
-  readonly authorities: string;
+  readonly caFile: string;
   /** The private key of the signing CA. */
-  readonly authorityKey: string;
+  readonly caKeyFile: string;
   /** The private key of the next CA during a rotation. */
   readonly nextKey: string;
   /** The deny list (deny-list.ts). */
@@ -23,8 +23,8 @@ export interface CommonFiles {
 
 export function commonFiles(directory: string): CommonFiles {
   return {
-    authorities: join(directory, 'ca.crt'),
-    authorityKey: join(directory, 'ca.key'),
+    caFile: join(directory, 'ca.crt'),
+    caKeyFile: join(directory, 'ca.key'),
     nextKey: join(directory, 'ca-next.key'),
     denied: join(directory, 'denied'),
   };

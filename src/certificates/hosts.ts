@@ -8,15 +8,15 @@ export const hostsMax = 100;
 
 export const hostRule = 'a host name (letters, digits, "-", "_" and dots) or an IP address, without a port';
 
-const label = '(?!-)[a-z0-9_-]{1,63}(?<!-)';
+const labelPattern = '(?!-)[a-z0-9_-]{1,63}(?<!-)';
 /** An all-digit last label indicates a malformed IP address, not a name. */
-const namePattern = new RegExp(`^(?=.{1,253}$)(?:${label}\\.)*(?!\\d+$)${label}$`);
+const namePattern = new RegExp(`^(?=.{1,253}$)(?:${labelPattern}\\.)*(?!\\d+$)${labelPattern}$`);
 
 /**
  * The canonical form of a host: lower case, no trailing dot, IPv6 compressed. `undefined` if the text is not
  * a host.
  */
-export function hostOf(text: string): string | undefined {
+export function normalizeHost(text: string): string | undefined {
   const kind = isIP(text);
   if (kind === 4) return text;
   // Certificates cannot hold an IPv6 zone id.
@@ -26,7 +26,7 @@ export function hostOf(text: string): string | undefined {
 }
 
 /** The 4 or 16 bytes of an IP address. */
-export function bytesOfAddress(address: string): Uint8Array {
+export function parseIpAddress(address: string): Uint8Array {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number));
   const [before = [], after = []] = shortIpv6(address)
     .split('::')
@@ -37,7 +37,7 @@ export function bytesOfAddress(address: string): Uint8Array {
 }
 
 /** Formats an IP address; `undefined` unless there are 4 or 16 bytes. */
-export function addressOf(bytes: Uint8Array): string | undefined {
+export function formatIpAddress(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return bytes.join('.');
   return bytes.length === 16
     ? shortIpv6(

@@ -6,9 +6,9 @@ import type { Identity } from '../base/env.js';
 export const identityScheme = 'kvorum://';
 
 const nameLengthMax = 64;
-const name = `[A-Za-z0-9][A-Za-z0-9._-]{0,${nameLengthMax - 1}}`;
-const namePattern = new RegExp(`^${name}$`);
-const pathPattern = new RegExp(`^(node|user)/(${name})$`);
+const nameSyntax = `[A-Za-z0-9][A-Za-z0-9._-]{0,${nameLengthMax - 1}}`;
+const namePattern = new RegExp(`^${nameSyntax}$`);
+const pathPattern = new RegExp(`^(node|user)/(${nameSyntax})$`);
 
 /** The rule for cluster and user names, worded to follow "must be". Node ids satisfy it too. */
 export const nameRule = '1 to 64 letters, digits, ".", "_" or "-", the first one a letter or a digit';
@@ -17,7 +17,7 @@ export function isName(text: string): boolean {
   return namePattern.test(text);
 }
 
-export function uriOf({ cluster, kind, name: localName }: Identity): string {
+export function identityUri({ cluster, kind, name: localName }: Identity): string {
   return `${identityScheme}${cluster}/${kind}/${localName}`;
 }
 
@@ -25,8 +25,8 @@ export function uriOf({ cluster, kind, name: localName }: Identity): string {
  * The principal of a user's token. With TLS, it is the URI of the user's certificate. Without TLS, `cluster` is
  * `undefined`, and the URI has a wildcard that no certificate can carry.
  */
-export function tokenUriOf(cluster: string | undefined, user: string): string {
-  return uriOf({ cluster: cluster ?? '*', kind: 'user', name: user });
+export function tokenUri(cluster: string | undefined, user: string): string {
+  return identityUri({ cluster: cluster ?? '*', kind: 'user', name: user });
 }
 
 /**
@@ -34,7 +34,7 @@ export function tokenUriOf(cluster: string | undefined, user: string): string {
  * earlier member's name has eight digits of its instance id as a suffix, with the name truncated if
  * necessary.
  */
-export function isNameOf(nodeName: string, memberId: string): boolean {
+export function matchesMemberId(nodeName: string, memberId: string): boolean {
   if (nodeName === memberId) return true;
   const [, kept] = /^(.+)\.[0-9a-f]{8}$/.exec(memberId) ?? [];
   if (kept === undefined) return false;
@@ -42,14 +42,14 @@ export function isNameOf(nodeName: string, memberId: string): boolean {
 }
 
 /** Parses an identity URI without normalizing it; `undefined` if it is not one. */
-export function identityOfUri(uri: string): Identity | undefined {
+export function parseIdentityUri(uri: string): Identity | undefined {
   const [cluster = '', ...path] = uri.slice(identityScheme.length).split('/');
   if (!uri.startsWith(identityScheme) || !isName(cluster)) return undefined;
-  return identityAt(cluster, path.join('/'));
+  return parseIdentityPath(cluster, path.join('/'));
 }
 
 /** Parses `node/<id>` or `user/<name>`. */
-export function identityAt(cluster: string, path: string): Identity | undefined {
+export function parseIdentityPath(cluster: string, path: string): Identity | undefined {
   const [, kind, localName] = pathPattern.exec(path) ?? [];
   if (kind === undefined || localName === undefined) return undefined;
   return { cluster, kind: kind === 'node' ? 'node' : 'user', name: localName };

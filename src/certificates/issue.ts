@@ -13,10 +13,10 @@ import {
 import { isIP } from 'node:net';
 import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { bitString, element, elementsOf, objectId, sequence, tags } from './der.js';
-import { bytesOfAddress } from './hosts.js';
-import { isName, uriOf } from './identity.js';
-import { extensionIds, extensionOf, fieldTags, nameTags, purposes, subjectBytesOf } from './x509.js';
+import { bitString, element, parseElements, objectId, sequence, tags } from './der.js';
+import { parseIpAddress } from './hosts.js';
+import { isName, identityUri } from './identity.js';
+import { extensionIds, findExtension, fieldTags, nameTags, purposes, rawSubject } from './x509.js';
 
 export interface Validity {
   readonly fromMs: number;
@@ -52,8 +52,8 @@ const organization = objectId('2.5.4.10');
 /** The tag of `keyIdentifier` in the authority key identifier extension. */
 const keyIdTag = 0x80;
 /** Key usage bit strings. The first byte counts the unused bits. */
-const signsCertificates = element(tags.bitString, Buffer.of(1, 0x06));
-const signsHandshakes = element(tags.bitString, Buffer.of(7, 0x80));
+const caKeyUsage = element(tags.bitString, Buffer.of(1, 0x06));
+const leafKeyUsage = element(tags.bitString, Buffer.of(7, 0x80));
 
 export function generateKey(): KeyObject {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
@@ -61,24 +61,24 @@ export function generateKey(): KeyObject {
 
 /** Creates a cluster's self-signed CA certificate in PEM. Throws `CONFIG` unless the key is an EC key. */
 export function createCa(cluster: string, key: KeyObject, validity: Validity): string {
-  const name = nameOf(cluster, 'authority');
-  const keyId = keyIdOf(createPublicKey(key));
+  const name = encodeName(cluster, 'authority');
+  const keyId = computeKeyId(createPublicKey(key));
   const extensions = [
     // Path length 0: no intermediate CAs.
     extension(extensionIds.basicConstraints, sequence(derTrue, element(tags.integer, Buffer.of(0))), true),
-    extension(extensionIds.keyUsage, signsCertificates, true),
+    extension(extensionIds.keyUsage, caKeyUsage, true),
     extension(extensionIds.subjectKeyId, element(tags.octetString, keyId)),
     extension(extensionIds.authorityKeyId, sequence(element(keyIdTag, keyId))),
   ];
-  return signed(key, { issuer: name, subject: name, publicKey: createPublicKey(key), validity, extensions });
+  return signCertificate(key, { issuer: name, subject: name, publicKey: createPublicKey(key), validity, extensions });
 }
 
 /** The cluster name in a CA created by kvorum; `undefined` for an external CA. */
-export function clusterOf(ca: X509Certificate): string | undefined {
+export function caClusterName(ca: X509Certificate): string | undefined {
   const [, cluster = ''] = /^O=kvorum (.+)\nCN=authority$/.exec(ca.subject) ?? [];
   if (!isName(cluster)) return undefined;
   // Compare the bytes, because different subjects can have the same text form.
-  return Buffer.from(nameOf(cluster, 'authority')).equals(subjectBytesOf(ca)) ? cluster : undefined;
+  return Buffer.from(encodeName(cluster, 'authority')).equals(rawSubject(ca)) ? cluster : undefined;
 }
 
 /** Issues a leaf certificate in PEM. Throws `CONFIG` unless the CA has an EC key. */
@@ -86,25 +86,25 @@ export function issue({ certificate, key }: SigningCa, leaf: Leaf): string {
   const { identity, hosts, publicKey, validity } = leaf;
   const isNode = identity.kind === 'node';
   const uses = (isNode ? [purposes.server, purposes.client] : [purposes.client]).map(objectId);
-  const uri = element(nameTags.uri, Buffer.from(uriOf(identity), 'latin1'));
-  const issuerKeyId = extensionOf(certificate, extensionIds.subjectKeyId);
+  const uri = element(nameTags.uri, Buffer.from(identityUri(identity), 'latin1'));
+  const issuerKeyId = findExtension(certificate, extensionIds.subjectKeyId);
   const signerKeyId =
     issuerKeyId === undefined
-      ? keyIdOf(certificate.publicKey)
-      : (elementsOf(issuerKeyId)[0]?.content ?? issuerKeyId);
+      ? computeKeyId(certificate.publicKey)
+      : (parseElements(issuerKeyId)[0]?.content ?? issuerKeyId);
   const extensions = [
     extension(extensionIds.basicConstraints, sequence(), true),
-    extension(extensionIds.keyUsage, signsHandshakes, true),
+    extension(extensionIds.keyUsage, leafKeyUsage, true),
     extension(extensionIds.extendedKeyUsage, sequence(...uses)),
     extension(extensionIds.subjectNames, sequence(uri, ...hosts.map(hostName))),
-    extension(extensionIds.subjectKeyId, element(tags.octetString, keyIdOf(publicKey))),
+    extension(extensionIds.subjectKeyId, element(tags.octetString, computeKeyId(publicKey))),
     extension(extensionIds.authorityKeyId, sequence(element(keyIdTag, signerKeyId))),
   ];
-  const subject = nameOf(identity.cluster, `${identity.kind} ${identity.name}`);
-  return signed(key, { issuer: subjectBytesOf(certificate), subject, publicKey, validity, extensions });
+  const subject = encodeName(identity.cluster, `${identity.kind} ${identity.name}`);
+  return signCertificate(key, { issuer: rawSubject(certificate), subject, publicKey, validity, extensions });
 }
 
-interface Content {
+interface CertificateFields {
   readonly issuer: Uint8Array;
   readonly subject: Uint8Array;
   readonly publicKey: KeyObject;
@@ -112,7 +112,7 @@ interface Content {
   readonly extensions: readonly Uint8Array[];
 }
 
-function signed(key: KeyObject, { issuer, subject, publicKey, validity, extensions }: Content): string {
+function signCertificate(key: KeyObject, { issuer, subject, publicKey, validity, extensions }: CertificateFields): string {
   if (key.asymmetricKeyType !== 'ec') {
     throw new KvorumError(
       'CONFIG',
@@ -128,7 +128,7 @@ function signed(key: KeyObject, { issuer, subject, publicKey, validity, extensio
     element(tags.integer, serial),
     ecdsaWithSha256,
     issuer,
-    sequence(timeOf(validity.fromMs), timeOf(validity.toMs)),
+    sequence(encodeTime(validity.fromMs), encodeTime(validity.toMs)),
     subject,
     publicKey.export({ type: 'spki', format: 'der' }),
     element(fieldTags.extensions, sequence(...extensions)),
@@ -146,7 +146,7 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
   return isCritical ? sequence(objectId(id), derTrue, value) : sequence(objectId(id), value);
 }
 
-function nameOf(cluster: string, own: string): Uint8Array {
+function encodeName(cluster: string, own: string): Uint8Array {
   const part = (kind: Uint8Array, text: string): Uint8Array =>
     element(
       tags.set,
@@ -156,7 +156,7 @@ function nameOf(cluster: string, own: string): Uint8Array {
 }
 
 /** RFC 5280 §4.1.2.5: two digits for the year until 2049. */
-function timeOf(ms: number): Uint8Array {
+function encodeTime(ms: number): Uint8Array {
   const digits = new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '');
   const isLate = new Date(ms).getUTCFullYear() >= 2050;
   return isLate
@@ -165,14 +165,14 @@ function timeOf(ms: number): Uint8Array {
 }
 
 /** RFC 5280 §4.2.1.2, method 1. */
-function keyIdOf(key: KeyObject): Uint8Array {
-  const whole = elementsOf(key.export({ type: 'spki', format: 'der' }))[0]?.content ?? new Uint8Array();
-  const bits = elementsOf(whole)[1]?.content ?? new Uint8Array();
+function computeKeyId(key: KeyObject): Uint8Array {
+  const whole = parseElements(key.export({ type: 'spki', format: 'der' }))[0]?.content ?? new Uint8Array();
+  const bits = parseElements(whole)[1]?.content ?? new Uint8Array();
   return createHash('sha1').update(bits.subarray(1)).digest();
 }
 
 function hostName(host: string): Uint8Array {
   return isIP(host) === 0
     ? element(nameTags.dns, Buffer.from(host, 'latin1'))
-    : element(nameTags.address, bytesOfAddress(host));
+    : element(nameTags.address, parseIpAddress(host));
 }

@@ -6,23 +6,23 @@ import { fromByteString, toByteString, type ByteString } from '../base/bytes.js'
 
 export const saltBytes = 16;
 
-const scheme = '\x01';
+const schemeByte = '\x01';
 const keyBytes = 32;
 /** 16 MiB of memory per hash. */
-const cost = { N: 2 ** 14, r: 8, p: 1 } as const;
+const scryptCost = { N: 2 ** 14, r: 8, p: 1 } as const;
 
 /** Runs on the thread pool. */
 export function hashPassword(password: Uint8Array, salt: Uint8Array): Promise<ByteString> {
   return new Promise((resolve, reject) => {
-    scrypt(password, salt, keyBytes, cost, (error, key) =>
-      error === null ? resolve(hashOf(salt, key)) : reject(error),
+    scrypt(password, salt, keyBytes, scryptCost, (error, key) =>
+      error === null ? resolve(encodeHash(salt, key)) : reject(error),
     );
   });
 }
 
 /** Blocks the event loop for tens of milliseconds. */
 export function hashPasswordSync(password: Uint8Array, salt: Uint8Array): ByteString {
-  return hashOf(salt, scryptSync(password, salt, keyBytes, cost));
+  return encodeHash(salt, scryptSync(password, salt, keyBytes, scryptCost));
 }
 
 /** The salt of a hash. If there is no hash, the salt is all zeros, so that a password check can still run. */
@@ -35,6 +35,6 @@ export function isSameHash(a: ByteString, b: ByteString): boolean {
   return a.length === b.length && timingSafeEqual(fromByteString(a), fromByteString(b));
 }
 
-function hashOf(salt: Uint8Array, key: Uint8Array): ByteString {
-  return scheme + toByteString(salt) + toByteString(key);
+function encodeHash(salt: Uint8Array, key: Uint8Array): ByteString {
+  return schemeByte + toByteString(salt) + toByteString(key);
 }

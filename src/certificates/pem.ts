@@ -18,7 +18,7 @@ interface Block {
   readonly line: number;
 }
 
-const marker = /-----(BEGIN|END) ([A-Z0-9 #]{1,40})-----/g;
+const markerPattern = /-----(BEGIN|END) ([A-Z0-9 #]{1,40})-----/g;
 const malformedMarker = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
 /** The headers of a key encrypted in OpenSSL's traditional format, as step-ca writes it. */
 const encryptionHeaders = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
@@ -38,7 +38,7 @@ export function decodeText(bytes: Uint8Array): string {
  */
 export function readCertificates(file: NamedText): X509Certificate[] {
   const { source } = file;
-  const blocks = blocksOf(file);
+  const blocks = parsePemBlocks(file);
   const withTrust = blocks.find(({ label }) => label === 'TRUSTED CERTIFICATE');
   if (withTrust !== undefined) {
     throw configError(
@@ -58,7 +58,7 @@ export function readCertificates(file: NamedText): X509Certificate[] {
 /** The first private key of the text: PKCS #8, PKCS #1 or SEC 1, encrypted or not. Throws `CONFIG`. */
 export function readKey(file: NamedText, passphrase?: string): KeyObject {
   const { source } = file;
-  const blocks = blocksOf(file);
+  const blocks = parsePemBlocks(file);
   const block = blocks.find(isPrivateKey);
   if (block === undefined) {
     throw configError(
@@ -73,7 +73,7 @@ export function readKey(file: NamedText, passphrase?: string): KeyObject {
       `${source} is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE, or passphrase in tls)`,
     );
   }
-  const bytes = bytesOf(source, { label, line, body: body.replace(headers, '') });
+  const bytes = decodeBlock(source, { label, line, body: body.replace(headers, '') });
   const key = encodePem(label, bytes, cipher && `Proc-Type: 4,ENCRYPTED\nDEK-Info: ${cipher}\n\n`);
   try {
     return createPrivateKey(passphrase === undefined ? key : { key, passphrase });
@@ -95,7 +95,7 @@ export function encodePem(label: string, bytes: Uint8Array, headers = ''): strin
   return `-----BEGIN ${label}-----\n${headers}${lines}-----END ${label}-----\n`;
 }
 
-function blocksOf({ source, text }: NamedText): Block[] {
+function parsePemBlocks({ source, text }: NamedText): Block[] {
   const blocks: Block[] = [];
   let open: Block | undefined;
   const unfinished = ({ label, line }: Block): KvorumError =>
@@ -103,8 +103,8 @@ function blocksOf({ source, text }: NamedText): Block[] {
   for (const [index, content] of text.split(/\r\n|\r|\n/).entries()) {
     const line = index + 1;
     if (content.trimStart().startsWith('#')) continue;
-    // Splitting on `marker` gives text, then kind, label and text for each marker in the line.
-    const parts = content.split(marker);
+    // Splitting on `markerPattern` gives text, then kind, label and text for each marker in the line.
+    const parts = content.split(markerPattern);
     for (let at = 0; at < parts.length; at += 3) {
       const [between = '', kind, label = ''] = parts.slice(at, at + 3);
       if (malformedMarker.test(between)) {
@@ -129,14 +129,14 @@ function blocksOf({ source, text }: NamedText): Block[] {
   return blocks.map((block) => ({ ...block, body: block.body.replace(/\\[rn]/g, '\n') }));
 }
 
-function bytesOf(source: string, { label, body, line }: Block): Buffer {
+function decodeBlock(source: string, { label, body, line }: Block): Buffer {
   const base64 = body.replace(/\s/g, '');
   if (/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return Buffer.from(base64, 'base64');
   throw configError(`${source}: the ${label} block that begins in line ${line} is not valid base64`);
 }
 
 function parseCertificate(source: string, block: Block): X509Certificate {
-  const bytes = bytesOf(source, block);
+  const bytes = decodeBlock(source, block);
   try {
     return new X509Certificate(encodePem('CERTIFICATE', bytes));
   } catch (cause) {

@@ -15,8 +15,8 @@
 import { createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import type { NamedText } from './pem.js';
-import { hostOf, hostsMax } from './hosts.js';
-import { identityOfUri, uriOf } from './identity.js';
+import { normalizeHost, hostsMax } from './hosts.js';
+import { parseIdentityUri, identityUri } from './identity.js';
 import type { Subject } from './issue.js';
 
 const pattern = new RegExp(
@@ -31,11 +31,11 @@ const pattern = new RegExp(
 export function createRequest({ identity, hosts }: Omit<Subject, 'publicKey'>, key: KeyObject): string {
   const signedText = [
     'kvorum certificate request 1\n',
-    `identity ${uriOf(identity)}\n`,
+    `identity ${identityUri(identity)}\n`,
     hosts.length === 0 ? '' : `hosts ${hosts.join(' ')}\n`,
     createPublicKey(key).export({ type: 'spki', format: 'pem' }),
   ].join('');
-  return `${signedText}signature ${sign(digestOf(key), Buffer.from(signedText), key).toString('base64')}\n`;
+  return `${signedText}signature ${sign(digestAlgorithm(key), Buffer.from(signedText), key).toString('base64')}\n`;
 }
 
 /** Parses and verifies a request. Throws `CONFIG`, naming the file and the problem. */
@@ -50,15 +50,15 @@ export function readRequest({ source, text }: NamedText): Subject {
   }
   const publicKey = readPublicKey(keyText);
   if (publicKey === undefined) throw reject('has a public key that cannot be read: create a new request');
-  if (!verify(digestOf(publicKey), Buffer.from(signedText), publicKey, Buffer.from(signature, 'base64'))) {
+  if (!verify(digestAlgorithm(publicKey), Buffer.from(signedText), publicKey, Buffer.from(signature, 'base64'))) {
     throw reject(
       'has an invalid signature (it was modified, or signed with another key): create a new request',
     );
   }
-  const identity = identityOfUri(uri);
+  const identity = parseIdentityUri(uri);
   if (identity === undefined) throw reject(`asks for ${uri}, which names neither a node nor a user`);
   const hosts = hostList === '' ? [] : hostList.split(' ');
-  const invalid = hosts.find((host) => hostOf(host) !== host);
+  const invalid = hosts.find((host) => normalizeHost(host) !== host);
   if (invalid !== undefined) throw reject(`asks for ${invalid}, which is not a valid host`);
   if (hosts.length > hostsMax) throw reject(`asks for ${hosts.length} hosts, over the limit of ${hostsMax}`);
   if (identity.kind === 'user' && hosts.length > 0)
@@ -75,6 +75,6 @@ function readPublicKey(text: string): KeyObject | undefined {
 }
 
 /** Edwards-curve keys have a built-in digest. */
-function digestOf({ asymmetricKeyType: kind }: KeyObject): 'sha256' | null {
+function digestAlgorithm({ asymmetricKeyType: kind }: KeyObject): 'sha256' | null {
   return kind?.startsWith('ed') === true ? null : 'sha256';
 }

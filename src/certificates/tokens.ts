@@ -16,19 +16,19 @@ export interface MintedToken {
 export function mintToken(entropy: Entropy): MintedToken {
   const id = toHex(entropy.bytes(8));
   const text = `kvt_${id}_${toHex(entropy.bytes(32))}`;
-  return { text, id, sha256: digestOf(text).toString('latin1') };
+  return { text, id, sha256: hashToken(text).toString('latin1') };
 }
 
 /** `undefined` if the text does not have the form of a token. */
-export function tokenIdOf(text: string): string | undefined {
+export function parseTokenId(text: string): string | undefined {
   return tokenPattern.exec(text)?.[1];
 }
 
 /** Compares in constant time. */
 export function tokenMatches(text: string, sha256: ByteString): boolean {
-  return timingSafeEqual(digestOf(text), fromByteString(sha256));
+  return timingSafeEqual(hashToken(text), fromByteString(sha256));
 }
 
-function digestOf(text: string): Buffer {
+function hashToken(text: string): Buffer {
   return createHash('sha256').update(text).digest();
 }

@@ -7,8 +7,8 @@ import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { buildPeerChain, type Chain } from './chain.js';
 import { allowsPurpose } from './constraints.js';
-import { identityAt, identityOfUri, identityScheme, uriOf } from './identity.js';
-import { isSelfIssued, oneLine, subjectNamesOf } from './x509.js';
+import { parseIdentityPath, parseIdentityUri, identityScheme, identityUri } from './identity.js';
+import { isSelfIssued, oneLine, parseSubjectNames } from './x509.js';
 
 export interface IdentityRules {
   /** The name of the cluster. */
@@ -46,7 +46,7 @@ export function verifyCertificate(
     const caLabel = one === leaf ? undefined : `its CA (${sanitize(one.subject)})`;
     const key = publicKeyOf(one);
     if (key === undefined) throw reject('its key cannot be read');
-    const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : weaknessOf(key);
+    const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : findKeyWeakness(key);
     if (fault !== undefined)
       throw reject(caLabel === undefined ? fault : `${caLabel} is not accepted: ${fault}`);
     if (rules.denied.size === 0) continue;
@@ -54,11 +54,11 @@ export function verifyCertificate(
     if (rules.denied.has(keyFingerprintOf(key))) throw deny(caLabel ? `the key of ${caLabel}` : 'its key');
   }
   if (leaf.ca) throw reject('it is a CA certificate');
-  const identity = identityIn(leaf, rules);
+  const identity = requireIdentity(leaf, rules);
   if (identity.cluster !== rules.cluster) {
     throw reject(`it belongs to the cluster ${identity.cluster}, not ${rules.cluster}`);
   }
-  if (rules.denied.has(uriOf(identity))) throw deny(uriOf(identity));
+  if (rules.denied.has(identityUri(identity))) throw deny(identityUri(identity));
   if (identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
     throw reject(
       'a user certificate must not be usable by a server: its extended key usage must be clientAuth without serverAuth',
@@ -75,25 +75,25 @@ function isUnsentRoot(ca: X509Certificate, { presented }: Chain): boolean {
   return isSelfIssued(ca) && !presented.some((one) => one.fingerprint256 === ca.fingerprint256);
 }
 
-const untrusted = 'its CA is not trusted here';
-const incomplete = `${untrusted}, or an intermediate CA is missing from its chain`;
+const untrustedMessage = 'its CA is not trusted here';
+const incompleteChainMessage = `${untrustedMessage}, or an intermediate CA is missing from its chain`;
 /** Descriptions of OpenSSL's chain verification errors. */
-const chainFaults: Readonly<Record<string, string>> = {
+const chainErrorMessages: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'the certificate or its CA has expired',
   CERT_NOT_YET_VALID: 'it is not valid yet, by the clock of this machine',
   INVALID_PURPOSE: 'its key usage does not allow this TLS role (client or server)',
-  DEPTH_ZERO_SELF_SIGNED_CERT: untrusted,
-  SELF_SIGNED_CERT_IN_CHAIN: untrusted,
-  UNABLE_TO_GET_ISSUER_CERT: untrusted,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: incomplete,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: incomplete,
-  CERT_SIGNATURE_FAILURE: `${untrusted}: the trusted CA of that name has another key`,
+  DEPTH_ZERO_SELF_SIGNED_CERT: untrustedMessage,
+  SELF_SIGNED_CERT_IN_CHAIN: untrustedMessage,
+  UNABLE_TO_GET_ISSUER_CERT: untrustedMessage,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: incompleteChainMessage,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: incompleteChainMessage,
+  CERT_SIGNATURE_FAILURE: `${untrustedMessage}: the trusted CA of that name has another key`,
   UNSPECIFIED: 'OpenSSL rejects its chain, for example for a name constraint: openssl verify gives the cause',
 };
 
 /** Describes an OpenSSL verification error, for the `rule` argument of `certificateRejection`. */
-export function chainFaultOf(code: string): string {
-  return chainFaults[code] ?? code.toLowerCase().replaceAll('_', ' ');
+export function describeChainError(code: string): string {
+  return chainErrorMessages[code] ?? code.toLowerCase().replaceAll('_', ' ');
 }
 
 /** The error for a rejected certificate. `certificate` is `undefined` if none was presented. */
@@ -135,8 +135,8 @@ function publicKeyOf(certificate: X509Certificate): KeyObject | undefined {
   }
 }
 
-function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): Identity {
-  const { uris, hosts } = subjectNamesOf(leaf);
+function requireIdentity(leaf: X509Certificate, { cluster, names }: IdentityRules): Identity {
+  const { uris, hosts } = parseSubjectNames(leaf);
   const kvorumUris = uris.filter((uri) => uri.toLowerCase().startsWith(identityScheme));
   if (kvorumUris.length > 1) {
     throw certificateRejection(
@@ -146,14 +146,14 @@ function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): I
   }
   const [uri] = kvorumUris;
   if (uri !== undefined) {
-    const identity = identityOfUri(uri);
+    const identity = parseIdentityUri(uri);
     if (identity === undefined)
       throw certificateRejection(leaf, `${sanitize(uri)} names neither a node nor a user`);
     return identity;
   }
   const mapped = new Set(hosts.flatMap((host) => names.get(host) ?? []));
   const [path] = mapped;
-  const identity = path === undefined ? undefined : identityAt(cluster, path);
+  const identity = path === undefined ? undefined : parseIdentityPath(cluster, path);
   if (identity !== undefined && mapped.size === 1) return identity;
   throw certificateRejection(
     leaf,
@@ -164,7 +164,7 @@ function identityIn(leaf: X509Certificate, { cluster, names }: IdentityRules): I
 }
 
 /** Why the key is unacceptable; `undefined` if it is strong enough. */
-export function weaknessOf(key: KeyObject): string | undefined {
+export function findKeyWeakness(key: KeyObject): string | undefined {
   const { asymmetricKeyType: kind = 'unknown', asymmetricKeyDetails: details } = key;
   if (kind.startsWith('ed')) return undefined;
   if (kind === 'ec')

@@ -2,8 +2,8 @@
 // exposes them as text in which one name could spoof another.
 
 import type { X509Certificate } from 'node:crypto';
-import { elementsOf, objectId, tags, type Element } from './der.js';
-import { addressOf } from './hosts.js';
+import { parseElements, objectId, tags, type Element } from './der.js';
+import { formatIpAddress } from './hosts.js';
 
 export const extensionIds = {
   subjectKeyId: '2.5.29.14',
@@ -32,16 +32,16 @@ export interface SubjectNames {
 }
 
 /** The subject alternative names, read from the DER bytes. Throws `IDENTITY` if they are malformed. */
-export function subjectNamesOf(certificate: X509Certificate): SubjectNames {
-  const names = extensionOf(certificate, extensionIds.subjectNames);
-  const all = names === undefined ? [] : elementsOf(elementsOf(names)[0]?.content ?? names);
+export function parseSubjectNames(certificate: X509Certificate): SubjectNames {
+  const names = findExtension(certificate, extensionIds.subjectNames);
+  const all = names === undefined ? [] : parseElements(parseElements(names)[0]?.content ?? names);
   const textsOf = (tag: number): string[] =>
     all.filter((one) => one.tag === tag).map(({ content }) => Buffer.from(content).toString('latin1'));
   return {
     uris: textsOf(nameTags.uri),
     hosts: textsOf(nameTags.dns).map((host) => host.toLowerCase()),
     addresses: all.flatMap(({ tag, content }) =>
-      tag === nameTags.address ? (addressOf(content) ?? []) : [],
+      tag === nameTags.address ? (formatIpAddress(content) ?? []) : [],
     ),
   };
 }
@@ -49,8 +49,8 @@ export function subjectNamesOf(certificate: X509Certificate): SubjectNames {
 /**
  * The subject's exact encoding. Certificates issued by this CA must repeat it byte for byte as their issuer.
  */
-export function subjectBytesOf(certificate: X509Certificate): Uint8Array {
-  const fields = fieldsOf(certificate);
+export function rawSubject(certificate: X509Certificate): Uint8Array {
+  const fields = parseTbsFields(certificate);
   // The subject follows version, serial number, algorithm, issuer and validity. Version 1 omits the version
   // field.
   const at = fields[0]?.tag === fieldTags.version ? 5 : 4;
@@ -64,26 +64,26 @@ export interface Extension {
   readonly value: Uint8Array | undefined;
 }
 
-export function extensionsOf(certificate: X509Certificate): Extension[] {
-  const list = fieldsOf(certificate).find(({ tag }) => tag === fieldTags.extensions);
+export function parseExtensions(certificate: X509Certificate): Extension[] {
+  const list = parseTbsFields(certificate).find(({ tag }) => tag === fieldTags.extensions);
   const extensions =
-    list === undefined ? [] : elementsOf(elementsOf(list.content)[0]?.content ?? list.content);
+    list === undefined ? [] : parseElements(parseElements(list.content)[0]?.content ?? list.content);
   return extensions.map(({ content }) => {
-    const [name, ...rest] = elementsOf(content);
+    const [name, ...rest] = parseElements(content);
     const isCritical = rest.some((one) => one.tag === tags.boolean && one.content[0] !== 0);
     return { id: name?.bytes ?? new Uint8Array(), isCritical, value: rest.at(-1)?.content };
   });
 }
 
 /** The content of an extension. */
-export function extensionOf(certificate: X509Certificate, id: string): Uint8Array | undefined {
+export function findExtension(certificate: X509Certificate, id: string): Uint8Array | undefined {
   const wanted = Buffer.from(objectId(id));
-  return extensionsOf(certificate).find((one) => wanted.equals(one.id))?.value;
+  return parseExtensions(certificate).find((one) => wanted.equals(one.id))?.value;
 }
 
-function fieldsOf({ raw }: X509Certificate): Element[] {
-  const whole = elementsOf(raw)[0]?.content ?? raw;
-  return elementsOf(elementsOf(whole)[0]?.content ?? whole);
+function parseTbsFields({ raw }: X509Certificate): Element[] {
+  const whole = parseElements(raw)[0]?.content ?? raw;
+  return parseElements(parseElements(whole)[0]?.content ?? whole);
 }
 
 /** Whether `ca` issued the certificate, by both name and signature. */
@@ -103,7 +103,7 @@ export function isSelfIssued(certificate: X509Certificate): boolean {
  * no extensions.
  */
 export function isCaCertificate(certificate: X509Certificate): boolean {
-  return certificate.ca || (isSelfIssued(certificate) && fieldsOf(certificate)[0]?.tag !== fieldTags.version);
+  return certificate.ca || (isSelfIssued(certificate) && parseTbsFields(certificate)[0]?.tag !== fieldTags.version);
 }
 
 /** The expiry in Unix milliseconds. */

@@ -15,11 +15,11 @@ export interface ChaosNode {
    * The directory where the node records the synced offsets of its WAL. Torn-tail faults use them to damage
    * only unsynced bytes.
    */
-  readonly chaosFolder: string;
+  readonly syncLogDirectory: string;
 }
 
 /** How a member leaves: its machine is lost and replaced, or it is removed and a new member is added. */
-export type Departure = 'lost' | 'removed';
+export type RemovalKind = 'lost' | 'removed';
 
 /** Controls the node processes. */
 export interface NodeControl {
@@ -40,7 +40,7 @@ export interface NodeControl {
    */
   renewCertificates(rotatesCa: boolean, pauseMs: number, signal: AbortSignal): Promise<string | undefined>;
   /** Removes the member or destroys its machine, and deletes its data. Resolves when that is done. */
-  removeNode(nodeId: string, departure: Departure): Promise<void>;
+  removeNode(nodeId: string, departure: RemovalKind): Promise<void>;
   /** Starts a new node in place of one that left. Resolves when it is a voter. */
   join(nodeId: string): Promise<void>;
   /** The nodes that left and are not voters again yet. */
@@ -51,7 +51,7 @@ export interface NodeControl {
    * Stops all nodes and takes an offline backup of the most up-to-date of `nodeIds`. Returns that node and
    * the backup's last revision.
    */
-  rescue(nodeIds: readonly string[]): Promise<{ readonly nodeId: string; readonly revision: number }>;
+  backUpNewestNode(nodeIds: readonly string[]): Promise<{ readonly nodeId: string; readonly revision: number }>;
   /** Stops all nodes and deletes their data. */
   destroyAll(): Promise<void>;
   /** Restarts all nodes from the last backup. Resolves when all of them are voters. */
@@ -63,11 +63,11 @@ export interface NodeControl {
 export interface MirrorResult {
   readonly keys: number;
   /** Keys that differ between the two clusters. */
-  readonly different: readonly string[];
+  readonly differingKeys: readonly string[];
   /** The number of times that the mirror could not resume and needed a full copy. */
-  readonly timesAnew: number;
+  readonly fullCopyCount: number;
   /** Why the switchover failed. If set, nothing was compared. */
-  readonly trouble?: string;
+  readonly failure?: string;
 }
 
 export interface MirrorControl {
@@ -87,7 +87,7 @@ export type NodeFailure = Pick<EventOf<'nodeFailed'>, 'code' | 'isOutOfSpace'>;
 /** A node process exited without being asked to. */
 export interface UnexpectedExit {
   readonly nodeId: string;
-  readonly how: string;
+  readonly exitDescription: string;
   /** The node's last log line, for display only. */
   readonly lastLine: string;
   /** The failure that the node reported. Absent if it exited before it could report one. */
@@ -102,9 +102,9 @@ export interface DetectedCorruption {
 
 export interface LoadExit {
   /** True if the process exited by itself with code 0. */
-  readonly isOrdinary: boolean;
+  readonly isCleanExit: boolean;
   /** `code 1`, `SIGKILL`, or why it could not be started. */
-  readonly how: string;
+  readonly exitDescription: string;
 }
 
 /** One load process. */

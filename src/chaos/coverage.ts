@@ -2,14 +2,14 @@
 // required minimums follow from the run's duration and its plan (the schedule of faults). This file checks no
 // guarantee and has no side effects.
 
-import { statsOf, type ChaosStats } from './report/stats.js';
+import { computeStats, type ChaosStats } from './report/stats.js';
 import {
   analyzeLeadership,
   type LeaderChange,
   type LeaderGap,
   type LeadershipAnalysis,
 } from './leadership.js';
-import { Obstacles } from './fault-attribution.js';
+import { Outages } from './fault-attribution.js';
 import { faultKinds, type PlannedFault } from './plan.js';
 import { operationsPerSecond, type ChaosEvidence } from './run.js';
 import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from './format.js';
@@ -61,32 +61,32 @@ const faultsShareMin = 1 / 2;
  */
 const changesShareMin = 1 / 4;
 
-export function coverageOf(evidence: ChaosEvidence): Coverage {
-  const stats = statsOf(evidence);
+export function computeCoverage(evidence: ChaosEvidence): Coverage {
+  const stats = computeStats(evidence);
   const leadership = analyzeLeadership(evidence);
   const { changes, gaps, ledShare } = leadership;
-  const measures = measuresOf(evidence, stats, changes.length);
+  const measures = computeMeasures(evidence, stats, changes.length);
   const missed = measures.filter(({ found, least }) => found < least);
   return {
     isEnough: missed.length === 0,
     words:
       missed.length === 0
-        ? describeEnough(stats, leadership)
+        ? describeSufficientRun(stats, leadership)
         : describeShortfall(missed, stats, leadership, evidence),
     measures,
     ledShare: Math.round(ledShare * 1_000) / 1_000,
     gaps,
     leaderChanges: changes,
-    unexplainedLeaderChanges: unexplainedOf(leadership).length,
-    nodes: nodesOf(evidence),
+    unexplainedLeaderChanges: unexplainedChanges(leadership).length,
+    nodes: computeNodeCoverage(evidence),
   };
 }
 
-function unexplainedOf({ changes }: LeadershipAnalysis): readonly LeaderChange[] {
+function unexplainedChanges({ changes }: LeadershipAnalysis): readonly LeaderChange[] {
   return changes.filter(({ faults }) => faults.length === 0);
 }
 
-function measuresOf(
+function computeMeasures(
   { plan, loadFromNs, loadToNs }: ChaosEvidence,
   stats: ChaosStats,
   changes: number,
@@ -111,15 +111,15 @@ function measuresOf(
 
 // ---- descriptions
 
-function describeEnough(stats: ChaosStats, leadership: LeadershipAnalysis): string {
+function describeSufficientRun(stats: ChaosStats, leadership: LeadershipAnalysis): string {
   const writes = formatCount(stats.acknowledgedWrites, 'write');
   const reads = formatCount(stats.acknowledgedReads, 'read');
-  return `Coverage is sufficient: ${writes} and ${reads} acknowledged, ${describeChanges(leadership)}.`;
+  return `Coverage is sufficient: ${writes} and ${reads} acknowledged, ${describeLeaderChanges(leadership)}.`;
 }
 
-function describeChanges(leadership: LeadershipAnalysis): string {
+function describeLeaderChanges(leadership: LeadershipAnalysis): string {
   const count = leadership.changes.length;
-  const unexplained = unexplainedOf(leadership).length;
+  const unexplained = unexplainedChanges(leadership).length;
   const changes = formatCount(count, 'leader change');
   if (count === 0) return changes;
   if (unexplained === 0) return `${changes}, ${count === 1 ? '' : 'each '}explained by a fault`;
@@ -148,16 +148,16 @@ function describeShortfall(
 /** A node that is unresponsive for less than this time has only sent one status response late. */
 const silentMsMin = 1_000;
 
-function nodesOf(evidence: ChaosEvidence): NodeCoverage[] {
+function computeNodeCoverage(evidence: ChaosEvidence): NodeCoverage[] {
   const { faults, loadFromNs, loadToNs } = evidence;
-  const obstacles = new Obstacles(evidence);
+  const outages = new Outages(evidence);
   const done = faults.filter((fault) => fault.done === 'done');
-  return obstacles.nodes.map((id) => {
+  return outages.nodes.map((id) => {
     const own = done.filter(
       ({ nodes, pairs }) => nodes.includes(id) || pairs.some((pair) => pair.includes(id)),
     );
-    const { heldNs, freeNs } = obstacles.silence(id, loadFromNs, loadToNs);
-    const [heldMs, silentMs] = [heldNs, freeNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
+    const { duringFaultNs, outsideFaultNs } = outages.unresponsiveTime(id, loadFromNs, loadToNs);
+    const [heldMs, silentMs] = [duringFaultNs, outsideFaultNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
     const notes: string[] = [];
     if (own.length === 0) {
       notes.push(`none of ${formatCount(done.length, 'fault')} hit this node (targets are chosen at random)`);

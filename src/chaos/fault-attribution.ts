@@ -8,17 +8,17 @@ import type { NodePhase } from './observer.js';
 import { faultKinds, type FaultName } from './plan.js';
 import type { ChaosEvidence } from './run.js';
 
-interface Obstacle {
+interface Outage {
   readonly fault: FaultRecord;
   /** The affected node, or the two ends of the affected link. */
-  readonly on: readonly [node: string, other?: string];
+  readonly target: readonly [node: string, other?: string];
   readonly fromNs: number;
   /** When the effect ended. For a node, this is when it was first seen participating again. */
   readonly untilNs: number;
 }
 
 /** These faults only delay messages. They can depose a leader, but do not prevent a node from leading. */
-const delays: ReadonlySet<FaultName> = new Set(['slow', 'lossy']);
+const delayOnlyFaults: ReadonlySet<FaultName> = new Set(['slow', 'lossy']);
 
 /** The observer polls every node within this time. */
 const pollNs = 1e9;
@@ -26,11 +26,11 @@ const pollNs = 1e9;
 /** A node in any other state does not vote or does not respond. */
 const participatingStates: ReadonlySet<string> = new Set(['leader', 'follower', 'candidate', 'precandidate']);
 
-export class Obstacles {
+export class Outages {
   readonly nodes: readonly string[];
   private readonly size: number;
   private readonly phases = new Map<string, NodePhase[]>();
-  private readonly obstacles: readonly Obstacle[];
+  private readonly outages: readonly Outage[];
 
   constructor({ faults, phases, plan }: Pick<ChaosEvidence, 'faults' | 'phases' | 'plan'>) {
     this.size = plan.nodes;
@@ -40,41 +40,41 @@ export class Obstacles {
       this.phases.set(phase.node, own);
     }
     this.nodes = [...this.phases.keys()].sort();
-    this.obstacles = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.obstaclesOf(fault));
+    this.outages = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.outagesCausedBy(fault));
   }
 
   /** Selects the obstacles that overlap the period, for point-in-time queries. */
-  within(fromNs: number, toNs: number): ObstacleWindow {
-    const near = this.obstacles.filter((obstacle) => obstacle.fromNs <= toNs && obstacle.untilNs >= fromNs);
-    return new ObstacleWindow(near, this.nodes, this.size);
+  within(fromNs: number, toNs: number): OutageWindow {
+    const near = this.outages.filter((obstacle) => obstacle.fromNs <= toNs && obstacle.untilNs >= fromNs);
+    return new OutageWindow(near, this.nodes, this.size);
   }
 
   /**
-   * How long the node did not respond in the period: during a fault on it (`heldNs`) and otherwise
-   * (`freeNs`).
+   * How long the node did not respond in the period: during a fault on it (`duringFaultNs`) and otherwise
+   * (`outsideFaultNs`).
    */
-  silence(node: string, fromNs: number, toNs: number): { readonly heldNs: number; readonly freeNs: number } {
-    const own = this.obstacles.filter(({ on }) => on[0] === node && on.length === 1);
-    let [heldNs, freeNs] = [0, 0];
+  unresponsiveTime(node: string, fromNs: number, toNs: number): { readonly duringFaultNs: number; readonly outsideFaultNs: number } {
+    const own = this.outages.filter(({ target }) => target[0] === node && target.length === 1);
+    let [duringFaultNs, outsideFaultNs] = [0, 0];
     for (const phase of this.phases.get(node) ?? []) {
       const [from, to] = [Math.max(phase.fromNs, fromNs), Math.min(phase.toNs, toNs)];
-      if (phase.condition !== 'down' || to <= from) continue;
+      if (phase.state !== 'down' || to <= from) continue;
       const isHeld = own.some((obstacle) => obstacle.fromNs <= to && obstacle.untilNs >= from);
-      if (isHeld) heldNs += to - from;
-      else freeNs += to - from;
+      if (isHeld) duringFaultNs += to - from;
+      else outsideFaultNs += to - from;
     }
-    return { heldNs, freeNs };
+    return { duringFaultNs, outsideFaultNs };
   }
 
-  private obstaclesOf(fault: FaultRecord): Obstacle[] {
+  private outagesCausedBy(fault: FaultRecord): Outage[] {
     const { fromNs, toNs, nodes, pairs } = fault;
     const { group } = faultKinds[fault.kind];
     switch (group) {
       case 'process':
       case 'disk':
-        return nodes.map((node) => ({ fault, on: [node], fromNs, untilNs: this.recoveredAt(node, toNs) }));
+        return nodes.map((node) => ({ fault, target: [node], fromNs, untilNs: this.recoveredAt(node, toNs) }));
       case 'network':
-        return pairs.map((on) => ({ fault, on, fromNs, untilNs: toNs }));
+        return pairs.map((target) => ({ fault, target, fromNs, untilNs: toNs }));
       case 'clients':
         return [];
       default:
@@ -84,23 +84,23 @@ export class Obstacles {
 
   /** When the node was first seen participating after `afterNs`, or `Infinity`. */
   private recoveredAt(node: string, afterNs: number): number {
-    const back = this.phases.get(node)?.find(({ condition, fromNs, toNs }) => {
+    const back = this.phases.get(node)?.find(({ state, fromNs, toNs }) => {
       // A phase that began before the fault is recorded as lasting until the next poll, so it does not show
       // that the node has recovered.
-      return participatingStates.has(condition) && (fromNs >= afterNs || toNs > afterNs + pollNs);
+      return participatingStates.has(state) && (fromNs >= afterNs || toNs > afterNs + pollNs);
     });
     return back === undefined ? Infinity : Math.max(afterNs, back.fromNs);
   }
 }
 
 /** The obstacles of one period, queried by point in time. */
-export class ObstacleWindow {
-  private readonly obstacles: readonly Obstacle[];
+export class OutageWindow {
+  private readonly outages: readonly Outage[];
   private readonly nodes: readonly string[];
   private readonly size: number;
 
-  constructor(obstacles: readonly Obstacle[], nodes: readonly string[], size: number) {
-    this.obstacles = obstacles;
+  constructor(obstacles: readonly Outage[], nodes: readonly string[], size: number) {
+    this.outages = obstacles;
     this.nodes = nodes;
     this.size = size;
   }
@@ -109,7 +109,7 @@ export class ObstacleWindow {
    * The times in the period at which an obstacle began or ended, ascending, including the period's bounds.
    */
   boundaries(fromNs: number, toNs: number): number[] {
-    const all = this.obstacles.flatMap((obstacle) => [obstacle.fromNs, obstacle.untilNs]);
+    const all = this.outages.flatMap((obstacle) => [obstacle.fromNs, obstacle.untilNs]);
     const inside = all.filter((ns) => ns > fromNs && ns < toNs);
     return [fromNs, ...new Set(inside.sort((a, b) => a - b)), toNs];
   }
@@ -119,23 +119,23 @@ export class ObstacleWindow {
    * end.
    */
   blocking(node: string, atNs: number, afterNs = 0): readonly FaultRecord[] {
-    const active = this.obstacles.filter(
+    const active = this.outages.filter(
       ({ fromNs, untilNs }) => fromNs <= atNs && atNs <= untilNs + afterNs,
     );
-    const ofNode = active.filter(({ on }) => on.length === 1 && on[0] === node);
-    if (ofNode.length > 0) return distinct(ofNode);
+    const ofNode = active.filter(({ target }) => target.length === 1 && target[0] === node);
+    if (ofNode.length > 0) return distinctFaults(ofNode);
     const others = this.nodes.filter((other) => other !== node);
-    const between = (other: string): Obstacle[] =>
-      active.filter(({ on }) => on.includes(other) && (on.length === 1 || on.includes(node)));
+    const between = (other: string): Outage[] =>
+      active.filter(({ target }) => target.includes(other) && (target.length === 1 || target.includes(node)));
     const lost = others.filter((other) => between(other).length > 0);
     const majority = Math.floor(this.size / 2) + 1;
-    return this.size - lost.length >= majority ? [] : distinct(lost.flatMap(between));
+    return this.size - lost.length >= majority ? [] : distinctFaults(lost.flatMap(between));
   }
 
   /** The faults that prevented every node from leading at `atNs`. Empty if some node could have led. */
   blockingAll(atNs: number): readonly FaultRecord[] {
-    const cuts = new ObstacleWindow(
-      this.obstacles.filter(({ fault }) => !delays.has(fault.kind)),
+    const cuts = new OutageWindow(
+      this.outages.filter(({ fault }) => !delayOnlyFaults.has(fault.kind)),
       this.nodes,
       this.size,
     );
@@ -144,6 +144,6 @@ export class ObstacleWindow {
   }
 }
 
-function distinct(obstacles: readonly Obstacle[]): FaultRecord[] {
+function distinctFaults(obstacles: readonly Outage[]): FaultRecord[] {
   return [...new Set(obstacles.map(({ fault }) => fault))];
 }

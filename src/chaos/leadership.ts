@@ -4,7 +4,7 @@
 
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';
-import { Obstacles } from './fault-attribution.js';
+import { Outages } from './fault-attribution.js';
 import type { Leadership } from './observer.js';
 import type { ChaosEvidence } from './run.js';
 import { formatDuration } from './format.js';
@@ -41,46 +41,46 @@ export interface LeadershipAnalysis {
  * A follower that missed a heartbeat because of a fault starts an election within this time, even if the
  * fault has ended.
  */
-const aftermathNs = defaultRaftConfig.electionTimeoutMsMax * 1e6;
+const faultAftermathNs = defaultRaftConfig.electionTimeoutMsMax * 1e6;
 /** Shorter gaps are a normal election, or fall between two status polls. */
 const gapNsMin = defaultRaftConfig.electionTimeoutMsMin * 1e6;
 /** A warning that the leader reported within this time before losing leadership may be the cause. */
-const beforeNs = 5e9;
+const warningLookbackNs = 5e9;
 
-type Observations = Pick<ChaosEvidence, 'warnings'> & { readonly obstacles: Obstacles };
+type Observations = Pick<ChaosEvidence, 'warnings'> & { readonly outages: Outages };
 
 export function analyzeLeadership(evidence: ChaosEvidence): LeadershipAnalysis {
   const { leaderships, warnings, loss, loadFromNs, loadToNs } = evidence;
-  const observations = { warnings, obstacles: new Obstacles(evidence) };
+  const observations = { warnings, outages: new Outages(evidence) };
   // A restored cluster resumes from the backup's term, so its terms are ordered separately.
   const incarnationOf = ({ fromNs }: Leadership): number => (fromNs > (loss?.lostNs ?? Infinity) ? 2 : 1);
   const byTerm = [...leaderships].sort((a, b) => incarnationOf(a) - incarnationOf(b) || a.term - b.term);
-  const changes = byTerm.slice(1).map((next, i) => changeOf(byTerm[i] ?? next, next, observations));
+  const changes = byTerm.slice(1).map((next, i) => explainLeaderChange(byTerm[i] ?? next, next, observations));
   const holes = leaderlessPeriods(byTerm, loadFromNs, loadToNs);
-  const withoutNs = holes.reduce((sum, [from, to]) => sum + to - from, 0);
+  const leaderlessNs = holes.reduce((sum, [from, to]) => sum + to - from, 0);
   return {
-    ledShare: 1 - withoutNs / Math.max(1, loadToNs - loadFromNs),
+    ledShare: 1 - leaderlessNs / Math.max(1, loadToNs - loadFromNs),
     changes,
     gaps: holes
       .filter(([from, to]) => to - from >= gapNsMin)
       .map(([from, to]) => ({
         fromNs: from,
         toNs: to,
-        reason: reasonOfGap(from, to, changes, observations),
+        reason: explainGap(from, to, changes, observations),
       })),
   };
 }
 
-function changeOf(last: Leadership, next: Leadership, observations: Observations): LeaderChange {
+function explainLeaderChange(last: Leadership, next: Leadership, observations: Observations): LeaderChange {
   const lostNs = Math.min(last.lostNs ?? Infinity, next.fromNs);
   const ledNs = Math.min(last.toNs, lostNs);
-  const window = observations.obstacles.within(ledNs - aftermathNs, lostNs);
+  const window = observations.outages.within(ledNs - faultAftermathNs, lostNs);
   const faults = window
     .boundaries(ledNs, lostNs)
-    .map((atNs) => window.blocking(last.node, atNs, aftermathNs))
+    .map((atNs) => window.blocking(last.node, atNs, faultAftermathNs))
     .find((found) => found.length > 0);
   const nodeStatus = (): string =>
-    describeNode(last.node, Math.max(last.fromNs, ledNs - beforeNs), lostNs, observations);
+    describeNode(last.node, Math.max(last.fromNs, ledNs - warningLookbackNs), lostNs, observations);
   const reason =
     faults === undefined ? `no fault was active on ${last.node}; ${nodeStatus()}` : describeFaults(faults);
   return {
@@ -110,13 +110,13 @@ function leaderlessPeriods(
   return holes.filter(([from, to]) => to > from);
 }
 
-function reasonOfGap(
+function explainGap(
   fromNs: number,
   toNs: number,
   changes: readonly LeaderChange[],
-  { warnings, obstacles }: Observations,
+  { warnings, outages }: Observations,
 ): string {
-  const window = obstacles.within(fromNs, toNs);
+  const window = outages.within(fromNs, toNs);
   const boundaries = window.boundaries(fromNs, toNs);
   const blocking = new Set<FaultRecord>();
   let blockedNs = 0;
@@ -135,7 +135,7 @@ function reasonOfGap(
   const change = changes.find(({ atNs }) => atNs >= toNs);
   if (blockedNs === 0 && change !== undefined) reasons.push(`the leader was lost: ${change.reason}`);
   // A gap no longer than a normal election needs no further explanation.
-  if (toNs - fromNs - blockedNs > aftermathNs) {
+  if (toNs - fromNs - blockedNs > faultAftermathNs) {
     const description = longestWarning(warnings, fromNs, toNs);
     if (description !== undefined) reasons.push(description);
   }
@@ -147,12 +147,12 @@ function describeNode(
   node: string,
   fromNs: number,
   toNs: number,
-  { warnings, obstacles }: Observations,
+  { warnings, outages }: Observations,
 ): string {
-  const own = warnings.filter((trouble) => trouble.node === node);
+  const own = warnings.filter((warning) => warning.node === node);
   const description = longestWarning(own, fromNs, toNs);
   if (description !== undefined) return description;
-  const silentMs = obstacles.silence(node, fromNs, toNs).freeNs / 1e6;
+  const silentMs = outages.unresponsiveTime(node, fromNs, toNs).outsideFaultNs / 1e6;
   if (silentMs === 0) return 'it reported no warning';
   return `it did not respond for ${formatDuration(silentMs)}, which suggests an overloaded machine`;
 }
@@ -163,13 +163,13 @@ function longestWarning(
   fromNs: number,
   toNs: number,
 ): string | undefined {
-  let found: { readonly words: string; readonly ns: number } | undefined;
-  for (const trouble of warnings) {
-    const ns = Math.min(trouble.toNs, toNs) - Math.max(trouble.fromNs, fromNs);
+  let found: { readonly description: string; readonly ns: number } | undefined;
+  for (const warning of warnings) {
+    const ns = Math.min(warning.toNs, toNs) - Math.max(warning.fromNs, fromNs);
     if (ns < 0 || ns <= (found?.ns ?? -1)) continue;
-    found = { words: `${trouble.node} reported: ${trouble.words}`, ns };
+    found = { description: `${warning.node} reported: ${warning.message}`, ns };
   }
-  return found?.words;
+  return found?.description;
 }
 
 function describeFaults(faults: readonly FaultRecord[]): string {

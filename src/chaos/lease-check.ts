@@ -18,7 +18,7 @@ export interface LeaseRecord {
   /** The outcome of writing its keys. They are read only if the write was acknowledged. */
   readonly written: HistoryOutcome['st'];
   /** `isAlive`: the holder still considered the lease alive after the response arrived. */
-  readonly looks: readonly { readonly found: number; readonly isAlive: boolean }[];
+  readonly reads: readonly { readonly found: number; readonly isAlive: boolean }[];
   /** True if the cluster acknowledged the revocation. Otherwise the lease counts as abandoned. */
   readonly revoked: boolean;
   /** The key count after the revocation. This and `deletion` are absent if the read failed. */
@@ -35,7 +35,7 @@ export interface LeaseCheckResult {
   readonly revoked: number;
   readonly abandoned: number;
   /** The number of reads made while a lease was alive. Each of them must find all keys of the lease. */
-  readonly looks: number;
+  readonly reads: number;
   /** The number of deletions whose atomicity was checked in the store's history. */
   readonly deletions: number;
 }
@@ -50,34 +50,34 @@ export function checkLeaseRecords(
   return {
     problems: [
       ...written.flatMap((record) =>
-        problemsOf(record).map((description) => `lease ${record.name} ${description}`),
+        findLeaseProblems(record).map((description) => `lease ${record.name} ${description}`),
       ),
       ...left.map((key) => `${key} still exists although its lease is no longer renewed`),
     ],
     revoked,
     abandoned: written.length - revoked,
-    looks: written.flatMap(({ looks }) => looks).filter(({ isAlive }) => isAlive).length,
+    reads: written.flatMap(({ reads }) => reads).filter(({ isAlive }) => isAlive).length,
     deletions: written.filter(({ deletion }) => deletion !== undefined).length,
   };
 }
 
 /** Lower and upper bounds on the number of revisions that these records created. */
 export function leaseRevisionBounds(records: readonly LeaseRecord[]): {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
 } {
-  let [least, most] = [0, 0];
+  let [min, max] = [0, 0];
   for (const { written, revoked } of records) {
     // One revision writes the keys and one deletes them. The deletion may still be pending.
-    if (written === 'ok') least += revoked ? 2 : 1;
-    if (written !== 'fail') most += 2;
+    if (written === 'ok') min += revoked ? 2 : 1;
+    if (written !== 'fail') max += 2;
   }
-  return { least, most };
+  return { min, max };
 }
 
-function problemsOf({ looks, afterRevoke = 0, deletion }: LeaseRecord): string[] {
+function findLeaseProblems({ reads, afterRevoke = 0, deletion }: LeaseRecord): string[] {
   const problems: string[] = [];
-  for (const { found, isAlive } of looks) {
+  for (const { found, isAlive } of reads) {
     if (found === keysPerLease) continue;
     const had = `had ${found} of its ${keysPerLease} keys`;
     if (isAlive) problems.push(`${had} while its holder considered it alive`);

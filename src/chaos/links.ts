@@ -3,7 +3,7 @@
 // unaffected.
 
 import { Prng } from '../base/prng.js';
-import { freeFlow, Proxy, type Flow } from './faults/proxy.js';
+import { unimpairedFlow, Proxy, type Flow } from './faults/proxy.js';
 
 export interface LinkNode {
   readonly id: string;
@@ -43,7 +43,7 @@ export class Links {
     for (const from of dialers) {
       for (const { id, address } of nodes) {
         if (id === from) continue;
-        const proxy = new Proxy(targetOf(address), new Prng(prng.uint32()));
+        const proxy = new Proxy(parseAddress(address), new Prng(prng.uint32()));
         this.links.push({ from, to: id, proxy, address: '' });
       }
     }
@@ -94,7 +94,7 @@ export class Links {
     for (const { from, to, proxy } of this.links) {
       proxy.setRefusing([...this.rules].some((rule) => rule.refuses?.(from, to) === true));
       if (from !== anyDialer) proxy.setFlows(this.flow(from, to), this.flow(to, from));
-      else proxy.setFlows(this.mildest(to, 'arriving'), this.mildest(to, 'leaving'));
+      else proxy.setFlows(this.leastImpairedFlow(to, 'arriving'), this.leastImpairedFlow(to, 'leaving'));
     }
   }
 
@@ -102,30 +102,30 @@ export class Links {
    * The mildest of the flows between this node and the others. A shared proxy uses it because it cannot
    * identify the dialer.
    */
-  private mildest(node: string, direction: 'arriving' | 'leaving'): Flow {
+  private leastImpairedFlow(node: string, direction: 'arriving' | 'leaving'): Flow {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);
     const flows = [...others].map((other) =>
       direction === 'arriving' ? this.flow(other, node) : this.flow(node, other),
     );
-    const [first = freeFlow, ...more] = flows;
+    const [first = unimpairedFlow, ...more] = flows;
     return more.reduce(
-      (mild, flow) => (modes.indexOf(flow.mode) < modes.indexOf(mild.mode) ? flow : mild),
+      (mild, flow) => (modesBySeverity.indexOf(flow.mode) < modesBySeverity.indexOf(mild.mode) ? flow : mild),
       first,
     );
   }
 
   private flow(from: string, to: string): Flow {
-    let flow = freeFlow;
+    let flow = unimpairedFlow;
     for (const rule of this.rules) flow = combineFlows(flow, rule.flow?.(from, to) ?? {});
     return flow;
   }
 }
 
-const modes: readonly Flow['mode'][] = ['pass', 'hold', 'drop'];
+const modesBySeverity: readonly Flow['mode'][] = ['pass', 'hold', 'drop'];
 
 function combineFlows(flow: Flow, more: Partial<Flow>): Flow {
-  const mode = modes[Math.max(modes.indexOf(flow.mode), modes.indexOf(more.mode ?? 'pass'))] ?? 'pass';
+  const mode = modesBySeverity[Math.max(modesBySeverity.indexOf(flow.mode), modesBySeverity.indexOf(more.mode ?? 'pass'))] ?? 'pass';
   return {
     mode,
     delayMs: flow.delayMs + (more.delayMs ?? 0),
@@ -134,7 +134,7 @@ function combineFlows(flow: Flow, more: Partial<Flow>): Flow {
   };
 }
 
-function targetOf(address: string): { host: string; port: number } {
+function parseAddress(address: string): { host: string; port: number } {
   const colon = address.lastIndexOf(':');
   return { host: address.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(address.slice(colon + 1)) };
 }

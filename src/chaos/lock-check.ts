@@ -78,27 +78,27 @@ export function checkLockRecords(records: readonly LockRecord[]): LockCheckResul
 
 /** Lower and upper bounds on the number of revisions that these records created. */
 export function lockRevisionBounds(records: readonly LockRecord[]): {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
 } {
-  let [least, most] = [0, 0];
+  let [min, max] = [0, 0];
   for (const record of records) {
     switch (record.kind) {
       case 'held':
         // One revision creates the waiter key and one deletes it. The deletion may still be pending.
-        least += record.released ? 2 : 1;
-        most += 2 * record.tries;
+        min += record.released ? 2 : 1;
+        max += 2 * record.tries;
         break;
       case 'missed':
-        most += 2 * record.tries;
+        max += 2 * record.tries;
         break;
       case 'write':
-        least += record.out === 'ok' ? 1 : 0;
-        most += record.out === 'fail' ? 0 : 1;
+        min += record.out === 'ok' ? 1 : 0;
+        max += record.out === 'fail' ? 0 : 1;
         break;
       default:
         assertNever(record);
     }
   }
-  return { least, most };
+  return { min, max };
 }

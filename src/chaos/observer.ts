@@ -26,7 +26,7 @@ export interface NodePhase {
    * `down` (no response), a role (`leader`, `follower`, `candidate` …), or `recovering`, `catchingUp` or
    * `forming`.
    */
-  readonly condition: string;
+  readonly state: string;
   readonly term: number;
   readonly fromNs: number;
   toNs: number;
@@ -45,7 +45,7 @@ export interface Leadership {
 /** A warning in a node's status, and the period in which it was reported. */
 export interface NodeWarning {
   readonly node: string;
-  readonly words: string;
+  readonly message: string;
   readonly fromNs: number;
   toNs: number;
 }
@@ -75,7 +75,7 @@ export class Observer {
   private readonly latestWarnings = new Map<string, NodeWarning>();
   private readonly hashes = new Map<number, { readonly hash: string; readonly node: string }>();
   private readonly stopping = new AbortController();
-  private watching: Promise<unknown> = Promise.resolve();
+  private polling: Promise<unknown> = Promise.resolve();
 
   constructor(nodes: readonly ObservedNode[], tls: TlsOptions | undefined, clock: RunClock) {
     this.nodes = nodes;
@@ -91,13 +91,13 @@ export class Observer {
       const client = await connect({ endpoints: [address], tls, endpointsOnly: true, lazy: true, limits });
       this.clients.set(id, client);
     }
-    this.watching = Promise.all(this.nodes.map(({ id }) => this.watch(id)));
+    this.polling = Promise.all(this.nodes.map(({ id }) => this.watch(id)));
   }
 
   async stop(): Promise<void> {
     this.stopping.abort();
     await Promise.all([...this.clients.values()].map((client) => client.close()));
-    await this.watching;
+    await this.polling;
   }
 
   /** The reachable node that claims leadership in the highest term. */
@@ -118,9 +118,9 @@ export class Observer {
   leaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
     if (this.stopping.signal.aborted) return;
     const nowNs = this.clock.nowNs();
-    if (leaderId !== nodeId) this.noteLoss(nodeId, nowNs);
+    if (leaderId !== nodeId) this.recordLeaderLoss(nodeId, nowNs);
     else if (!this.leaderships.some((known) => known.term === term && known.node === nodeId)) {
-      this.noteLeader(nodeId, term, nowNs);
+      this.recordLeader(nodeId, term, nowNs);
     }
   }
 
@@ -157,7 +157,7 @@ export class Observer {
       if (signal.aborted) return;
       this.latest.set(nodeId, report);
       this.latestRequestedNs.set(nodeId, requestedNs);
-      this.note(nodeId, report);
+      this.recordReport(nodeId, report);
       await pause(intervalMs, signal);
     }
   }
@@ -173,16 +173,16 @@ export class Observer {
     }
   }
 
-  private note(nodeId: string, report: NodeReport): void {
+  private recordReport(nodeId: string, report: NodeReport): void {
     const nowNs = this.clock.nowNs();
     const { reachable, role, state, term = 0 } = report;
     const condition = !reachable ? 'down' : state === 'running' ? (role ?? 'down') : (state ?? 'down');
     const latest = this.latestPhases.get(nodeId);
-    if (latest?.condition === condition && (latest.term === term || !reachable)) {
+    if (latest?.state === condition && (latest.term === term || !reachable)) {
       latest.toNs = nowNs;
     } else if (this.phases.length < phasesMax) {
       if (latest !== undefined) latest.toNs = nowNs;
-      const phase = { node: nodeId, condition, term, fromNs: nowNs, toNs: nowNs };
+      const phase = { node: nodeId, state: condition, term, fromNs: nowNs, toNs: nowNs };
       this.phases.push(phase);
       this.latestPhases.set(nodeId, phase);
     }
@@ -190,13 +190,13 @@ export class Observer {
       this.latestWarnings.delete(nodeId);
       return;
     }
-    if (role === 'leader') this.noteLeader(nodeId, term, nowNs);
-    else this.noteLoss(nodeId, nowNs);
-    this.noteWarning(nodeId, report.trouble ?? '', nowNs);
-    this.noteHash(nodeId, report);
+    if (role === 'leader') this.recordLeader(nodeId, term, nowNs);
+    else this.recordLeaderLoss(nodeId, nowNs);
+    this.recordWarning(nodeId, report.trouble ?? '', nowNs);
+    this.recordHash(nodeId, report);
   }
 
-  private noteLeader(node: string, term: number, nowNs: number): void {
+  private recordLeader(node: string, term: number, nowNs: number): void {
     const known = this.leaderships.find((leadership) => leadership.term === term);
     if (known?.node === node) {
       known.toNs = nowNs;
@@ -206,29 +206,29 @@ export class Observer {
       this.addProblem(`${known.node} and ${node} both lead in term ${term}`);
       return;
     }
-    this.noteLoss(node, nowNs);
+    this.recordLeaderLoss(node, nowNs);
     this.leaderships.push({ term, node, fromNs: nowNs, toNs: nowNs });
   }
 
   /** Ends the node's last recorded leadership. */
-  private noteLoss(node: string, nowNs: number): void {
+  private recordLeaderLoss(node: string, nowNs: number): void {
     const last = this.leaderships.findLast((leadership) => leadership.node === node);
     if (last !== undefined) last.lostNs ??= nowNs;
   }
 
-  private noteWarning(node: string, description: string, nowNs: number): void {
+  private recordWarning(node: string, description: string, nowNs: number): void {
     const latest = this.latestWarnings.get(node);
     if (latest !== undefined) latest.toNs = nowNs;
-    if (latest?.words === description) return;
+    if (latest?.message === description) return;
     this.latestWarnings.delete(node);
     if (description === '' || this.warnings.length >= warningsMax) return;
-    const warning = { node, words: description, fromNs: nowNs, toNs: nowNs };
+    const warning = { node, message: description, fromNs: nowNs, toNs: nowNs };
     this.warnings.push(warning);
     this.latestWarnings.set(node, warning);
   }
 
   /** The state hash at an index must be the same on every node and at all times. */
-  private noteHash(node: string, { stateHash, stateHashIndex }: NodeReport): void {
+  private recordHash(node: string, { stateHash, stateHashIndex }: NodeReport): void {
     if (stateHash === undefined || stateHashIndex === undefined) return;
     const known = this.hashes.get(stateHashIndex);
     if (known === undefined) {

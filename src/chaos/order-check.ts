@@ -2,10 +2,10 @@
 // the orders must have a constant sum, and no stock may be negative. In the end, every acknowledged order
 // must have been applied exactly once.
 
-/** The initial stock of each of `goods`. It is small, so that items sell out. */
+/** The initial stock of each of `products`. It is small, so that items sell out. */
 export const initialStock = 20;
-export const goods = ['book', 'chair', 'lamp', 'pen'] as const;
-export const totalStock = goods.length * initialStock;
+export const products = ['book', 'chair', 'lamp', 'pen'] as const;
+export const totalStock = products.length * initialStock;
 
 /** Times are nanoseconds since the run began. */
 export interface OrderRecord {
@@ -24,7 +24,7 @@ export interface OrderRecord {
 }
 
 export interface Inventory {
-  /** The stock of each of `goods`, in that order. Empty before the shop is opened. */
+  /** The stock of each of `products`, in that order. Empty before the shop is opened. */
   readonly left: readonly number[];
   /** The number of orders. */
   readonly orders: number;
@@ -38,11 +38,11 @@ export interface FinalInventory extends Inventory {
 /** Returns one message per violation. */
 export function checkOrders(records: readonly OrderRecord[], final: FinalInventory | undefined): string[] {
   const looks = records.flatMap(({ c, call, seen }) => {
-    const problem = seen === undefined ? undefined : problemOf(seen);
+    const problem = seen === undefined ? undefined : findInventoryProblem(seen);
     return problem === undefined ? [] : [`${c} read at ${Math.round(call / 1e6)} ms: ${problem}`];
   });
   if (final === undefined) return looks;
-  const problem = problemOf(final);
+  const problem = findInventoryProblem(final);
   return [
     ...looks,
     ...(problem === undefined ? [] : [`final state: ${problem}`]),
@@ -52,16 +52,16 @@ export function checkOrders(records: readonly OrderRecord[], final: FinalInvento
 
 /** Lower and upper bounds on the number of revisions that these records created. */
 export function orderRevisionBounds(records: readonly OrderRecord[]): {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
 } {
   const writes = records.filter(({ op }) => op !== 'look');
   const count = (wanted: OrderRecord['out']): number => writes.filter(({ out }) => out === wanted).length;
-  const least = count('done');
-  return { least, most: least + count('unknown') };
+  const min = count('done');
+  return { min, max: min + count('unknown') };
 }
 
-function problemOf({ left, orders }: Inventory): string | undefined {
+function findInventoryProblem({ left, orders }: Inventory): string | undefined {
   if (left.length === 0 && orders === 0) return undefined;
   const description = `${left.join(', ')} items in stock and ${orders} ordered`;
   if (left.some((pieces) => !(pieces >= 0))) return `${description}: an item was oversold`;

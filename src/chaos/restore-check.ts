@@ -3,9 +3,9 @@
 // up to the backup's revision exists once, every later write is gone, and new operations continue from that
 // state. This file performs no I/O.
 
-import { revisionsRaisedByMin, secondRevisions } from '../kv/backup/writer.js';
+import { revisionsRaisedByMin, revisionRaiseUnit } from '../kv/backup/writer.js';
 import type { HistoryOperation } from '../sim/history/file.js';
-import type { Loss } from './faults/cluster-loss.js';
+import type { ClusterLoss } from './faults/cluster-loss.js';
 import type { OrderRecord } from './order-check.js';
 import { isEffectiveWrite } from './report/stats.js';
 
@@ -18,24 +18,24 @@ export interface SplitHistory {
    */
   readonly second: readonly HistoryOperation[];
   /**
-   * The numbers of acknowledged writes that the restored cluster must have (`kept`) and must not have
-   * (`gone`).
+   * The numbers of acknowledged writes that the restored cluster must have (`keptWrites`) and must not have
+   * (`lostWrites`).
    */
-  readonly kept: number;
-  readonly gone: number;
+  readonly keptWrites: number;
+  readonly lostWrites: number;
   /**
    * An operation that returned before this time is covered by the backup, even if its response has no
    * revision.
    */
-  readonly horizonNs: number;
+  readonly backedUpBeforeNs: number;
 }
 
-export function splitAtRestore(operations: readonly HistoryOperation[], loss: Loss): SplitHistory {
-  const horizonNs = horizonOf(operations, loss.revision);
-  const shift = revisionShiftOf(operations, loss.revision);
+export function splitAtRestore(operations: readonly HistoryOperation[], loss: ClusterLoss): SplitHistory {
+  const backedUpBeforeNs = lastBackedUpCallNs(operations, loss.revision);
+  const shift = findRevisionShift(operations, loss.revision);
   const first: HistoryOperation[] = [];
   const second: HistoryOperation[] = [];
-  let [kept, gone] = [0, 0];
+  let [keptWrites, lostWrites] = [0, 0];
   for (const operation of operations) {
     const { call, ret, out } = operation;
     const isOfFirst = call < loss.lostNs;
@@ -52,7 +52,7 @@ export function splitAtRestore(operations: readonly HistoryOperation[], loss: Lo
       // The operation spans the loss, so either cluster may have responded.
       if (ret === null || ret > loss.lostNs) continue;
       first.push(operation);
-      if (ret < horizonNs) second.push(operation);
+      if (ret < backedUpBeforeNs) second.push(operation);
     } else if (revision > revisionsRaisedByMin) {
       if (!expectsLostRevision(operation)) second.push(operation);
     } else {
@@ -60,21 +60,21 @@ export function splitAtRestore(operations: readonly HistoryOperation[], loss: Lo
       const isKept = revision <= loss.revision;
       if (isKept) second.push(shiftRevisions(operation, shift));
       if (!isEffectiveWrite(operation)) continue;
-      if (isKept) kept++;
-      else gone++;
+      if (isKept) keptWrites++;
+      else lostWrites++;
     }
   }
-  return { first, second, kept, gone, horizonNs };
+  return { first, second, keptWrites, lostWrites, backedUpBeforeNs };
 }
 
 /** Marks the orders from just before the loss as unknown, because the backup may not contain them. */
-export function ordersAfter(
+export function markUncertainOrders(
   orders: readonly OrderRecord[],
-  { lostNs }: Loss,
-  horizonNs: number,
+  { lostNs }: ClusterLoss,
+  backedUpBeforeNs: number,
 ): OrderRecord[] {
   return orders.map((order) => {
-    const isOpen = order.call < lostNs && order.ret >= horizonNs;
+    const isOpen = order.call < lostNs && order.ret >= backedUpBeforeNs;
     return isOpen && order.op !== 'look' && order.out === 'done' ? { ...order, out: 'unknown' } : order;
   });
 }
@@ -83,24 +83,24 @@ export function ordersAfter(
  * The call time of the last write in the backup. An operation that returned earlier cannot have seen a later
  * state.
  */
-function horizonOf(operations: readonly HistoryOperation[], revision: number): number {
-  let horizonNs = 0;
+function lastBackedUpCallNs(operations: readonly HistoryOperation[], revision: number): number {
+  let backedUpBeforeNs = 0;
   for (const operation of operations) {
     const isIn = isEffectiveWrite(operation) && (operation.out.rev ?? Infinity) <= revision;
-    if (isIn) horizonNs = Math.max(horizonNs, operation.call);
+    if (isIn) backedUpBeforeNs = Math.max(backedUpBeforeNs, operation.call);
   }
-  return horizonNs;
+  return backedUpBeforeNs;
 }
 
 /**
  * The amount by which the restore shifted revisions, derived from the restored cluster's first response,
  * whose revision is close to the backup's.
  */
-function revisionShiftOf(operations: readonly HistoryOperation[], savedRevision: number): number {
+function findRevisionShift(operations: readonly HistoryOperation[], savedRevision: number): number {
   for (const { out } of operations) {
     const revision = out.rev ?? out.mod ?? 0;
     if (revision <= revisionsRaisedByMin) continue;
-    return Math.round((revision - savedRevision) / secondRevisions) * secondRevisions;
+    return Math.round((revision - savedRevision) / revisionRaiseUnit) * revisionRaiseUnit;
   }
   return revisionsRaisedByMin;
 }

@@ -16,8 +16,8 @@ import type {
   DetectedCorruption,
   UnexpectedExit,
 } from './control.js';
-import { Injector, type FaultRecord } from './faults/injector.js';
-import type { Loss } from './faults/cluster-loss.js';
+import { FaultInjector, type FaultRecord } from './faults/injector.js';
+import type { ClusterLoss } from './faults/cluster-loss.js';
 import type { Links } from './links.js';
 import { waitForExpiry } from './load/leaseholder.js';
 import { describe } from './load/load.js';
@@ -81,18 +81,18 @@ export interface ChaosEvidence {
   /** The shop's operations, in the order in which they were reported. */
   readonly orders: readonly OrderRecord[];
   /** The records of all watchers, each watcher's in delivery order. */
-  readonly watched: readonly WatcherRecord[];
+  readonly watcherRecords: readonly WatcherRecord[];
   /** The records of all lock holders. */
-  readonly held: readonly LockRecord[];
+  readonly lockRecords: readonly LockRecord[];
   /** The records of all lease holders. */
-  readonly leased: readonly LeaseRecord[];
+  readonly leaseRecords: readonly LeaseRecord[];
   /** Lease keys that did not expire after the faults ended, or `undefined` if they could not be read. */
   readonly leasedKeysLeft: readonly string[] | undefined;
   /** The shop's final state, or `undefined` if it could not be read. */
   readonly finalInventory: FinalInventory | undefined;
   readonly faults: readonly FaultRecord[];
   /** Set if the cluster was lost and restored from a backup. */
-  readonly loss?: Loss;
+  readonly loss?: ClusterLoss;
   readonly mirrored?: MirrorResult;
   readonly phases: readonly NodePhase[];
   /** The periods in which each node led, in the order in which they were noticed. */
@@ -101,7 +101,7 @@ export interface ChaosEvidence {
   /** The violations that the observer found. */
   readonly problems: readonly string[];
   readonly exits: readonly UnexpectedExit[];
-  readonly noticed: readonly DetectedCorruption[];
+  readonly detectedCorruptions: readonly DetectedCorruption[];
   readonly convergence: Convergence;
   /** The store's final revision. Set only if the store started empty and all nodes agree. */
   readonly finalRevision: number | undefined;
@@ -109,7 +109,7 @@ export interface ChaosEvidence {
   readonly unreadKeys: readonly string[];
   readonly interrupted: boolean;
   /** Set if a load process of an interrupted run exited unexpectedly, so that some operations are missing. */
-  readonly lostLoad?: string;
+  readonly loadFailure?: string;
   readonly loadFromNs: number;
   readonly loadToNs: number;
   readonly endNs: number;
@@ -134,26 +134,26 @@ export class ChaosRun {
   private readonly clock = new RunClock();
   private observer: Observer;
   /** The observer of the cluster before it was lost. */
-  private earlier: Observer | undefined;
-  private loss: Loss | undefined;
+  private observerBeforeLoss: Observer | undefined;
+  private loss: ClusterLoss | undefined;
   private mirrored: MirrorResult | undefined;
-  private readonly injector: Injector;
+  private readonly injector: FaultInjector;
   private readonly interrupting = new AbortController();
   private readonly operations: HistoryOperation[] = [];
   private readonly orders: OrderRecord[] = [];
-  private readonly watched: WatcherRecord[] = [];
-  private readonly held: LockRecord[] = [];
-  private readonly leased: LeaseRecord[] = [];
+  private readonly watcherRecords: WatcherRecord[] = [];
+  private readonly lockRecords: LockRecord[] = [];
+  private readonly leaseRecords: LeaseRecord[] = [];
   private leasedKeysLeft: readonly string[] | undefined;
   private finalInventory: FinalInventory | undefined;
   private readonly faults: FaultRecord[] = [];
   private readonly exits: UnexpectedExit[] = [];
-  private readonly noticed: DetectedCorruption[] = [];
-  private changing: Promise<unknown> = Promise.resolve();
+  private readonly detectedCorruptions: DetectedCorruption[] = [];
+  private pendingChange: Promise<unknown> = Promise.resolve();
   private readonly loads: LoadProcess[] = [];
   private loadProblem: string | undefined;
   /** Set if a load process exited unexpectedly. Its last operations are missing. */
-  private lostLoad: string | undefined;
+  private loadFailure: string | undefined;
   private isInterrupted = false;
   private stopping = false;
 
@@ -161,7 +161,7 @@ export class ChaosRun {
     this.options = options;
     const { nodes, loadIds, control, links } = options;
     this.observer = new Observer(nodes, options.tls, this.clock);
-    this.injector = new Injector({
+    this.injector = new FaultInjector({
       nodeIds: nodes.map(({ id }) => id),
       clientIds: loadIds,
       control,
@@ -173,7 +173,7 @@ export class ChaosRun {
         this.faults.push(record);
         options.onFault(record);
       },
-      onLoss: (loss) => this.noteLoss(loss),
+      onLoss: (loss) => this.onClusterLoss(loss),
     });
   }
 
@@ -200,7 +200,7 @@ export class ChaosRun {
 
   /** Records that a node reported disk corruption. */
   corruptionDetected(nodeId: string): void {
-    this.noticed.push({ nodeId, atNs: this.clock.nowNs() });
+    this.detectedCorruptions.push({ nodeId, atNs: this.clock.nowNs() });
   }
 
   /** Records a node's report of a new leader. */
@@ -212,12 +212,12 @@ export class ChaosRun {
    * Starts a new observer, because the terms and hashes of the restored cluster are unrelated to those of the
    * lost one.
    */
-  private noteLoss(loss: Loss): void {
+  private onClusterLoss(loss: ClusterLoss): void {
     this.loss = loss;
-    this.earlier = this.observer;
+    this.observerBeforeLoss = this.observer;
     const { nodes, tls } = this.options;
     this.observer = new Observer(nodes, tls, this.clock);
-    this.changing = Promise.all([this.earlier.stop(), this.observer.start()]);
+    this.pendingChange = Promise.all([this.observerBeforeLoss.stop(), this.observer.start()]);
   }
 
   /**
@@ -238,7 +238,7 @@ export class ChaosRun {
       this.injector.heal();
       await this.stopLoads();
       const loadToNs = this.clock.nowNs();
-      const problem = this.loadProblem ?? (this.isInterrupted ? undefined : this.lostLoad);
+      const problem = this.loadProblem ?? (this.isInterrupted ? undefined : this.loadFailure);
       if (problem !== undefined) throw new KvorumError('INTERNAL', problem);
       const convergence = await this.converge();
       const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readAll(convergence);
@@ -257,8 +257,8 @@ export class ChaosRun {
     part: Pick<ChaosEvidence, 'convergence' | 'finalRevision' | 'unreadKeys' | 'loadFromNs' | 'loadToNs'>,
   ): ChaosEvidence {
     const { plan, clients, keys } = this.options;
-    const seen = this.earlier === undefined ? [this.observer] : [this.earlier, this.observer];
-    const { operations, orders, watched, held, leased, finalInventory, faults, exits, noticed } = this;
+    const seen = this.observerBeforeLoss === undefined ? [this.observer] : [this.observerBeforeLoss, this.observer];
+    const { operations, orders, watcherRecords, lockRecords, leaseRecords, finalInventory, faults, exits, detectedCorruptions } = this;
     return {
       ...part,
       plan,
@@ -266,9 +266,9 @@ export class ChaosRun {
       keys,
       operations,
       orders,
-      watched,
-      held,
-      leased,
+      watcherRecords,
+      lockRecords,
+      leaseRecords,
       leasedKeysLeft: this.leasedKeysLeft,
       finalInventory,
       faults,
@@ -279,8 +279,8 @@ export class ChaosRun {
       warnings: seen.flatMap(({ warnings }) => warnings),
       problems: seen.flatMap(({ problems }) => problems),
       exits,
-      noticed,
-      ...(this.lostLoad === undefined ? {} : { lostLoad: this.lostLoad }),
+      detectedCorruptions,
+      ...(this.loadFailure === undefined ? {} : { loadFailure: this.loadFailure }),
       interrupted: this.interrupting.signal.aborted,
       endNs: this.clock.nowNs(),
     };
@@ -295,7 +295,7 @@ export class ChaosRun {
     onPhase(control === undefined ? 'connecting to the cluster' : `starting ${nodes.length} nodes`);
     for (const { id } of control?.nodes ?? []) control?.start(id);
     await this.observer.start();
-    const reason = await this.settle(bootstrapTimeoutMs);
+    const reason = await this.waitForConvergence(bootstrapTimeoutMs);
     if (reason === undefined || this.interrupting.signal.aborted) return;
     throw new KvorumError(
       'UNAVAILABLE',
@@ -304,7 +304,7 @@ export class ChaosRun {
   }
 
   /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
-  private async settle(timeoutMs: number): Promise<string | undefined> {
+  private async waitForConvergence(timeoutMs: number): Promise<string | undefined> {
     const { signal } = this.interrupting;
     const endNs = this.clock.nowNs() + timeoutMs * 1e6;
     let reason = this.disagreement();
@@ -366,8 +366,8 @@ export class ChaosRun {
             resolve();
           });
           this.loads.push(load);
-          void load.ended.then(({ isOrdinary, how }) => {
-            if (!this.stopping && !isOrdinary) this.noteLoadExit(`load process ${id} ended with ${how}`);
+          void load.ended.then(({ isCleanExit, exitDescription }) => {
+            if (!this.stopping && !isCleanExit) this.onLoadExit(`load process ${id} ended with ${exitDescription}`);
             resolve();
           });
         });
@@ -386,13 +386,13 @@ export class ChaosRun {
         this.options.onOrders(report.orders);
         return;
       case 'watched':
-        for (const record of report.watched) this.watched.push(record);
+        for (const record of report.watcherRecords) this.watcherRecords.push(record);
         return;
       case 'held':
-        for (const record of report.held) this.held.push(record);
+        for (const record of report.lockRecords) this.lockRecords.push(record);
         return;
       case 'leased':
-        for (const record of report.leased) this.leased.push(record);
+        for (const record of report.leaseRecords) this.leaseRecords.push(record);
         return;
       case 'failed':
         this.fail(`load process ${id} failed: ${report.message}`);
@@ -412,8 +412,8 @@ export class ChaosRun {
    * Like `fail`, unless the run is interrupted. A service manager that stops this process may stop the load
    * processes at the same moment, and the evidence is then still worth checking.
    */
-  private noteLoadExit(description: string): void {
-    this.lostLoad ??= description;
+  private onLoadExit(description: string): void {
+    this.loadFailure ??= description;
     this.endEarly();
   }
 
@@ -423,11 +423,11 @@ export class ChaosRun {
   }
 
   private async stopLoads(): Promise<void> {
-    const atOnce = this.interrupting.signal.aborted;
-    for (const load of this.loads) load.send({ kind: 'stop', atOnce });
+    const abort = this.interrupting.signal.aborted;
+    for (const load of this.loads) load.send({ kind: 'stop', abort });
     const ended = Promise.all(this.loads.map((load) => load.ended)).then(() => true);
     if (await Promise.race([ended, pause(loadStopTimeoutMs, this.interrupting.signal)])) return;
-    for (const load of this.loads) load.send({ kind: 'stop', atOnce: true });
+    for (const load of this.loads) load.send({ kind: 'stop', abort: true });
     if (await Promise.race([ended, pause(loadStopTimeoutMs)])) return;
     this.loadProblem ??= 'a load process did not exit when asked to stop';
   }
@@ -435,7 +435,7 @@ export class ChaosRun {
   private async converge(): Promise<Convergence> {
     this.options.onPhase('waiting for the nodes to converge');
     const startNs = this.clock.nowNs();
-    const reason = await this.settle(convergeTimeoutMs);
+    const reason = await this.waitForConvergence(convergeTimeoutMs);
     if (this.interrupting.signal.aborted) return { kind: 'skipped' };
     if (reason !== undefined) return { kind: 'not', reason: `after ${convergeTimeoutMs} ms: ${reason}` };
     return { kind: 'converged', afterMs: (this.clock.nowNs() - startNs) / 1e6 };
@@ -499,7 +499,7 @@ export class ChaosRun {
     onPhase('stopping');
     for (const load of this.loads) load.kill();
     await Promise.all(this.loads.map((load) => load.ended));
-    await this.changing;
+    await this.pendingChange;
     await this.observer.stop();
     await mirror?.stop();
     links.heal();

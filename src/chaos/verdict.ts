@@ -12,9 +12,9 @@ import type { HistoryOperation } from '../sim/history/file.js';
 import { isEffectiveWrite } from './report/stats.js';
 import type { FaultRecord } from './faults/injector.js';
 import { checkOrders, totalStock, orderRevisionBounds } from './order-check.js';
-import { splitAtRestore, ordersAfter, type SplitHistory } from './restore-check.js';
+import { splitAtRestore, markUncertainOrders, type SplitHistory } from './restore-check.js';
 import { finalClient, type ChaosEvidence } from './run.js';
-import { coverageOf, type Coverage } from './coverage.js';
+import { computeCoverage, type Coverage } from './coverage.js';
 import { checkLockRecords, lockRevisionBounds } from './lock-check.js';
 import { checkLeaseRecords, leaseRevisionBounds } from './lease-check.js';
 import { checkWatcherRecords } from './watch-check.js';
@@ -60,21 +60,21 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
   // These checks use the history before the loss. The final reads belong to the restored cluster.
   const first = split === undefined ? evidence : { ...evidence, operations: split.first };
   const ofHistory = [
-    ...[linearizability, revisions, exactlyOnce].map((check) => check(first)),
-    split === undefined ? durability(evidence) : restored(evidence, split),
+    ...[checkLinearizable, checkRevisions, checkAppliedOnce].map((check) => check(first)),
+    split === undefined ? checkDurable(evidence) : checkRestore(evidence, split),
   ];
   const checks = [
     ...about(
       'safety',
-      ofHistory.map((check) => withLimits(evidence, check)),
+      ofHistory.map((check) => downgradeIfInconclusive(evidence, check)),
     ),
-    ...about('safety', [transactions(evidence, split), watches(evidence), locks(evidence), leases(evidence)]),
-    ...about('safety', [agreement(evidence), ...corruption(evidence), ...mirrored(evidence)]),
-    ...about('liveness', [convergence(evidence), ...switchover(evidence)]),
-    ...about('processes', [processes(evidence)]),
+    ...about('safety', [checkAtomicity(evidence, split), checkWatches(evidence), checkLocks(evidence), checkLeases(evidence)]),
+    ...about('safety', [checkAgreement(evidence), ...checkCorruption(evidence), ...checkMirror(evidence)]),
+    ...about('liveness', [checkConvergence(evidence), ...checkSwitchover(evidence)]),
+    ...about('processes', [checkExits(evidence)]),
   ];
-  const tested = coverageOf(evidence);
-  return { ...conclude(evidence, checks, tested), checks, tested };
+  const tested = computeCoverage(evidence);
+  return { ...overallVerdict(evidence, checks, tested), checks, tested };
 }
 
 type CheckOutcome = Omit<Check, 'about'>;
@@ -87,24 +87,24 @@ function hasSuccesses({ operations }: ChaosEvidence): boolean {
  * Downgrades results that the history cannot support. A pass on an empty history is skipped. A violation in
  * an incomplete history is undecided, because a missing operation may have written the unexplained value.
  */
-function withLimits(evidence: ChaosEvidence, check: CheckOutcome): CheckOutcome {
-  const { lostLoad } = evidence;
+function downgradeIfInconclusive(evidence: ChaosEvidence, check: CheckOutcome): CheckOutcome {
+  const { loadFailure } = evidence;
   if (check.result === 'holds' && !hasSuccesses(evidence)) {
     return { ...check, result: 'skipped', words: 'no operation succeeded' };
   }
-  if (check.result === 'violated' && lostLoad !== undefined) {
-    const description = `${lostLoad}, so its last operations are missing; the incomplete history shows: ${check.words}`;
+  if (check.result === 'violated' && loadFailure !== undefined) {
+    const description = `${loadFailure}, so its last operations are missing; the incomplete history shows: ${check.words}`;
     return { ...check, result: 'undecided', words: description, proof: [] };
   }
   return check;
 }
 
-function conclude(
+function overallVerdict(
   evidence: ChaosEvidence,
   checks: readonly Check[],
   { isEnough }: Coverage,
 ): Pick<Verdict, 'result' | 'words'> {
-  const { interrupted, operations, faults, lostLoad } = evidence;
+  const { interrupted, operations, faults, loadFailure } = evidence;
   const done = faults.filter((fault) => fault.done === 'done').length;
   const through = `${formatCount(operations.length, 'operation')} through ${formatCount(done, 'fault')}`;
   const violated = checks.filter((check) => check.result === 'violated');
@@ -126,7 +126,7 @@ function conclude(
     return { result: 'undecided', words: `Inconclusive: ${nothing}.` };
   }
   if (interrupted) {
-    const lost = lostLoad === undefined ? '' : `; ${lostLoad}`;
+    const lost = loadFailure === undefined ? '' : `; ${loadFailure}`;
     return { result: 'interrupted', words: `Cut short: no violation was found (${through}${lost}).` };
   }
   if (!isEnough)
@@ -138,7 +138,7 @@ function conclude(
   };
 }
 
-function linearizability({ operations }: ChaosEvidence): CheckOutcome {
+function checkLinearizable({ operations }: ChaosEvidence): CheckOutcome {
   const name = linearizableName;
   const found = checkLinearizability(operations, {
     budgetMs: linearizabilityBudgetMs,
@@ -170,7 +170,7 @@ function linearizability({ operations }: ChaosEvidence): CheckOutcome {
 }
 
 /** An independent check of linearizability, using the revisions in the responses. */
-function revisions({ operations }: ChaosEvidence): CheckOutcome {
+function checkRevisions({ operations }: ChaosEvidence): CheckOutcome {
   const description = 'every response is consistent with its revision, and revisions respect real time';
   return fromFindings('revisions', checkByRevisions(operations), description);
 }
@@ -184,18 +184,18 @@ function recordDeletionsMax({ operations, endNs }: ChaosEvidence): number {
   return hours === 0 ? 0 : hours + Math.ceil(operations.length / 1_000);
 }
 
-function exactlyOnce(evidence: ChaosEvidence): CheckOutcome {
-  const { operations, orders, held, leased, finalRevision } = evidence;
+function checkAppliedOnce(evidence: ChaosEvidence): CheckOutcome {
+  const { operations, orders, lockRecords, leaseRecords, finalRevision } = evidence;
   const name = 'exactly once';
   let acknowledged = operations.filter(isEffectiveWrite).length;
   let unknown = operations.filter(({ op, out }) => op !== 'get' && out.st === 'unknown').length;
-  for (const { least, most } of [
+  for (const { min, max } of [
     orderRevisionBounds(orders),
-    lockRevisionBounds(held),
-    leaseRevisionBounds(leased),
+    lockRevisionBounds(lockRecords),
+    leaseRevisionBounds(leaseRecords),
   ]) {
-    acknowledged += least;
-    unknown += most - least;
+    acknowledged += min;
+    unknown += max - min;
   }
   const description = `${formatCount(acknowledged, 'acknowledged write')}, each with its own revision`;
   const check = fromFindings(name, checkExactlyOnce(operations), description);
@@ -210,7 +210,7 @@ function exactlyOnce(evidence: ChaosEvidence): CheckOutcome {
 }
 
 /** Checks acknowledged writes against the final reads. */
-function durability({ operations, convergence, unreadKeys }: ChaosEvidence): CheckOutcome {
+function checkDurable({ operations, convergence, unreadKeys }: ChaosEvidence): CheckOutcome {
   const name = 'durable';
   const unread = new Set(unreadKeys);
   const final = new Map<string, FinalState>();
@@ -223,19 +223,19 @@ function durability({ operations, convergence, unreadKeys }: ChaosEvidence): Che
     const description = 'there was no final read to compare with';
     return { name, result: 'skipped', words: description, proof: [] };
   }
-  const words = `no acknowledged write is missing in the final read of ${formatCount(final.size, 'key')}`;
-  return fromFindings(name, checkDurability(earlier, final), words);
+  const description = `no acknowledged write is missing in the final read of ${formatCount(final.size, 'key')}`;
+  return fromFindings(name, checkDurability(earlier, final), description);
 }
 
 /** Checks that the restored cluster has the backup's contents and continues that history. */
-function restored(evidence: ChaosEvidence, split: SplitHistory): CheckOutcome {
+function checkRestore(evidence: ChaosEvidence, split: SplitHistory): CheckOutcome {
   const name = 'restored';
   const second = { ...evidence, operations: split.second };
-  const checks = [linearizability, revisions, exactlyOnce, durability].map((check) => check(second));
+  const checks = [checkLinearizable, checkRevisions, checkAppliedOnce, checkDurable].map((check) => check(second));
   const wrong =
     checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
   if (wrong !== undefined) return { ...wrong, name, words: `${wrong.name}: ${wrong.words}` };
-  const description = `the cluster was lost and restored from a backup: each of ${formatCount(split.kept, 'acknowledged write')} up to its revision exists once, ${formatNumber(split.gone)} later ones are gone, and clients continued from that state`;
+  const description = `the cluster was lost and restored from a backup: each of ${formatCount(split.keptWrites, 'acknowledged write')} up to its revision exists once, ${formatNumber(split.lostWrites)} later ones are gone, and clients continued from that state`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
@@ -247,47 +247,47 @@ function fromFindings(name: string, findings: readonly Finding[], description: s
 }
 
 /** `problems` must not be empty. */
-function violatedBy(name: string, problems: readonly string[]): CheckOutcome {
+function toViolation(name: string, problems: readonly string[]): CheckOutcome {
   const more = problems.length === 1 ? '' : ` (and ${problems.length - 1} more)`;
   return { name, result: 'violated', words: `${problems[0]}${more}`, proof: [] };
 }
 
-function switchover({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
-  if (end?.trouble === undefined) return [];
-  return [violatedBy('mirrored', [`the switchover to the mirror failed: ${end.trouble}`])];
+function checkSwitchover({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
+  if (end?.failure === undefined) return [];
+  return [toViolation('mirrored', [`the switchover to the mirror failed: ${end.failure}`])];
 }
 
-function mirrored({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
-  if (end === undefined || end.trouble !== undefined) return [];
-  const { keys, different, timesAnew } = end;
+function checkMirror({ mirrored: end }: ChaosEvidence): CheckOutcome[] {
+  if (end === undefined || end.failure !== undefined) return [];
+  const { keys, differingKeys, fullCopyCount } = end;
   const name = 'mirrored';
-  if (different.length > 0) {
+  if (differingKeys.length > 0) {
     return [
-      violatedBy(name, [
-        `the mirror cluster differs from its source in these keys: ${different.slice(0, 5).join(', ')}`,
+      toViolation(name, [
+        `the mirror cluster differs from its source in these keys: ${differingKeys.slice(0, 5).join(', ')}`,
       ]),
     ];
   }
   const recopyNote =
-    timesAnew === 0 ? '' : `; the mirror had to copy all keys again ${formatCount(timesAnew, 'time')}`;
+    fullCopyCount === 0 ? '' : `; the mirror had to copy all keys again ${formatCount(fullCopyCount, 'time')}`;
   const description = `the mirror has the same ${formatCount(keys, 'key')}${recopyNote}`;
   return [{ name, result: 'holds', words: description, proof: [] }];
 }
 
 /** Checks that multi-key transactions are atomic: stock and orders add up at every revision. */
-function transactions(
-  { orders: given, finalInventory: finalShelves, lostLoad, loss }: ChaosEvidence,
+function checkAtomicity(
+  { orders: given, finalInventory, loadFailure, loss }: ChaosEvidence,
   split: SplitHistory | undefined,
 ): CheckOutcome {
   const name = 'transactions';
   const orders =
-    loss === undefined || split === undefined ? given : ordersAfter(given, loss, split.horizonNs);
-  const problems = checkOrders(orders, lostLoad === undefined ? finalShelves : undefined);
-  if (problems.length > 0) return violatedBy(name, problems);
+    loss === undefined || split === undefined ? given : markUncertainOrders(given, loss, split.backedUpBeforeNs);
+  const problems = checkOrders(orders, loadFailure === undefined ? finalInventory : undefined);
+  if (problems.length > 0) return toViolation(name, problems);
   const done = given.filter(({ out }) => out === 'done');
   const looks = done.filter(({ op }) => op === 'look').length;
   if (looks === 0) return { name, result: 'skipped', words: 'stock and orders were never read', proof: [] };
-  const missing = finalShelves === undefined ? '; the final read failed' : '';
+  const missing = finalInventory === undefined ? '; the final read failed' : '';
   const description = `${formatCount(done.length - looks, 'order, cancellation or move', 'orders, cancellations and moves')}; in ${formatCount(looks, 'read')}, stock and orders added up to ${totalStock}, and nothing was sold twice${missing}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
@@ -295,13 +295,13 @@ function transactions(
 /**
  * Checks that each watcher receives every change once and in order, across client restarts and node failures.
  */
-function watches({ watched, operations }: ChaosEvidence): CheckOutcome {
+function checkWatches({ watcherRecords, operations }: ChaosEvidence): CheckOutcome {
   const name = 'watches';
   const { problems, watchers, changes, expected, gone, delaysMs } = checkWatcherRecords(
-    watched,
+    watcherRecords,
     operations.filter(isEffectiveWrite),
   );
-  if (problems.length > 0) return violatedBy(name, problems);
+  if (problems.length > 0) return toViolation(name, problems);
   if (expected === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
   const delay = (share: number): string =>
     formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
@@ -314,10 +314,10 @@ function watches({ watched, operations }: ChaosEvidence): CheckOutcome {
 }
 
 /** Checks mutual exclusion, and that a former holder's guarded writes are rejected. */
-function locks({ held }: ChaosEvidence): CheckOutcome {
+function checkLocks({ lockRecords }: ChaosEvidence): CheckOutcome {
   const name = 'locks';
-  const { problems, acquisitions: times, elections: terms, writes, refused } = checkLockRecords(held);
-  if (problems.length > 0) return violatedBy(name, problems);
+  const { problems, acquisitions: times, elections: terms, writes, refused } = checkLockRecords(lockRecords);
+  if (problems.length > 0) return toViolation(name, problems);
   if (times === 0) return { name, result: 'skipped', words: 'the lock was never acquired', proof: [] };
   const late =
     refused === 0 ? '' : `; ${formatCount(refused, 'write')} rejected, usually because the lock was lost`;
@@ -327,19 +327,19 @@ function locks({ held }: ChaosEvidence): CheckOutcome {
 }
 
 /** Checks that lease keys exist while the holder may rely on them, are deleted atomically, and expire. */
-function leases({ leased, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
+function checkLeases({ leaseRecords, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
   const name = 'leases';
-  const { problems, revoked, abandoned, looks, deletions } = checkLeaseRecords(leased, leasedKeysLeft ?? []);
-  if (problems.length > 0) return violatedBy(name, problems);
-  if (looks === 0)
+  const { problems, revoked, abandoned, reads, deletions } = checkLeaseRecords(leaseRecords, leasedKeysLeft ?? []);
+  if (problems.length > 0) return toViolation(name, problems);
+  if (reads === 0)
     return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
   const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
-  const description = `${formatCount(revoked + abandoned, 'lease')} with attached keys; none expired early in ${formatCount(looks, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
+  const description = `${formatCount(revoked + abandoned, 'lease')} with attached keys; none expired early in ${formatCount(reads, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks that every poll showed equal state hashes at equal indexes, and one leader per term. */
-function agreement({ problems, leaderships }: ChaosEvidence): CheckOutcome {
+function checkAgreement({ problems, leaderships }: ChaosEvidence): CheckOutcome {
   const name = 'replicas agree';
   if (problems.length > 0) return { name, result: 'violated', words: problems.join('; '), proof: [] };
   if (leaderships.length === 0) return { name, result: 'skipped', words: 'no leader was seen', proof: [] };
@@ -351,7 +351,7 @@ function agreement({ problems, leaderships }: ChaosEvidence): CheckOutcome {
   return { name, result: 'holds', words: description, proof: [] };
 }
 
-function convergence({ convergence: found, unreadKeys }: ChaosEvidence): CheckOutcome {
+function checkConvergence({ convergence: found, unreadKeys }: ChaosEvidence): CheckOutcome {
   const name = 'recovers';
   switch (found.kind) {
     case 'skipped':
@@ -378,7 +378,7 @@ function convergence({ convergence: found, unreadKeys }: ChaosEvidence): CheckOu
 }
 
 /** Checks that nodes exit only when signaled, or because of a full disk or a corrupt table. */
-function processes({ exits, faults }: ChaosEvidence): CheckOutcome {
+function checkExits({ exits, faults }: ChaosEvidence): CheckOutcome {
   const name = 'nodes stay up';
   const rotten = new Set(
     faults.flatMap(({ kind, nodes, done }) => (kind === 'rot' && done === 'done' ? nodes : [])),
@@ -389,7 +389,7 @@ function processes({ exits, faults }: ChaosEvidence): CheckOutcome {
   });
   if (unexpected.length > 0) {
     const description = unexpected.map(
-      ({ nodeId, how, lastLine }) => `${nodeId} ended with ${how}: ${lastLine}`,
+      ({ nodeId, exitDescription, lastLine }) => `${nodeId} ended with ${exitDescription}: ${lastLine}`,
     );
     return { name, result: 'violated', words: description.slice(0, 5).join('; '), proof: [] };
   }
@@ -401,15 +401,15 @@ function processes({ exits, faults }: ChaosEvidence): CheckOutcome {
 }
 
 /** Checks that a node detects every corruption of its synced log, however small. */
-function corruption({ faults, noticed, interrupted }: ChaosEvidence): CheckOutcome[] {
+function checkCorruption({ faults, detectedCorruptions, interrupted }: ChaosEvidence): CheckOutcome[] {
   const name = 'damage is noticed';
   const done = faults.filter((fault) => fault.kind === 'damage' && fault.done === 'done');
   if (done.length === 0) return [];
   const missed = done.filter(({ nodes, fromNs }) => {
     const next = Math.min(
-      ...done.filter((other) => isLater(other, nodes, fromNs)).map((other) => other.fromNs),
+      ...done.filter((other) => startedAfter(other, nodes, fromNs)).map((other) => other.fromNs),
     );
-    return !noticed.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
+    return !detectedCorruptions.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
   });
   if (missed.length > 0 && !interrupted) {
     const description = missed.map(({ words: what }) => what).join('; ');
@@ -419,6 +419,6 @@ function corruption({ faults, noticed, interrupted }: ChaosEvidence): CheckOutco
   return [{ name, result: missed.length > 0 ? 'skipped' : 'holds', words, proof: [] }];
 }
 
-function isLater({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
+function startedAfter({ nodes, fromNs }: FaultRecord, of: readonly string[], afterNs: number): boolean {
   return fromNs > afterNs && nodes.some((node) => of.includes(node));
 }

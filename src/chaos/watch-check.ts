@@ -53,7 +53,7 @@ export function checkWatcherRecords(
   const delaysMs: number[] = [];
   let expected = 0;
   for (const [c, own] of byWatcher) {
-    const history = historyOf(own);
+    const history = buildWatcherHistory(own);
     for (const problem of history.problems) problems.push(`${c} ${problem}`);
     for (const { op, k, v = null, ret, out } of acknowledged) {
       const { rev } = out;
@@ -84,7 +84,7 @@ interface WatcherHistory {
   covers(revision: number): boolean;
 }
 
-function historyOf(records: readonly WatcherRecord[]): WatcherHistory {
+function buildWatcherHistory(records: readonly WatcherRecord[]): WatcherHistory {
   const problems: string[] = [];
   const changes = new Map<string, Change>();
   const gaps: { readonly after: number; readonly through: number }[] = [];

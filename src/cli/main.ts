@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { asksForJson, checkArguments, checkCommandName } from './terminal/arguments.js';
 import { normalizeEnvironment, parseBooleanVariables } from './terminal/environment.js';
 import { ErrorReporter } from './terminal/errors.js';
-import { visibleLines } from '../base/escapes.js';
+import { escapeLines } from '../base/escapes.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { endOnBrokenPipe } from './terminal/output.js';
 import { withoutSecretOption } from './terminal/token.js';
@@ -84,13 +84,13 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
     .enablePositionalOptions()
     .showHelpAfterError('(kvorum --help lists the commands, kvorum <command> --help the options of one)')
     .configureOutput({
-      writeErr: (text) => void (isQuiet || process.stderr.write(visibleLines(withoutSecretOption(text)))),
+      writeErr: (text) => void (isQuiet || process.stderr.write(escapeLines(withoutSecretOption(text)))),
     })
     .exitOverride();
-  const meant = commandGroups.filter(({ names }) => names.some((name) => name === argv[0]));
-  const added = await Promise.all((meant.length === 0 ? commandGroups : meant).map(({ load }) => load()));
+  const matching = commandGroups.filter(({ names }) => names.some((name) => name === argv[0]));
+  const added = await Promise.all((matching.length === 0 ? commandGroups : matching).map(({ load }) => load()));
   for (const addTo of added) addTo(program);
-  for (const command of commandsOf(program)) configureCommand(command);
+  for (const command of runnableCommands(program)) configureCommand(command);
   return program;
 }
 
@@ -102,7 +102,7 @@ function configureCommand(command: Command): void {
     const hasArguments = takesArguments && command.args.some((word) => !word.startsWith('-'));
     if (error.code !== 'commander.helpDisplayed' || !hasArguments) throw error;
     throw new UsageError(
-      `kvorum ${nameOf(command)} printed its help and did not run; if -h or --help is an argument, put -- before the arguments`,
+      `kvorum ${fullCommandName(command)} printed its help and did not run; if -h or --help is an argument, put -- before the arguments`,
     );
   });
   parseBooleanVariables(command);
@@ -116,14 +116,14 @@ function configureCommand(command: Command): void {
 }
 
 /** All runnable commands, including the subcommands of groups such as `lease`. */
-export function commandsOf({ commands }: Command): Command[] {
-  return commands.flatMap((command) => (command.commands.length === 0 ? [command] : commandsOf(command)));
+export function runnableCommands({ commands }: Command): Command[] {
+  return commands.flatMap((command) => (command.commands.length === 0 ? [command] : runnableCommands(command)));
 }
 
 /** The command's full name without `kvorum`, such as `lease grant`. */
-export function nameOf(command: Command): string {
+export function fullCommandName(command: Command): string {
   const { parent } = command;
-  return parent?.parent ? `${nameOf(parent)} ${command.name()}` : command.name();
+  return parent?.parent ? `${fullCommandName(parent)} ${command.name()}` : command.name();
 }
 
 /** Runs one command line and leaves the exit code in `process.exitCode`. Never rejects. */

@@ -44,7 +44,7 @@ class SignalListener {
 
   private onAbort(): void {
     const calls = [...this.calls];
-    const reason = reasonOf(this.signal);
+    const reason = abortReason(this.signal);
     for (const call of calls) call.cancel(reason);
   }
 }
@@ -61,7 +61,7 @@ export function isAborted(signal: AbortSignal | undefined): boolean {
 }
 
 /** The signal's abort reason, or `undefined` if reading it throws. */
-export function reasonOf(signal: AbortSignal | undefined): unknown {
+export function abortReason(signal: AbortSignal | undefined): unknown {
   try {
     return signal?.reason;
   } catch {
@@ -107,7 +107,7 @@ export function submitAbortable(
   done: EngineDone,
 ): void {
   if (isAborted(signal)) {
-    const cause = reasonOf(signal);
+    const cause = abortReason(signal);
     done(new KvorumError('ABORTED', 'the call was aborted before it was sent', { cause }));
     return;
   }

@@ -9,11 +9,11 @@ import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
-import { copiedValue, valueBytesMaxOf } from './copied-value.js';
+import { copiedValue, valueSizeLimit } from './copied-value.js';
 import { storeLimits, type ClientLimits } from './engine/limits.js';
 import type { UpdateFunction } from './api.js';
 import type { RegisterFunction } from './leases/types.js';
-import type { GivenPem, GivenTls } from './links/tls-credentials.js';
+import type { PemInput, TlsInput } from './links/tls-credentials.js';
 import {
   optionNames,
   selectionNames,
@@ -58,7 +58,7 @@ export function isArray(value: unknown): value is unknown[] {
   }
 }
 
-function unreadable(name: string, cause: unknown): KvorumError {
+function unreadableError(name: string, cause: unknown): KvorumError {
   return invalid(`${name} cannot be read: accessing it threw an error (see cause)`, cause);
 }
 
@@ -67,7 +67,7 @@ export function readSafely<T>(name: string, read: () => T): T {
   try {
     return read();
   } catch (cause) {
-    throw unreadable(name, cause);
+    throw unreadableError(name, cause);
   }
 }
 
@@ -79,11 +79,11 @@ export const noOptions = Object.freeze({});
  * non-objects and unknown names: a misspelled condition must not become an unconditional write. An option
  * that is `undefined` counts as absent.
  */
-export function optionsOf<Options extends object>(options: Options, call: keyof typeof optionNames): Options {
+export function checkOptions<Options extends object>(options: Options, call: keyof typeof optionNames): Options {
   return options === noOptions ? options : copyOptions(options, call, optionNames[call]);
 }
 
-/** The check of `optionsOf`, for any call and its `known` options. */
+/** The check of `checkOptions`, for any call and its `known` options. */
 export function copyOptions<Options extends object>(
   options: Options,
   call: string,
@@ -92,7 +92,7 @@ export function copyOptions<Options extends object>(
   if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
     throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
   }
-  return fieldsOf(options, known, `the options of ${call}`, (name) =>
+  return checkFields(options, known, `the options of ${call}`, (name) =>
     invalid(`${name} is not an option of ${call}; its options are ${known.join(', ')}`),
   );
 }
@@ -100,7 +100,7 @@ export function copyOptions<Options extends object>(
 /**
  * Copies the known fields of an object, including inherited ones. Rejects an own field with any other name.
  */
-export function fieldsOf<Fields extends object>(
+export function checkFields<Fields extends object>(
   given: Fields,
   known: FieldNames,
   what: string,
@@ -127,10 +127,10 @@ export function fieldsOf<Fields extends object>(
       }
     }
   } catch (cause) {
-    throw unreadable(currentField, cause);
+    throw unreadableError(currentField, cause);
   }
   if (unknownField !== undefined) throw unknownFieldError(unknownField.slice(0, 80));
-  if (ownFields === 0 && !readSafely(what, () => mayHaveFields(given, known))) {
+  if (ownFields === 0 && !readSafely(what, () => isOptionsObject(given, known))) {
     throw invalid(`${what} must be a plain object, not a Map, a promise or another class instance`);
   }
   return fields as Fields;
@@ -140,14 +140,14 @@ export function fieldsOf<Fields extends object>(
  * True for a plain object of any realm, or one that inherits a known field. A promise (a forgotten `await`)
  * is neither.
  */
-function mayHaveFields(given: object, known: readonly string[]): boolean {
+function isOptionsObject(given: object, known: readonly string[]): boolean {
   const prototype = Object.getPrototypeOf(given) as object | null;
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return true;
   for (const name of known) if (name in given) return true;
   return false;
 }
 
-function bytesOf(value: unknown, name: string): Uint8Array {
+function checkBytes(value: unknown, name: string): Uint8Array {
   if (typeof value === 'string') {
     if (!loneSurrogate.test(value)) return toBytes(value);
     throw invalid(`${name} contains an unpaired surrogate, which UTF-8 cannot encode; pass bytes instead`);
@@ -155,9 +155,9 @@ function bytesOf(value: unknown, name: string): Uint8Array {
   // Not `instanceof`: a proxy of a Uint8Array passes that test but has no bytes.
   if (ArrayBuffer.isView(value)) {
     try {
-      return viewedBytes(value);
+      return viewToBytes(value);
     } catch (cause) {
-      throw unreadable(name, cause);
+      throw unreadableError(name, cause);
     }
   }
   throw invalid(`${name} must be a string or a Uint8Array, not ${describeArgument(value)}`);
@@ -166,7 +166,7 @@ function bytesOf(value: unknown, name: string): Uint8Array {
 const typedArrayValues = Uint8Array.prototype.values;
 
 /** The bytes of a view of any kind and realm. Throws if its buffer was detached or shrunk. */
-function viewedBytes(view: ArrayBufferView): Uint8Array {
+function viewToBytes(view: ArrayBufferView): Uint8Array {
   const { byteLength } = view;
   if (byteLength > 0 && view instanceof Uint8Array && !Object.hasOwn(view, 'length')) return view;
   // A detached view looks empty, but iterating over it throws.
@@ -180,17 +180,17 @@ export function isKey(value: unknown): value is BytesLike {
 }
 
 /** Validates a key of 1 to 4,096 bytes. */
-export function keyOf(value: unknown, name = 'key'): ByteString {
-  const key = boundOf(value, name);
+export function checkKey(value: unknown, name = 'key'): ByteString {
+  const key = checkBound(value, name);
   if (key.length === 0)
     throw invalid(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
   return key;
 }
 
 /** Validates a range bound or a prefix, which may be empty. */
-export function boundOf(value: unknown, name: string): ByteString {
+export function checkBound(value: unknown, name: string): ByteString {
   // Fast path: most keys are ASCII text, which is already a byte string.
-  const bytes = typeof value === 'string' && !nonAscii.test(value) ? value : bytesOf(value, name);
+  const bytes = typeof value === 'string' && !nonAscii.test(value) ? value : checkBytes(value, name);
   const { keyBytesMax } = storeLimits;
   if (bytes.length <= keyBytesMax) return typeof bytes === 'string' ? bytes : toByteString(bytes);
   throw new KvorumError('TOO_LARGE', `${name} has ${bytes.length} bytes, its limit is ${keyBytesMax}`, {
@@ -202,46 +202,46 @@ export function boundOf(value: unknown, name: string): ByteString {
  * Validates and copies a value, because the caller may change its array after the call. The copy is outside
  * Buffer's shared pool, which the caller can reach through the `buffer` of any small Buffer.
  */
-export function valueOf(value: unknown, name = 'value'): Uint8Array {
-  const bytes = bytesOf(value, name);
+export function checkValue(value: unknown, name = 'value'): Uint8Array {
+  const bytes = checkBytes(value, name);
   if (bytes.length <= storeLimits.valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
-  const valueBytesMax = valueBytesMaxOf(value);
+  const valueBytesMax = valueSizeLimit(value);
   if (bytes.length <= valueBytesMax) return copiedValue(bytes);
   const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it across several keys`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
 }
 
 /** Whether a put has options that rule out the fast path of one plain write. */
-export function needsSlowPut({ previous, lease, ttlMs, guard }: PutOptions): boolean {
+export function needsFullPutPath({ previous, lease, ttlMs, guard }: PutOptions): boolean {
   return previous !== undefined || lease !== undefined || ttlMs !== undefined || guard !== undefined;
 }
 
-export function updateFunctionOf(value: unknown): UpdateFunction {
+export function checkUpdateFunction(value: unknown): UpdateFunction {
   if (typeof value === 'function') return value as UpdateFunction;
   throw invalid(`update takes a function that returns the new value, not ${describeArgument(value)}`);
 }
 
-export function transactionFunctionOf<T>(value: unknown): TransactionFunction<T> {
+export function checkTransactionFunction<T>(value: unknown): TransactionFunction<T> {
   if (typeof value === 'function') return value as TransactionFunction<T>;
   throw invalid(
     `transact takes a function that reads and writes through its argument, not ${describeArgument(value)}`,
   );
 }
 
-export function registerFunctionOf(value: unknown, call: string): RegisterFunction {
-  return functionOf(value, call) as RegisterFunction;
+export function checkRegisterFunction(value: unknown, call: string): RegisterFunction {
+  return checkFunction(value, call) as RegisterFunction;
 }
 
 /** Validates a callback argument of `call`. */
-export function functionOf(value: unknown, call: string): (...given: never[]) => unknown {
+export function checkFunction(value: unknown, call: string): (...given: never[]) => unknown {
   if (typeof value === 'function') return value as () => unknown;
   throw invalid(`${call} takes a function, not ${describeArgument(value)}`);
 }
 
 /** Validates the result of an update function: the new value, or `undefined` to leave the key unchanged. */
-export function updateResultOf(value: unknown): Uint8Array | undefined {
+export function checkUpdateResult(value: unknown): Uint8Array | undefined {
   if (value === undefined) return undefined;
-  if (!(value instanceof Promise)) return valueOf(value);
+  if (!(value instanceof Promise)) return checkValue(value);
   // Prevents an unhandled rejection.
   value.catch(() => undefined);
   throw invalid(
@@ -250,14 +250,14 @@ export function updateResultOf(value: unknown): Uint8Array | undefined {
 }
 
 /** Validates a boolean option that defaults to false. */
-export function flagOf(value: unknown, name: string): boolean {
+export function checkFlag(value: unknown, name: string): boolean {
   if (value === undefined) return false;
   if (typeof value === 'boolean') return value;
   throw invalid(`${name} must be a boolean, not ${describeArgument(value)}`);
 }
 
 /** Accepts an AbortSignal of any realm or library. `abort-signals.ts` handles one that misbehaves later. */
-export function signalOf(value: unknown): AbortSignal | undefined {
+export function checkSignal(value: unknown): AbortSignal | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'object' && value !== null && readSafely('signal', () => isSignal(value))) {
     return value as AbortSignal;
@@ -274,35 +274,35 @@ function isSignal(value: object): boolean {
 }
 
 /** Validates a member id or node name. */
-export function nodeIdOf(value: unknown): string {
+export function checkNodeId(value: unknown): string {
   if (typeof value === 'string' && isNodeId(value)) return value;
   throw invalid(`the id of a node must be ${nodeIdRule}, not ${describeArgument(value)}`);
 }
 
 /** Validates an address and returns it as `host:port`. */
-export function addressOf(value: unknown): string {
-  return endpointOf(value, 'address').address;
+export function checkAddress(value: unknown): string {
+  return checkEndpoint(value, 'address').address;
 }
 
 /** Validates a revision of at least `min`. */
-export function revisionOf(value: unknown, name: string, min: number): Revision {
+export function checkRevision(value: unknown, name: string, min: number): Revision {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min) return value;
   throw invalid(`${name} must be an integer of at least ${min}, not ${describeArgument(value)}`);
 }
 
 /** Converts a Date or a Unix time in milliseconds to whole milliseconds. */
-export function dateOf(value: unknown): number {
-  const timeMs: unknown = typeof value === 'object' ? readSafely('date', () => timeOf(value)) : value;
+export function checkDate(value: unknown): number {
+  const timeMs: unknown = typeof value === 'object' ? readSafely('date', () => readDateMs(value)) : value;
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= 8.64e15) return Math.floor(timeMs);
   throw invalid(`date must be a Date, or milliseconds since 1970, not ${describeArgument(value)}`);
 }
 
-function timeOf(value: object | null): unknown {
+function readDateMs(value: object | null): unknown {
   return value instanceof Date ? value.getTime() : undefined;
 }
 
 /** Validates a format level against the range that the protocol can carry. */
-export function formatLevelOf(level: unknown): number {
+export function checkFormatLevel(level: unknown): number {
   const { formatLevelMax } = fieldLimits;
   if (typeof level === 'number' && Number.isSafeInteger(level) && level >= 1 && level <= formatLevelMax) {
     return level;
@@ -311,32 +311,32 @@ export function formatLevelOf(level: unknown): number {
 }
 
 /** `ifRevision` 0 and `ifAbsent` both mean that the key must not exist. */
-export function conditionOf(options: {
+export function checkCondition(options: {
   readonly ifRevision?: Revision | undefined;
   readonly ifAbsent?: boolean | undefined;
 }): Condition | undefined {
   const { ifRevision, ifAbsent } = options;
-  const absent = flagOf(ifAbsent, 'ifAbsent');
+  const absent = checkFlag(ifAbsent, 'ifAbsent');
   if (ifRevision === undefined) return absent ? { kind: 'modRevision', revision: 0 } : undefined;
   if (absent) throw invalid('ifRevision and ifAbsent exclude each other; give one of them');
-  return { kind: 'modRevision', revision: revisionOf(ifRevision, 'ifRevision', 0) };
+  return { kind: 'modRevision', revision: checkRevision(ifRevision, 'ifRevision', 0) };
 }
 
 /**
  * Converts `prefix`, or `start` and `end`, to a key range. With none of them, the range is the whole store.
  */
-export function rangeOf(selection: RangeSelection): { start: ByteString; end: ByteString | undefined } {
+export function checkRange(selection: RangeSelection): { start: ByteString; end: ByteString | undefined } {
   const { prefix, start, end } = selection;
   if (prefix !== undefined) {
     if (start !== undefined || end !== undefined) {
       throw invalid('prefix cannot be combined with start or end; give either prefix, or start and end');
     }
-    const bytes = boundOf(prefix, 'prefix');
+    const bytes = checkBound(prefix, 'prefix');
     return { start: bytes, end: prefixEnd(bytes) };
   }
-  const from = start === undefined ? '' : boundOf(start, 'start');
+  const from = start === undefined ? '' : checkBound(start, 'start');
   if (end === undefined) return { start: from, end: undefined };
-  const to = boundOf(end, 'end');
+  const to = checkBound(end, 'end');
   if (from < to) return { start: from, end: to };
   throw invalid(`start must sort before end in byte order; end is exclusive`);
 }
@@ -345,11 +345,11 @@ export function rangeOf(selection: RangeSelection): { start: ByteString; end: By
  * Validates the range of a delete. Deleting every key must be explicit, `{ start: '' }`, and a misspelled
  * field must not widen the range.
  */
-export function deletionOf(given: RangeSelection): { start: ByteString; end: ByteString | undefined } {
+export function checkDeleteRange(given: RangeSelection): { start: ByteString; end: ByteString | undefined } {
   if (given === null || typeof given !== 'object' || isArray(given)) {
     throw invalid(`delete takes a key, { prefix } or { start, end }, not ${describeArgument(given)}`);
   }
-  const selection = fieldsOf(given, selectionNames, 'the range of delete', (name) => {
+  const selection = checkFields(given, selectionNames, 'the range of delete', (name) => {
     const fields = selectionNames.join(', ');
     return invalid(`${name} is not a field of a range; its fields are ${fields}, and options come after it`);
   });
@@ -357,20 +357,20 @@ export function deletionOf(given: RangeSelection): { start: ByteString; end: Byt
   if (prefix === undefined && start === undefined && end === undefined) {
     throw invalid("delete needs a key, prefix, start or end; to delete every key give { start: '' }");
   }
-  const range = rangeOf(selection);
+  const range = checkRange(selection);
   if (prefix === undefined || range.start !== '') return range;
   throw invalid("prefix must not be empty; to delete every key give { start: '' }");
 }
 
 /** Validates `attemptsMax`, the maximum number of runs of a transaction function. */
-export function attemptsOf(value: unknown): number {
+export function checkAttempts(value: unknown): number {
   if (value === undefined) return 16;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalid(`attemptsMax must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
 /** Validates the maximum number of changes that a call returns. */
-export function changesLimitOf(value: unknown, otherwise: number): number {
+export function checkChangesLimit(value: unknown, otherwise: number): number {
   const { pageRecordsMax } = wireLimits;
   if (value === undefined) return otherwise;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= pageRecordsMax) {
@@ -379,7 +379,7 @@ export function changesLimitOf(value: unknown, otherwise: number): number {
   throw invalid(`limit must be an integer 1 .. ${pageRecordsMax}, not ${describeArgument(value)}`);
 }
 
-export function limitOf(value: unknown): number {
+export function checkLimit(value: unknown): number {
   if (value === undefined) return Number.MAX_SAFE_INTEGER;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1) return value;
   throw invalid(`limit must be an integer of at least 1, not ${describeArgument(value)}`);
@@ -387,7 +387,7 @@ export function limitOf(value: unknown): number {
 
 const linearizable: Consistency = { kind: 'linearizable' };
 
-export function consistencyOf(value: ConsistencyLevel | undefined): Consistency {
+export function checkConsistency(value: ConsistencyLevel | undefined): Consistency {
   if (value === undefined || value === 'linearizable') return linearizable;
   if (value === 'leaderLease' || value === 'serializable') return { kind: value };
   const maxStalenessMs: unknown =
@@ -400,13 +400,13 @@ export function consistencyOf(value: ConsistencyLevel | undefined): Consistency 
   );
 }
 
-export function readFromOf(value: unknown): 'leader' | 'nearest' {
+export function checkReadFrom(value: unknown): 'leader' | 'nearest' {
   if (value === 'leader' || value === 'nearest') return value;
   throw invalid(`readFrom must be 'leader' or 'nearest', not ${describeArgument(value)}`);
 }
 
 /** Validates a timeout of 1 to 2^31-1 ms. Returns `fallback` if it is absent. */
-export function timeoutOf(value: unknown, fallback: number): number {
+export function checkTimeout(value: unknown, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && value >= 1 && Math.floor(value) <= timeoutMsMax) return Math.floor(value);
   throw invalid(`timeoutMs must be 1 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
@@ -421,7 +421,7 @@ interface Endpoints {
 /**
  * Validates the endpoints. A client uses TLS for all nodes or for none. `hasTls`: the `tls` option is set.
  */
-export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
+export function checkEndpoints(value: unknown, hasTls: boolean): Endpoints {
   const given = isArray(value) ? readSafely('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
   if (given === undefined || given.length === 0 || given.length > endpointsMax) {
     const what =
@@ -432,7 +432,7 @@ export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
           : 'a longer array';
     throw invalid(`endpoints must be an array of 1 .. ${endpointsMax} addresses, not ${what}`);
   }
-  const found = Array.from(given, (endpoint, index) => endpointOf(endpoint, `endpoints[${index}]`));
+  const found = Array.from(given, (endpoint, index) => checkEndpoint(endpoint, `endpoints[${index}]`));
   const isSecure = hasTls || found.some(({ scheme }) => scheme === 'wss');
   const plain = found.findIndex(({ scheme }) => scheme === 'ws');
   if (isSecure && plain >= 0) {
@@ -447,14 +447,14 @@ export function endpointsOf(value: unknown, hasTls: boolean): Endpoints {
 /**
  * Copies the `tls` option and validates its shape. Certificates and keys are verified where they are loaded.
  */
-export function tlsOf(value: unknown): GivenTls {
+export function checkTls(value: unknown): TlsInput {
   const fields = tlsNames.join(', ');
   if (typeof value !== 'object' || value === null || isArray(value) || ArrayBuffer.isView(value)) {
     // Never print the string: it may be a private key.
     const what = typeof value === 'string' ? 'text' : describeArgument(value);
     throw invalid(`tls must be an object of ${fields}, or a function that returns one, not ${what}`);
   }
-  const given = fieldsOf(value as TlsOptions, tlsNames, 'tls', (name) => {
+  const given = checkFields(value as TlsOptions, tlsNames, 'tls', (name) => {
     return invalid(`${name} is not a field of tls; its fields are ${fields}`);
   });
   const { passphrase, servername } = given;
@@ -465,33 +465,33 @@ export function tlsOf(value: unknown): GivenTls {
     throw invalid(`tls.servername must be a host name or an IP address, not ${describeArgument(servername)}`);
   }
   return {
-    ca: pemOf(given.ca, 'tls.ca'),
-    cert: pemOf(given.cert, 'tls.cert'),
-    key: pemOf(given.key, 'tls.key'),
+    ca: checkPem(given.ca, 'tls.ca'),
+    cert: checkPem(given.cert, 'tls.cert'),
+    key: checkPem(given.key, 'tls.key'),
     passphrase,
     servername,
   };
 }
 
 /** A string is PEM or a path; bytes are always PEM. */
-function pemOf(value: unknown, option: string): GivenPem | undefined {
+function checkPem(value: unknown, option: string): PemInput | undefined {
   if (value === undefined) return undefined;
-  const text = typeof value === 'string' ? value : decodeText(copyBytes(bytesOf(value, option)));
+  const text = typeof value === 'string' ? value : decodeText(copyBytes(checkBytes(value, option)));
   if (text === '') throw invalid(`${option} must not be empty`);
   return { option, text, isPath: typeof value === 'string' && !text.includes('-----BEGIN') };
 }
 
 /** Copies the `limits` option. `resolveLimits` validates its fields. */
-export function limitsOf(value: unknown): Partial<ClientLimits> | undefined {
+export function checkLimits(value: unknown): Partial<ClientLimits> | undefined {
   if (typeof value !== 'object' || value === null || isArray(value)) return value as undefined;
   return readSafely('limits', () => {
     const limits = { ...value };
-    if (Object.keys(limits).length > 0 || mayHaveFields(value, [])) return limits;
+    if (Object.keys(limits).length > 0 || isOptionsObject(value, [])) return limits;
     throw invalid('limits must be a plain object');
   });
 }
 
-function endpointOf(
+function checkEndpoint(
   value: unknown,
   name: string,
 ): { readonly address: string; readonly scheme: string | undefined } {
@@ -504,7 +504,7 @@ function endpointOf(
 }
 
 /** Validates the TTL of a lease or a key. */
-export function ttlOf(value: unknown, name = 'ttlMs'): number {
+export function checkTtl(value: unknown, name = 'ttlMs'): number {
   const { leaseTtlMsMin, leaseTtlMsMax } = storeLimits;
   const isInteger = typeof value === 'number' && Number.isSafeInteger(value);
   if (isInteger && value >= leaseTtlMsMin && value <= leaseTtlMsMax) return value;
@@ -513,7 +513,7 @@ export function ttlOf(value: unknown, name = 'ttlMs'): number {
 }
 
 /** Returns the lease id from a lease object or an id. */
-export function leaseIdOf(value: unknown, name = 'lease'): LeaseId | undefined {
+export function checkLeaseId(value: unknown, name = 'lease'): LeaseId | undefined {
   if (value === undefined) return undefined;
   const id =
     typeof value === 'object' && value !== null
@@ -523,8 +523,8 @@ export function leaseIdOf(value: unknown, name = 'lease'): LeaseId | undefined {
   throw invalid(`${name} must be a lease from kv.lease or a lease id, not ${describeArgument(value)}`);
 }
 
-export function requiredLeaseIdOf(value: unknown): LeaseId {
-  const id = leaseIdOf(value);
+export function requireLeaseId(value: unknown): LeaseId {
+  const id = checkLeaseId(value);
   if (id === undefined) throw invalid('lease must be a lease from kv.lease or a lease id');
   return id;
 }
@@ -533,30 +533,30 @@ export function requiredLeaseIdOf(value: unknown): LeaseId {
  * Validates a lease object of this client. An id is not enough, because the caller needs the lease's TTL
  * state.
  */
-export function ownLeaseOf(value: unknown): LeaseState {
+export function checkOwnLease(value: unknown): LeaseState {
   if (typeof value === 'object' && value !== null && readSafely('lease', () => 'isAlive' in value)) {
-    requiredLeaseIdOf(value);
+    requireLeaseId(value);
     return value as LeaseState;
   }
   throw invalid(`lease must be a lease from kv.lease, not ${describeArgument(value)}`);
 }
 
 /** Validates the `guard` option: the lock that a write is conditional on. */
-export function guardOf(value: unknown): Guard | undefined {
+export function checkGuard(value: unknown): Guard | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'object' && value !== null) {
-    const { key, token } = readSafely('guard', () => partsOf(value));
+    const { key, token } = readSafely('guard', () => readGuardFields(value));
     if (key !== undefined && token !== undefined) {
       return {
-        key: keyOf(key, 'guard.key'),
-        createRevision: revisionOf(token, 'guard.token', 1),
+        key: checkKey(key, 'guard.key'),
+        createRevision: checkRevision(token, 'guard.token', 1),
       };
     }
   }
   throw invalid(`guard must be a lock, or an object with its key and token, not ${describeArgument(value)}`);
 }
 
-function partsOf(guard: object): { readonly key: unknown; readonly token: unknown } {
+function readGuardFields(guard: object): { readonly key: unknown; readonly token: unknown } {
   const { key, token } = guard as { readonly key?: unknown; readonly token?: unknown };
   return { key, token };
 }
@@ -565,9 +565,9 @@ function partsOf(guard: object): { readonly key: unknown; readonly token: unknow
  * Validates the name of a lock or election. A lease id is appended to the name to form each key, so the name
  * must leave space for it.
  */
-export function lockNameOf(value: unknown): string {
+export function checkLockName(value: unknown): string {
   if (typeof value !== 'string') throw invalid(`the name must be text, not ${describeArgument(value)}`);
-  const bytes = keyOf(value, 'the name').length;
+  const bytes = checkKey(value, 'the name').length;
   const bytesMax = storeLimits.keyBytesMax - lockSuffixBytesMax;
   if (bytes <= bytesMax) return value;
   throw new KvorumError('TOO_LARGE', `the name has ${bytes} bytes, its limit is ${bytesMax}`, {
@@ -579,7 +579,7 @@ export function lockNameOf(value: unknown): string {
 const lockSuffixBytesMax = 15;
 
 /** Validates `waitMs`. `undefined` means no limit. */
-export function waitOf(value: unknown): number | undefined {
+export function checkWaitMs(value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= timeoutMsMax)
     return value;
@@ -587,7 +587,7 @@ export function waitOf(value: unknown): number | undefined {
 }
 
 /** Converts the `shared` and `permits` options to a lock mode. `places` is another name for `permits`. */
-export function lockModeOf(options: LockOptions): 'exclusive' | 'shared' | `places ${number}` {
+export function checkLockMode(options: LockOptions): 'exclusive' | 'shared' | `places ${number}` {
   const { shared, permits, places } = options;
   if (permits !== undefined && places !== undefined && !Object.is(permits, places)) {
     throw invalid(
@@ -595,7 +595,7 @@ export function lockModeOf(options: LockOptions): 'exclusive' | 'shared' | `plac
     );
   }
   const [name, count] = permits === undefined ? ['places', places] : ['permits', permits];
-  const isShared = flagOf(shared, 'shared');
+  const isShared = checkFlag(shared, 'shared');
   if (count === undefined || count === 1) return isShared ? 'shared' : 'exclusive';
   if (isShared) throw invalid(`shared and ${name} exclude each other; give one of them`);
   if (Number.isSafeInteger(count) && count >= 1 && count <= 1_000) return `places ${count}`;
@@ -603,16 +603,16 @@ export function lockModeOf(options: LockOptions): 'exclusive' | 'shared' | `plac
 }
 
 /** Validates the number of participants of a barrier. */
-export function partiesOf(value: unknown): number {
+export function checkParties(value: unknown): number {
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalid(`parties must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }
 
 /** Validates the name of a queue. The name must leave space for the suffixes of the item and claim keys. */
-export function queueNameOf(value: unknown): string {
-  const name = lockNameOf(value);
+export function checkQueueName(value: unknown): string {
+  const name = checkLockName(value);
   const bytesMax = storeLimits.keyBytesMax - queueSuffixBytesMax;
-  const bytes = keyOf(name).length;
+  const bytes = checkKey(name).length;
   if (bytes <= bytesMax) return name;
   throw new KvorumError('TOO_LARGE', `the name has ${bytes} bytes, its limit is ${bytesMax}`, {
     details: { bytes, bytesMax },

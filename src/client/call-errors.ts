@@ -39,17 +39,17 @@ export function formatKey(key: ByteString): string {
  * The error for a request that failed in the engine or on a node. `call` overrides the name of the operation.
  */
 export function callError(error: KvorumError, request: EngineRequest, call?: string): KvorumError {
-  const context = contextOf(request);
+  const context = callContext(request);
   return withContext(call === undefined ? context : { ...context, operation: call }, error);
 }
 
 /** The error for an update, whether its read or its write failed. */
 export function updateError(error: KvorumError, key: ByteString): KvorumError {
-  return errorOfKey('update', key, error);
+  return withKeyContext('update', key, error);
 }
 
 /** Adds the operation and the key to an error's message and details. */
-export function errorOfKey(operation: string, key: ByteString, error: KvorumError): KvorumError {
+export function withKeyContext(operation: string, key: ByteString, error: KvorumError): KvorumError {
   return withContext({ operation, key: formatKey(key) }, error);
 }
 
@@ -83,7 +83,7 @@ function withContext(what: CallContext, error: KvorumError): KvorumError {
 export function connectError(
   failure: KvorumError,
   timeoutMs: number,
-  seen: { readonly words: string; readonly endpoints: Readonly<Record<string, string>> },
+  seen: { readonly description: string; readonly endpoints: Readonly<Record<string, string>> },
 ): KvorumError {
   const details = { ...failure.details, operation: 'connect', timeoutMs, endpoints: seen.endpoints };
   if (failure.code === 'ABORTED') {
@@ -97,8 +97,8 @@ export function connectError(
   }
   const message =
     failure.code === 'IDENTITY'
-      ? `${failure.message} (${seen.words}); check the endpoints and the CA (tls.ca)`
-      : `no leader responded within ${timeoutMs} ms (${seen.words}); check the endpoints and that a majority of the nodes is running`;
+      ? `${failure.message} (${seen.description}); check the endpoints and the CA (tls.ca)`
+      : `no leader responded within ${timeoutMs} ms (${seen.description}); check the endpoints and that a majority of the nodes is running`;
   return withCodeInStack(new KvorumError('UNAVAILABLE', message, { details, cause: failure }));
 }
 
@@ -109,7 +109,7 @@ export function conflictError(operation: ClientOperation, response: WriteRespons
   const found =
     current === undefined ? 'the key does not exist' : `the key is at revision ${current.modRevision}`;
   const expected = wanted === 0 ? 'it should not exist' : `revision ${wanted} was expected`;
-  const details = { ...contextOf({ kind: 'write', operation }), revision: response.revision };
+  const details = { ...callContext({ kind: 'write', operation }), revision: response.revision };
   const message = prefixMessage(details, `${found}, ${expected}; nothing was changed`);
   return withCodeInStack(new ConflictError(message, current, { details }));
 }
@@ -146,7 +146,7 @@ const callNames = new Map<string, string>([
 ]);
 
 /** The operation and keys of a request, for `details`. */
-export function contextOf(request: EngineRequest): CallContext {
+export function callContext(request: EngineRequest): CallContext {
   const context = request.kind === 'write' ? request.operation : request;
   const operation = callNames.get(context.kind) ?? context.kind;
   if ('key' in context) return { operation, key: formatKey(context.key) };

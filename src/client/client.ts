@@ -22,8 +22,8 @@ import type { Backup } from './backups/types.js';
 import { submitAbortable, checkListenable } from './abort-signals.js';
 import { responseOrThrow, callError, writeResultOrThrow } from './call-errors.js';
 import type { ClientClock } from './clock-types.js';
-import { clockOf } from './clock.js';
-import { valueFormatOf } from './collections/arguments.js';
+import { createClientClock } from './clock.js';
+import { createValueFormat } from './collections/arguments.js';
 import { OpenCollection } from './collections/collection.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
@@ -33,7 +33,7 @@ import type { ClientEvents } from './engine/env.js';
 import type { EngineResponses, EngineDone, EngineRequest, RequestKind } from './engine/requests.js';
 import { transactionTooLarge } from './engine/transaction-limits.js';
 import { Entry } from './entry.js';
-import { restAfter } from './key-order.js';
+import { remainingRange } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
 import { historyCalls, writeAndReadPrevious, type Requester } from './history/calls.js';
 import { diff, keyHistory, undo } from './history/history.js';
@@ -80,13 +80,13 @@ import type {
 } from './options.js';
 import { MembersClient } from './members/members.js';
 import { PagedRange } from './range.js';
-import { getAt, getOf, readAt, readOf } from './read-requests.js';
+import { getAtRevision, buildGet, readAtRevision, buildReadFields } from './read-requests.js';
 import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
-import { leaderAddressOf, readStatus } from './status.js';
+import { requireLeaderAddress, readStatus } from './status.js';
 import type { TransactCalls } from './transactions/attempt.js';
 import { transact } from './transactions/transact.js';
-import { ttlsOf, withLeases } from './transactions/ttl-steps.js';
+import { collectTtls, withLeases } from './transactions/ttl-steps.js';
 import type {
   BatchResult,
   IncrementResult,
@@ -96,11 +96,11 @@ import type {
   TransactResult,
   WriteStep,
 } from './transactions/types.js';
-import { batchOf, getsOf, outcomeOf, transactionOf, writes } from './transactions/operations.js';
+import { parseBatch, buildGetMany, buildOutcome, toTransactionOperation, hasWrites } from './transactions/operations.js';
 import { isTraced, traceRequest } from './tracing.js';
 import { Updates } from './update.js';
-import { queryOf } from './watch/arguments.js';
-import { changesAfter, changesPageOf } from './watch/changes-since.js';
+import { parseWatchQuery } from './watch/arguments.js';
+import { changesAfter, toChangesPage } from './watch/changes-since.js';
 import { OpenLiveView } from './watch/live-view.js';
 import type { ChangesPage, LiveView, Watch } from './watch/types.js';
 import { OpenWatch } from './watch/watch.js';
@@ -116,7 +116,7 @@ export class KvorumClient implements Kvorum {
   readonly #requester: Requester;
   readonly #updates: Updates;
   readonly #leases: Leases;
-  readonly #timedKeys: TtlKeys;
+  readonly #ttlKeys: TtlKeys;
   readonly #recipes: Recipes;
   readonly #listeners = new Listeners();
   #closed: Promise<void> | undefined;
@@ -131,7 +131,7 @@ export class KvorumClient implements Kvorum {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
     this.#release = release;
-    this.clock = clockOf(engine);
+    this.clock = createClientClock(engine);
     this.#requester = {
       timeoutMs,
       nowMs: () => engine.nowMs(),
@@ -144,9 +144,9 @@ export class KvorumClient implements Kvorum {
     this.#leases = new Leases(engine, {
       write: (operation, options) => this.#write(operation, options),
       leases: (after, limit, options) =>
-        this.#callOrThrow<'leases'>({ kind: 'leases', after, limit, ...readAt(0) }, options),
+        this.#callOrThrow<'leases'>({ kind: 'leases', after, limit, ...readAtRevision(0) }, options),
       leaseKeys: (page, options) =>
-        this.#callOrThrow<'leaseKeys'>({ kind: 'leaseKeys', ...page, ...readAt(0) }, options),
+        this.#callOrThrow<'leaseKeys'>({ kind: 'leaseKeys', ...page, ...readAtRevision(0) }, options),
     });
     this.members = new MembersClient({
       list: (options) => this.#callOrThrow<'members'>({ kind: 'members' }, options),
@@ -155,11 +155,11 @@ export class KvorumClient implements Kvorum {
       nowMs: () => engine.nowMs(),
       timeoutMs,
     });
-    this.#timedKeys = new TtlKeys(engine, {
+    this.#ttlKeys = new TtlKeys(engine, {
       grant: (ttlMs, timeLeftMs) => this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }),
       renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
       countKeys: async (id, options) => {
-        const request = { kind: 'leases', after: id - 1, limit: 1, ...readAt(0) } as const;
+        const request = { kind: 'leases', after: id - 1, limit: 1, ...readAtRevision(0) } as const;
         const [first] = (await this.#callOrThrow<'leases'>(request, options)).leases;
         return first?.leaseId === id ? first.keyCount : undefined;
       },
@@ -168,11 +168,11 @@ export class KvorumClient implements Kvorum {
   }
 
   async put(key: BytesLike, value: BytesLike, options: PutOptions = check.noOptions): Promise<PutResult> {
-    const given = check.optionsOf(options, 'put');
-    const condition = check.conditionOf(given);
-    const plain = { kind: 'put', key: check.keyOf(key), value: check.valueOf(value) } as const;
+    const given = check.checkOptions(options, 'put');
+    const condition = check.checkCondition(given);
+    const plain = { kind: 'put', key: check.checkKey(key), value: check.checkValue(value) } as const;
     const operation = condition === undefined ? plain : { ...plain, condition };
-    if (check.needsSlowPut(given)) return this.#putWith(operation, given);
+    if (check.needsFullPutPath(given)) return this.#putWithOptions(operation, given);
     // This is `#write`, inlined to save a promise.
     const request = { kind: 'write', operation } as const;
     const { revision } = writeResultOrThrow(await this.#call<'write'>(request, given), request);
@@ -180,15 +180,15 @@ export class KvorumClient implements Kvorum {
   }
 
   async get(key: BytesLike, options: ReadOptions = check.noOptions): Promise<Entry | undefined> {
-    const given = check.optionsOf(options, 'get');
-    const request = getOf(check.keyOf(key), given);
+    const given = check.checkOptions(options, 'get');
+    const request = buildGet(check.checkKey(key), given);
     const { record } = responseOrThrow(await this.#call<'get'>(request, given), request);
     return record === undefined ? undefined : new Entry(record);
   }
 
   async getWithRevision(key: BytesLike, options: ReadOptions = check.noOptions): Promise<GetResult> {
-    const given = check.optionsOf(options, 'getWithRevision');
-    const request = getOf(check.keyOf(key), given);
+    const given = check.checkOptions(options, 'getWithRevision');
+    const request = buildGet(check.checkKey(key), given);
     const { record, revision } = await this.#callOrThrow<'get'>(request, given);
     return { entry: record === undefined ? undefined : new Entry(record), revision };
   }
@@ -197,12 +197,12 @@ export class KvorumClient implements Kvorum {
     keys: readonly BytesLike[],
     options: ReadOptions = check.noOptions,
   ): Promise<(Entry | undefined)[]> {
-    const given = check.optionsOf(options, 'getMany');
-    const operation = getsOf(keys);
-    const request = { kind: 'readTransaction', operation, ...readOf(given) } as const;
+    const given = check.checkOptions(options, 'getMany');
+    const operation = buildGetMany(keys);
+    const request = { kind: 'readTransaction', operation, ...buildReadFields(given) } as const;
     const response = await this.#call<'readTransaction'>(request, given);
     if (response instanceof KvorumError) throw callError(response, request, 'getMany');
-    return outcomeOf(operation, response).results.map(({ entry }) => entry);
+    return buildOutcome(operation, response).results.map(({ entry }) => entry);
   }
 
   async update(
@@ -210,16 +210,16 @@ export class KvorumClient implements Kvorum {
     fn: UpdateFunction,
     options: WriteOptions = check.noOptions,
   ): Promise<Entry | undefined> {
-    const given = check.optionsOf(options, 'update');
-    const keyBytes = check.keyOf(key);
-    const signal = check.signalOf(given.signal);
-    const guard = check.guardOf(given.guard);
+    const given = check.checkOptions(options, 'update');
+    const keyBytes = check.checkKey(key);
+    const signal = check.checkSignal(given.signal);
+    const guard = check.checkGuard(given.guard);
     return this.#updates.run({
       key: keyBytes,
-      fn: check.updateFunctionOf(fn),
-      timeoutMs: check.timeoutOf(given.timeoutMs, this.#timeoutMs),
+      fn: check.checkUpdateFunction(fn),
+      timeoutMs: check.checkTimeout(given.timeoutMs, this.#timeoutMs),
       signal,
-      get: (timeoutMs) => this.#call<'get'>(getOf(keyBytes, check.noOptions), { timeoutMs, signal }),
+      get: (timeoutMs) => this.#call<'get'>(buildGet(keyBytes, check.noOptions), { timeoutMs, signal }),
       put: (operation, timeoutMs) =>
         guard === undefined
           ? this.#call<'write'>({ kind: 'write', operation }, { timeoutMs, signal })
@@ -231,13 +231,13 @@ export class KvorumClient implements Kvorum {
     target: BytesLike | RangeSelection,
     options: DeleteOptions = check.noOptions,
   ): Promise<DeleteResult> {
-    const given = check.optionsOf(options, 'delete');
+    const given = check.checkOptions(options, 'delete');
     const { ifRevision } = given;
-    const wantsPrevious = check.flagOf(given.previous, 'previous');
+    const wantsPrevious = check.checkFlag(given.previous, 'previous');
     if (check.isKey(target)) {
-      const plain = { kind: 'delete', key: check.keyOf(target) } as const;
-      if (ifRevision !== undefined) check.revisionOf(ifRevision, 'ifRevision', 1);
-      const condition = check.conditionOf({ ifRevision });
+      const plain = { kind: 'delete', key: check.checkKey(target) } as const;
+      if (ifRevision !== undefined) check.checkRevision(ifRevision, 'ifRevision', 1);
+      const condition = check.checkCondition({ ifRevision });
       const operation = condition === undefined ? plain : { ...plain, condition };
       if (wantsPrevious) {
         const { count, revision, previous } = await writeAndReadPrevious(this.#requester, operation, given);
@@ -246,7 +246,7 @@ export class KvorumClient implements Kvorum {
       const { count, revision } = await this.#write(operation, given);
       return { deleted: count, revision };
     }
-    const range = check.deletionOf(target);
+    const range = check.checkDeleteRange(target);
     if (ifRevision !== undefined) {
       throw new KvorumError('INVALID_ARGUMENT', 'ifRevision is for a single key, not for a range');
     }
@@ -256,7 +256,7 @@ export class KvorumClient implements Kvorum {
         'previous is for a single key, not for a range; to see the deleted entries, read the range at the revision before the delete',
       );
     }
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     return deleteInParts(range, timeoutMs, {
       nowMs: () => this.#engine.nowMs(),
       write: (operation, timeLeftMs) => this.#write(operation, { ...given, timeoutMs: timeLeftMs }),
@@ -265,35 +265,35 @@ export class KvorumClient implements Kvorum {
   }
 
   async transact<T>(fn: TransactionFunction<T>, options: TransactOptions = check.noOptions): Promise<T> {
-    return (await this.#transact(fn, check.optionsOf(options, 'transact'))).result;
+    return (await this.#transact(fn, check.checkOptions(options, 'transact'))).result;
   }
 
   async transactWithRevision<T>(
     fn: TransactionFunction<T>,
     options: TransactOptions = check.noOptions,
   ): Promise<TransactResult<T>> {
-    return this.#transact(fn, check.optionsOf(options, 'transactWithRevision'));
+    return this.#transact(fn, check.checkOptions(options, 'transactWithRevision'));
   }
 
   async txn(transaction: Transaction, options: WriteOptions = check.noOptions): Promise<TransactionResult> {
-    const given = check.optionsOf(options, 'txn');
-    const operation = transactionOf(transaction);
+    const given = check.checkOptions(options, 'txn');
+    const operation = toTransactionOperation(transaction);
     const response =
-      writes(operation) || given.guard !== undefined
+      hasWrites(operation) || given.guard !== undefined
         ? await this.#commit(operation, given)
         : await this.#callOrThrow<'readTransaction'>(
-            { kind: 'readTransaction', operation, ...readAt(0) },
+            { kind: 'readTransaction', operation, ...readAtRevision(0) },
             given,
           );
-    const { succeeded, results } = outcomeOf(operation, response);
+    const { succeeded, results } = buildOutcome(operation, response);
     return { succeeded, results, revision: response.revision };
   }
 
   async batch(steps: readonly WriteStep[], options: WriteOptions = check.noOptions): Promise<BatchResult> {
-    const given = check.optionsOf(options, 'batch');
-    const operation = batchOf(steps);
+    const given = check.checkOptions(options, 'batch');
+    const operation = parseBatch(steps);
     const response = await this.#commit(operation, given);
-    const { results } = outcomeOf(operation, response);
+    const { results } = buildOutcome(operation, response);
     const deleted = results.reduce((sum, { deleted: keys = 0 }) => sum + keys, 0);
     return { revision: response.revision, deleted };
   }
@@ -303,22 +303,22 @@ export class KvorumClient implements Kvorum {
     by: number | bigint = 1,
     options: IncrementOptions = check.noOptions,
   ): Promise<IncrementResult> {
-    const given = check.optionsOf(options, 'increment');
-    const previous = check.flagOf(given.previous, 'previous');
-    const operation = transactionOf({ success: [{ increment: key, by, previous }] }, 'the increment');
+    const given = check.checkOptions(options, 'increment');
+    const previous = check.checkFlag(given.previous, 'previous');
+    const operation = toTransactionOperation({ success: [{ increment: key, by, previous }] }, 'the increment');
     const response = await this.#commit(operation, given);
-    const [result] = outcomeOf(operation, response).results;
+    const [result] = buildOutcome(operation, response).results;
     const entry = defined(result?.entry, 'the number that was incremented');
     const done = { revision: response.revision, value: Number(entry.text()), entry };
     return previous ? { ...done, previous: result?.previous } : done;
   }
 
   async history(key: BytesLike, options: HistoryOptions = check.noOptions): Promise<readonly Change[]> {
-    const given = check.optionsOf(options, 'history');
+    const given = check.checkOptions(options, 'history');
     const { revision } = given;
-    const from = revision === undefined ? 0 : check.revisionOf(revision, 'revision', 1);
-    const limit = check.changesLimitOf(given.limit, 100);
-    return keyHistory(historyCalls(this.#requester, given), check.keyOf(key), from, limit);
+    const from = revision === undefined ? 0 : check.checkRevision(revision, 'revision', 1);
+    const limit = check.checkChangesLimit(given.limit, 100);
+    return keyHistory(historyCalls(this.#requester, given), check.checkKey(key), from, limit);
   }
 
   async diff(
@@ -326,38 +326,38 @@ export class KvorumClient implements Kvorum {
     to?: Revision,
     options: DiffOptions = check.noOptions,
   ): Promise<readonly Difference[]> {
-    const given = check.optionsOf(options, 'diff');
-    const first = check.revisionOf(from, 'from', 0);
-    const last = to === undefined ? 0 : check.revisionOf(to, 'to', Math.max(1, first));
-    return diff(historyCalls(this.#requester, given), check.rangeOf(given), first, last);
+    const given = check.checkOptions(options, 'diff');
+    const first = check.checkRevision(from, 'from', 0);
+    const last = to === undefined ? 0 : check.checkRevision(to, 'to', Math.max(1, first));
+    return diff(historyCalls(this.#requester, given), check.checkRange(given), first, last);
   }
 
   async undo(revision: Revision, options: UndoOptions = check.noOptions): Promise<UndoResult> {
-    const given = check.optionsOf(options, 'undo');
+    const given = check.checkOptions(options, 'undo');
     return undo(
       historyCalls(this.#requester, given),
-      check.revisionOf(revision, 'revision', 1),
-      check.rangeOf(given),
+      check.checkRevision(revision, 'revision', 1),
+      check.checkRange(given),
     );
   }
 
   async revisionAt(date: Date | number, options: CallOptions = check.noOptions): Promise<Revision> {
-    const given = check.optionsOf(options, 'revisionAt');
-    const request = { kind: 'revisionAt', wallTimeMs: check.dateOf(date), ...readAt(0) } as const;
+    const given = check.checkOptions(options, 'revisionAt');
+    const request = { kind: 'revisionAt', wallTimeMs: check.checkDate(date), ...readAtRevision(0) } as const;
     return (await this.#callOrThrow<'revisionAt'>(request, given)).revision;
   }
 
   watch(options: WatchOptions = check.noOptions): Watch {
-    const given = check.optionsOf(options, 'watch');
-    return new OpenWatch(this.#engine, queryOf(given), check.signalOf(given.signal));
+    const given = check.checkOptions(options, 'watch');
+    return new OpenWatch(this.#engine, parseWatchQuery(given), check.checkSignal(given.signal));
   }
 
   async live(options: LiveOptions = check.noOptions): Promise<LiveView> {
-    const given = check.optionsOf(options, 'live');
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    const signal = check.signalOf(given.signal);
+    const given = check.checkOptions(options, 'live');
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
+    const signal = check.checkSignal(given.signal);
     const { key, ranges, prefix, start, end } = given;
-    const query = queryOf({ key, ranges, prefix, start, end, current: true });
+    const query = parseWatchQuery({ key, ranges, prefix, start, end, current: true });
     const view = new OpenLiveView(this.#engine, query, this.#timeoutMs);
     try {
       await view.filled(timeoutMs, signal);
@@ -372,11 +372,11 @@ export class KvorumClient implements Kvorum {
     position: WatchPosition | Revision,
     options: ChangesSinceOptions = check.noOptions,
   ): Promise<ChangesPage> {
-    const given = check.optionsOf(options, 'changesSince');
-    const request = { kind: 'changes', ...changesAfter(position, given), ...readAt(0) } as const;
+    const given = check.checkOptions(options, 'changesSince');
+    const request = { kind: 'changes', ...changesAfter(position, given), ...readAtRevision(0) } as const;
     const response = await this.#call<'changes'>(request, given);
     if (response instanceof KvorumError) throw callError(response, request, 'changesSince');
-    return changesPageOf(response);
+    return toChangesPage(response);
   }
 
   collection<Schema extends StandardSchema>(
@@ -384,29 +384,29 @@ export class KvorumClient implements Kvorum {
     schema: Schema,
     options: CollectionOptions<SchemaValue<Schema>, SchemaInput<Schema>> = check.noOptions,
   ): Collection<SchemaValue<Schema>, SchemaInput<Schema>> {
-    const format = valueFormatOf<SchemaValue<Schema>, SchemaInput<Schema>>(
+    const format = createValueFormat<SchemaValue<Schema>, SchemaInput<Schema>>(
       schema,
-      check.optionsOf(options, 'collection'),
+      check.checkOptions(options, 'collection'),
     );
     return new OpenCollection(this, prefix, format);
   }
 
   async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
-    const given = check.optionsOf(options, 'compact');
-    await this.#write({ kind: 'compact', revision: check.revisionOf(revision, 'revision', 1) }, given);
+    const given = check.checkOptions(options, 'compact');
+    await this.#write({ kind: 'compact', revision: check.checkRevision(revision, 'revision', 1) }, given);
   }
 
   async raiseRevision(revision: Revision, options: WriteOptions = check.noOptions): Promise<Revision> {
-    const given = check.optionsOf(options, 'raiseRevision');
-    checkRaisedRevision(check.revisionOf(revision, 'revision', 1));
+    const given = check.checkOptions(options, 'raiseRevision');
+    checkRaisedRevision(check.checkRevision(revision, 'revision', 1));
     return (await this.#write({ kind: 'raiseRevision', revision }, given)).revision;
   }
 
   async lease(options: LeaseOptions): Promise<Lease> {
-    const given = check.optionsOf(options, 'lease');
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
+    const given = check.checkOptions(options, 'lease');
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     const { signal, guard } = given;
-    return this.#leases.grant(check.ttlOf(given.ttlMs), { timeoutMs, signal, guard });
+    return this.#leases.grant(check.checkTtl(given.ttlMs), { timeoutMs, signal, guard });
   }
 
   keepAlive(register: RegisterFunction, options: LeaseOptions): Promise<Registration> {
@@ -422,32 +422,32 @@ export class KvorumClient implements Kvorum {
     register: RegisterFunction,
     options: LeaseOptions,
   ): Promise<Registration> {
-    const given = check.optionsOf(options, call);
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
+    const given = check.checkOptions(options, call);
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     const { signal, guard } = given;
-    const ttlMs = check.ttlOf(given.ttlMs);
-    return this.#leases.keep(check.registerFunctionOf(register, call), ttlMs, { timeoutMs, signal, guard });
+    const ttlMs = check.checkTtl(given.ttlMs);
+    return this.#leases.keep(check.checkRegisterFunction(register, call), ttlMs, { timeoutMs, signal, guard });
   }
 
   async grantLease(options: LeaseOptions): Promise<number> {
-    const { ttlMs, timeoutMs, signal, guard } = check.optionsOf(options, 'grantLease');
-    return this.#leases.grantWithoutRenewal(check.ttlOf(ttlMs), {
-      timeoutMs: check.timeoutOf(timeoutMs, this.#timeoutMs),
+    const { ttlMs, timeoutMs, signal, guard } = check.checkOptions(options, 'grantLease');
+    return this.#leases.grantWithoutRenewal(check.checkTtl(ttlMs), {
+      timeoutMs: check.checkTimeout(timeoutMs, this.#timeoutMs),
       signal,
       guard,
     });
   }
 
   async keepLeaseAlive(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<void> {
-    await this.#renewLease(lease, check.optionsOf(options, 'keepLeaseAlive'));
+    await this.#renewLease(lease, check.checkOptions(options, 'keepLeaseAlive'));
   }
 
   async keepLease(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<void> {
-    await this.#renewLease(lease, check.optionsOf(options, 'keepLease'));
+    await this.#renewLease(lease, check.checkOptions(options, 'keepLease'));
   }
 
   async #renewLease(lease: LeaseLike, given: WriteOptions): Promise<void> {
-    const leaseId = check.requiredLeaseIdOf(lease);
+    const leaseId = check.requireLeaseId(lease);
     const { count } = await this.#write({ kind: 'keepLeases', leaseIds: [leaseId] }, given);
     if (count > 0) return;
     throw new KvorumError(
@@ -457,17 +457,17 @@ export class KvorumClient implements Kvorum {
   }
 
   async leases(options: CallOptions = check.noOptions): Promise<readonly LeaseReport[]> {
-    return this.#leases.list(check.optionsOf(options, 'leases'));
+    return this.#leases.list(check.checkOptions(options, 'leases'));
   }
 
   async leaseKeys(lease: LeaseLike, options: CallOptions = check.noOptions): Promise<readonly string[]> {
-    const given = check.optionsOf(options, 'leaseKeys');
-    return this.#leases.keysOf(check.requiredLeaseIdOf(lease), given);
+    const given = check.checkOptions(options, 'leaseKeys');
+    return this.#leases.listKeys(check.requireLeaseId(lease), given);
   }
 
   async revokeLease(lease: LeaseLike, options: WriteOptions = check.noOptions): Promise<number> {
-    const given = check.optionsOf(options, 'revokeLease');
-    return (await this.#write({ kind: 'revokeLease', leaseId: check.requiredLeaseIdOf(lease) }, given)).count;
+    const given = check.checkOptions(options, 'revokeLease');
+    return (await this.#write({ kind: 'revokeLease', leaseId: check.requireLeaseId(lease) }, given)).count;
   }
 
   lock(name: string, options: LockOptions = check.noOptions): Promise<Lock> {
@@ -499,43 +499,43 @@ export class KvorumClient implements Kvorum {
   }
 
   range(options: RangeOptions = check.noOptions): EntryRange {
-    const given = check.optionsOf(options, 'range');
-    const limit = check.limitOf(given.limit);
-    const reverse = check.flagOf(given.reverse, 'reverse');
-    const keysOnly = check.flagOf(given.keysOnly, 'keysOnly');
-    check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    const signal = check.signalOf(given.signal);
-    const whole = check.rangeOf(given);
+    const given = check.checkOptions(options, 'range');
+    const limit = check.checkLimit(given.limit);
+    const reverse = check.checkFlag(given.reverse, 'reverse');
+    const keysOnly = check.checkFlag(given.keysOnly, 'keysOnly');
+    check.checkTimeout(given.timeoutMs, this.#timeoutMs);
+    const signal = check.checkSignal(given.signal);
+    const whole = check.checkRange(given);
     // Send the request even if no keys remain after `after`, because the caller still needs the revision.
     const rest =
       given.after === undefined
         ? whole
-        : (restAfter(whole, check.keyOf(given.after, 'after'), reverse) ?? { start: '', end: '' });
-    const query = { kind: 'range', ...rest, ...readOf(given), limit, reverse, keysOnly } as const;
+        : (remainingRange(whole, check.checkKey(given.after, 'after'), reverse) ?? { start: '', end: '' });
+    const query = { kind: 'range', ...rest, ...buildReadFields(given), limit, reverse, keysOnly } as const;
     return new PagedRange(query, (page) => this.#callOrThrow<'range'>(page, given), signal);
   }
 
   async count(options: CountOptions = check.noOptions): Promise<number> {
-    return (await this.#count(check.optionsOf(options, 'count'))).count;
+    return (await this.#count(check.checkOptions(options, 'count'))).count;
   }
 
   async countWithRevision(options: CountOptions = check.noOptions): Promise<CountResult> {
-    const { count, revision } = await this.#count(check.optionsOf(options, 'countWithRevision'));
+    const { count, revision } = await this.#count(check.checkOptions(options, 'countWithRevision'));
     return { count, revision };
   }
 
   async status(options: CallOptions = check.noOptions): Promise<ClusterStatus> {
-    const given = check.optionsOf(options, 'status');
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
+    const given = check.checkOptions(options, 'status');
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     // Check the signal first: otherwise an unusable signal would make every node look unreachable.
-    checkListenable(check.signalOf(given.signal));
+    checkListenable(check.checkSignal(given.signal));
     return readStatus(this.#engine, timeoutMs, (request, timeLeftMs) =>
       this.#callOrThrow<'status'>(request, { ...given, timeoutMs: timeLeftMs }),
     );
   }
 
   async backup(options: BackupOptions = check.noOptions): Promise<Backup> {
-    return openBackup(this.#engine, check.optionsOf(options, 'backup'), this.#timeoutMs);
+    return openBackup(this.#engine, check.checkOptions(options, 'backup'), this.#timeoutMs);
   }
 
   /** @internal For `kvorum scrub`. */
@@ -548,9 +548,9 @@ export class KvorumClient implements Kvorum {
   }
 
   async raiseFormat(level: number, options: CallOptions = check.noOptions): Promise<number> {
-    const given = check.optionsOf(options, 'raiseFormat');
-    check.formatLevelOf(level);
-    const endpoint = leaderAddressOf(await this.status(given));
+    const given = check.checkOptions(options, 'raiseFormat');
+    check.checkFormatLevel(level);
+    const endpoint = requireLeaderAddress(await this.status(given));
     return (await this.#callOrThrow<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, given))
       .formatLevel;
   }
@@ -581,9 +581,9 @@ export class KvorumClient implements Kvorum {
     await new Promise<void>((resolve) => this.#engine.close(() => this.#release(resolve)));
   }
 
-  async #putWith(operation: PutOperation, given: PutOptions): Promise<PutResult> {
-    const wantsPrevious = check.flagOf(given.previous, 'previous');
-    const leaseId = check.leaseIdOf(given.lease);
+  async #putWithOptions(operation: PutOperation, given: PutOptions): Promise<PutResult> {
+    const wantsPrevious = check.checkFlag(given.previous, 'previous');
+    const leaseId = check.checkLeaseId(given.lease);
     const put = async (under: LeaseId | undefined, options: WriteOptions): Promise<PutResult> => {
       const leased = under === undefined ? operation : { ...operation, leaseId: under };
       if (!wantsPrevious) return { revision: (await this.#write(leased, options)).revision };
@@ -592,68 +592,68 @@ export class KvorumClient implements Kvorum {
     };
     if (given.ttlMs === undefined) return put(leaseId, given);
     if (leaseId !== undefined) throw check.invalid('lease and ttlMs exclude each other; give one of them');
-    const ttlMs = check.ttlOf(given.ttlMs);
-    return this.#timedKeys.write(
-      this.#timed({ kind: 'write', operation }, [ttlMs], given),
+    const ttlMs = check.checkTtl(given.ttlMs);
+    return this.#ttlKeys.write(
+      this.#prepareTtlWrite({ kind: 'write', operation }, [ttlMs], given),
       (leaseOf, timeLeftMs) => put(leaseOf(ttlMs), { ...given, timeoutMs: timeLeftMs }),
     );
   }
 
   /** Checks the options of a write with TTLs, before a lease is granted for it. */
-  #timed(request: EngineRequest, ttlsMs: readonly number[], options: WriteOptions): TtlWrite {
-    check.guardOf(options.guard);
+  #prepareTtlWrite(request: EngineRequest, ttlsMs: readonly number[], options: WriteOptions): TtlWrite {
+    check.checkGuard(options.guard);
     return {
       ttlsMs,
       isTransaction: request.kind === 'transaction',
-      timeoutMs: check.timeoutOf(options.timeoutMs, this.#timeoutMs),
-      signal: check.signalOf(options.signal),
+      timeoutMs: check.checkTimeout(options.timeoutMs, this.#timeoutMs),
+      signal: check.checkSignal(options.signal),
       describe: (error) => callError(error, request),
     };
   }
 
   #transact<T>(fn: TransactionFunction<T>, given: TransactOptions): Promise<TransactResult<T>> {
-    const timeoutMs = check.timeoutOf(given.timeoutMs, this.#timeoutMs);
-    const signal = check.signalOf(given.signal);
-    const attemptsMax = check.attemptsOf(given.attemptsMax);
-    check.guardOf(given.guard);
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
+    const signal = check.checkSignal(given.signal);
+    const attemptsMax = check.checkAttempts(given.attemptsMax);
+    check.checkGuard(given.guard);
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
-      get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAt(key, revision), within(timeLeftMs)),
+      get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
-        this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAt(revision) }, within(timeLeftMs)),
+        this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAtRevision(revision) }, within(timeLeftMs)),
       commit: (operation, timeLeftMs) =>
         this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
       commitDetached: (operation, limitMs) =>
         this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
-    const run = check.transactionFunctionOf<T>(fn);
+    const run = check.checkTransactionFunction<T>(fn);
     return transact(run, this.#engine, calls, { timeoutMs, attemptsMax, signal });
   }
 
   #count(given: CountOptions): Promise<CountResponse> {
-    return this.#callOrThrow<'count'>({ kind: 'count', ...check.rangeOf(given), ...readOf(given) }, given);
+    return this.#callOrThrow<'count'>({ kind: 'count', ...check.checkRange(given), ...buildReadFields(given) }, given);
   }
 
   async #write(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse> {
     const plain = { kind: 'write', operation } as const;
-    const guard = check.guardOf(options.guard);
+    const guard = check.checkGuard(options.guard);
     if (guard === undefined) return writeResultOrThrow(await this.#call<'write'>(plain, options), plain);
     const request = { ...plain, guard };
     return writeResultOrThrow(await this.#callGuarded<'write'>(request, guard, options), request);
   }
 
   #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse> {
-    const ttlsMs = ttlsOf(operation);
+    const ttlsMs = collectTtls(operation);
     if (ttlsMs.length === 0) return this.#sendTransaction(operation, options);
-    const timed = this.#timed({ kind: 'transaction', operation }, ttlsMs, options);
+    const timed = this.#prepareTtlWrite({ kind: 'transaction', operation }, ttlsMs, options);
     // Check the size first, so that no lease is granted for a transaction that is too large to send. A
     // placeholder id works because all lease ids have the same encoded size.
     const tooLarge = transactionTooLarge(
       withLeases(operation, () => 1),
-      check.guardOf(options.guard),
+      check.checkGuard(options.guard),
     );
     if (tooLarge !== undefined) return Promise.reject(timed.describe(tooLarge));
-    return this.#timedKeys.write(timed, (leaseOf, timeoutMs) =>
+    return this.#ttlKeys.write(timed, (leaseOf, timeoutMs) =>
       this.#sendTransaction(withLeases(operation, leaseOf), { ...options, timeoutMs }),
     );
   }
@@ -663,7 +663,7 @@ export class KvorumClient implements Kvorum {
     options: WriteOptions,
   ): Promise<TransactionResponse> {
     const plain = { kind: 'transaction', operation } as const;
-    const guard = check.guardOf(options.guard);
+    const guard = check.checkGuard(options.guard);
     if (guard === undefined) return this.#callOrThrow<'transaction'>(plain, options);
     const request = { ...plain, guard };
     return responseOrThrow(await this.#callGuarded<'transaction'>(request, guard, options), request);
@@ -696,8 +696,8 @@ export class KvorumClient implements Kvorum {
     request: EngineRequest & { readonly kind: Kind },
     options: CallOptions,
   ): Promise<EngineResponses[Kind] | KvorumError> {
-    const timeoutMs = check.timeoutOf(options.timeoutMs, this.#timeoutMs);
-    const signal = check.signalOf(options.signal);
+    const timeoutMs = check.checkTimeout(options.timeoutMs, this.#timeoutMs);
+    const signal = check.checkSignal(options.signal);
     const pending = new Promise<EngineResponses[Kind] | KvorumError>((resolve) => {
       if (signal === undefined) this.#engine.submit(request, timeoutMs, resolve as EngineDone);
       else submitAbortable(this.#engine, request, timeoutMs, signal, resolve as EngineDone);

@@ -10,11 +10,11 @@ import { WaitScope } from './wait-scope.js';
 
 const randomBytesMax = 65_536;
 
-export function clockOf(engine: ClientEngine): ClientClock {
+export function createClientClock(engine: ClientEngine): ClientClock {
   return {
     nowMs: () => engine.nowMs(),
     wallMs: () => engine.wallMs(),
-    random: () => (engine.drawId() - 1) / 2 ** 53,
+    random: () => (engine.randomId() - 1) / 2 ** 53,
     randomBytes(length) {
       if (Number.isInteger(length) && length >= 0 && length <= randomBytesMax)
         return engine.randomBytes(length);
@@ -22,12 +22,12 @@ export function clockOf(engine: ClientEngine): ClientClock {
         `length must be an integer 0 .. ${randomBytesMax}, not ${check.describeArgument(length)}`,
       );
     },
-    sleep: async (ms, options) => sleep(engine, delayOf(ms), check.signalOf(options?.signal)),
+    sleep: async (ms, options) => sleep(engine, checkDelay(ms), check.checkSignal(options?.signal)),
     setTimer(ms, callback) {
       if (typeof callback !== 'function') {
         throw check.invalid(`setTimer takes a function, not ${check.describeArgument(callback)}`);
       }
-      return engine.deadline(engine.nowMs() + delayOf(ms), (isClosed) => {
+      return engine.deadline(engine.nowMs() + checkDelay(ms), (isClosed) => {
         // In `kvorum/testing`, the end of a wait pauses virtual time until pending promise callbacks have
         // run. This empty wait gives the promises that `callback` settles that chance.
         engine.beginWait();
@@ -38,7 +38,7 @@ export function clockOf(engine: ClientEngine): ClientClock {
   };
 }
 
-function delayOf(ms: unknown): number {
+function checkDelay(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
   throw check.invalid(`the delay must be 0 .. ${timeoutMsMax} ms, not ${check.describeArgument(ms)}`);
 }

@@ -3,11 +3,11 @@
 
 import { randomBytes } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import { startupEarlyMs } from '../certificates/credentials.js';
+import { startupClockSkewMs } from '../certificates/credentials.js';
 import {
   isAborted,
   listenTo,
-  reasonOf,
+  abortReason,
   stopListening,
   submitAbortable,
   checkListenable,
@@ -23,7 +23,7 @@ import { IdleExitEngine } from './idle-exit.js';
 import type { EngineDone, EngineGet } from './engine/requests.js';
 import { platform } from './links/platform.js';
 import { CredentialSource, readCredentials, type TlsCredentials } from './links/tls-credentials.js';
-import { tokenSourceOf } from './links/token-source.js';
+import { checkTokenOption } from './links/token-source.js';
 import { WebSocketClient } from './links/web-socket-client.js';
 import type { ConnectOptions } from './options.js';
 
@@ -56,24 +56,24 @@ const leaderProbe: EngineGet = {
  * ```
  */
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
-  const given = withEnvironment(check.optionsOf(options, 'connect'), process.env);
-  const { endpoints, isSecure } = check.endpointsOf(given.endpoints, given.tls !== undefined);
-  const timeoutMs = check.timeoutOf(given.timeoutMs, defaultCallTimeoutMs);
-  const limits = resolveLimits(check.limitsOf(given.limits));
-  const endpointsOnly = check.flagOf(given.endpointsOnly, 'endpointsOnly');
-  const token = tokenSourceOf(given.token);
-  const lazy = check.flagOf(given.lazy, 'lazy');
-  const allowExitOnIdle = check.flagOf(given.allowExitOnIdle, 'allowExitOnIdle');
-  const signal = check.signalOf(given.signal);
+  const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
+  const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
+  const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);
+  const limits = resolveLimits(check.checkLimits(given.limits));
+  const endpointsOnly = check.checkFlag(given.endpointsOnly, 'endpointsOnly');
+  const token = checkTokenOption(given.token);
+  const lazy = check.checkFlag(given.lazy, 'lazy');
+  const allowExitOnIdle = check.checkFlag(given.allowExitOnIdle, 'allowExitOnIdle');
+  const signal = check.checkSignal(given.signal);
   checkListenable(signal);
   const startedAtMs = platform.nowMs();
-  const credentials = isSecure ? await credentialsOf(given.tls, timeoutMs, signal) : undefined;
-  const { onEnded, distrust } = watchTrust(endpoints);
+  const credentials = isSecure ? await loadCredentials(given.tls, timeoutMs, signal) : undefined;
+  const { onEnded, allUntrusted } = detectUntrustedEndpoints(endpoints);
   const network = new WebSocketClient({
     // The engine stops sending once `connectionBufferBytesMax` bytes are buffered. Twice that leaves space
     // for one more large message.
     bufferedBytesMax: 2 * limits.connectionBufferBytesMax,
-    holdsProcess: !allowExitOnIdle,
+    keepsProcessAlive: !allowExitOnIdle,
     credentials,
     token,
     onEnded,
@@ -87,44 +87,44 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   engine.start();
   if (lazy) return client;
   const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - startedAtMs));
-  const failure = await Promise.race([reachLeader(engine, leftMs, signal), distrust]);
+  const failure = await Promise.race([reachLeader(engine, leftMs, signal), allUntrusted]);
   if (failure === undefined) return client;
-  const seen = { words: engine.describe(), endpoints: engine.reasons() };
+  const seen = { description: engine.describe(), endpoints: engine.reasons() };
   await client.close();
   throw connectError(failure, timeoutMs, seen);
 }
 
 /**
- * `distrust` resolves once every endpoint has presented an untrusted certificate, since waiting cannot help
+ * `allUntrusted` resolves once every endpoint has presented an untrusted certificate, since waiting cannot help
  * then. An endpoint that has not responded may still be trustworthy.
  */
-function watchTrust(endpoints: readonly string[]): {
+function detectUntrustedEndpoints(endpoints: readonly string[]): {
   readonly onEnded: (address: string, isDistrusted: boolean) => void;
-  readonly distrust: Promise<KvorumError>;
+  readonly allUntrusted: Promise<KvorumError>;
 } {
   const possible = new Set(endpoints);
   let resolve: (error: KvorumError) => void;
-  const distrust = new Promise<KvorumError>((given) => (resolve = given));
+  const allUntrusted = new Promise<KvorumError>((given) => (resolve = given));
   const onEnded = (address: string, isDistrusted: boolean): void => {
     if (isDistrusted) possible.delete(address);
     else if (endpoints.includes(address)) possible.add(address);
     if (possible.size === 0)
       resolve(new KvorumError('IDENTITY', 'no endpoint presented a certificate that this client trusts'));
   };
-  return { onEnded, distrust };
+  return { onEnded, allUntrusted };
 }
 
 /**
  * Loads the TLS credentials for all connections. Bounded by the timeout and signal, since a `tls` function
  * may hang.
  */
-async function credentialsOf(
+async function loadCredentials(
   tls: ConnectOptions['tls'],
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<CredentialSource> {
   const read = async (earlyMs = 0): Promise<TlsCredentials> => {
-    if (typeof tls !== 'function') return readCredentials(check.tlsOf(tls === undefined ? {} : tls), earlyMs);
+    if (typeof tls !== 'function') return readCredentials(check.checkTls(tls === undefined ? {} : tls), earlyMs);
     let given: unknown;
     try {
       given = await tls();
@@ -132,9 +132,9 @@ async function credentialsOf(
       const reason = cause instanceof Error ? cause.message : 'it threw a value that is not an Error';
       throw new KvorumError('CONFIG', `tls: the function failed: ${reason}`, { cause });
     }
-    return readCredentials(check.tlsOf(given), earlyMs);
+    return readCredentials(check.checkTls(given), earlyMs);
   };
-  const credentials = await withDeadline(read(startupEarlyMs), timeoutMs, signal);
+  const credentials = await withDeadline(read(startupClockSkewMs), timeoutMs, signal);
   return new CredentialSource(credentials, typeof tls === 'function' ? read : undefined);
 }
 
@@ -152,7 +152,7 @@ async function withDeadline<T>(
     const timer = platform.setTimeout(onTimeout, timeoutMs);
     const call = { cancel };
     if (signal !== undefined) listenTo(signal, call);
-    if (isAborted(signal)) cancel(reasonOf(signal));
+    if (isAborted(signal)) cancel(abortReason(signal));
     stop = () => {
       platform.clearTimeout(timer);
       if (signal !== undefined) stopListening(signal, call);

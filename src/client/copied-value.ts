@@ -3,17 +3,17 @@
 
 import { kvLimits } from '../kv/commands.js';
 
-const copied = new WeakSet<object>();
+const copiedValues = new WeakSet<object>();
 
 /** Allows a put of these bytes up to `kvLimits.largeValueBytesMax`. They must not change afterwards. */
 export function copiedValue(bytes: Uint8Array): Uint8Array {
-  if (bytes.length > kvLimits.valueBytesMax) copied.add(bytes);
+  if (bytes.length > kvLimits.valueBytesMax) copiedValues.add(bytes);
   return bytes;
 }
 
 /** The size limit of a value that a caller passed. */
-export function valueBytesMaxOf(value: unknown): number {
-  return typeof value === 'object' && value !== null && copied.has(value)
+export function valueSizeLimit(value: unknown): number {
+  return typeof value === 'object' && value !== null && copiedValues.has(value)
     ? kvLimits.largeValueBytesMax
     : kvLimits.valueBytesMax;
 }

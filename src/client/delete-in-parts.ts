@@ -42,7 +42,7 @@ export async function deleteInParts(
   let { start } = range;
   try {
     for (;;) {
-      const page = await steps.readPage(pageOf(start, range.end, partKeys), timeLeftMs());
+      const page = await steps.readPage(pageRequest(start, range.end, partKeys), timeLeftMs());
       revision ||= page.revision;
       const last = page.records.at(-1);
       if (last === undefined) return { deleted, revision };
@@ -82,7 +82,7 @@ async function deletePart(
   }
 }
 
-function pageOf(start: ByteString, end: ByteString | undefined, limit: number): EngineRange {
+function pageRequest(start: ByteString, end: ByteString | undefined, limit: number): EngineRange {
   return {
     kind: 'range',
     start,

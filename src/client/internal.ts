@@ -1,23 +1,23 @@
 // The internal entry point of the client: all that the kit and the gateway use beyond the public API of
 // `client/index.ts`. The package does not export it.
 
-export { isAborted, listenTo, reasonOf, stopListening, submitAbortable } from './abort-signals.js';
+export { isAborted, listenTo, abortReason, stopListening, submitAbortable } from './abort-signals.js';
 export { readNodeWallMs } from './access/access.js';
 export {
   copyOptions,
   describeArgument,
-  flagOf,
+  checkFlag,
   invalid,
   isArray,
-  keyOf,
-  lockNameOf,
-  rangeOf,
-  signalOf,
-  timeoutOf,
-  ttlOf,
+  checkKey,
+  checkLockName,
+  checkRange,
+  checkSignal,
+  checkTimeout,
+  checkTtl,
 } from './arguments.js';
 export { formatKey } from './call-errors.js';
-export { valueFormatOf } from './collections/arguments.js';
+export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export type { Connection } from './engine/connection.js';
 export { ClientEngine } from './engine/engine.js';
@@ -25,24 +25,24 @@ export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.j
 export { defaultCallTimeoutMs } from './engine/limits.js';
 export type { PendingRequest, SentRequest } from './engine/pending-request.js';
 export { requestRule, type EngineDone, type EngineRequest, type EngineResponses } from './engine/requests.js';
-export { errorOf, retryActionFor } from './engine/retry-policy.js';
+export { errorFromResponse, retryActionFor } from './engine/retry-policy.js';
 export { rejectedStream, validateStreamRequest } from './engine/streams.js';
 export { transactionTooLarge } from './engine/transaction-limits.js';
 export { outcomeToJson, statusToJson } from './json.js';
-export { nextKey, restAfter } from './key-order.js';
+export { nextKey, remainingRange } from './key-order.js';
 export { revokeAfter } from './leases/holders.js';
 export { platform } from './links/platform.js';
 export {
   CredentialSource,
   readCredentials,
-  type GivenPem,
+  type PemInput,
   type TlsCredentials,
 } from './links/tls-credentials.js';
 export { TlsDial } from './links/tls.js';
 export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
-export { conflicting, conflicts, permitsOf, type Mode } from './recipes/modes.js';
-export { contendersOf, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
-export { controlOf, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
-export { rangeStepOf, transactionOf } from './transactions/operations.js';
+export { findConflicting, conflicts, permitsOf, type Mode } from './recipes/modes.js';
+export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
+export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
+export { parseRangeStep, toTransactionOperation } from './transactions/operations.js';
 export { WaitScope } from './wait-scope.js';

@@ -3,7 +3,7 @@
 
 import { unpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import { boundOf, keyOf } from './arguments.js';
+import { checkBound, checkKey } from './arguments.js';
 import { storeLimits } from './engine/limits.js';
 import type { BytesLike } from './options.js';
 
@@ -19,7 +19,7 @@ export function nextKey(key: ByteString): ByteString | undefined {
 }
 
 /** The part of a range that follows `key` in reading order, or `undefined` if that part is empty. */
-export function restAfter({ start, end }: KeyRange, key: ByteString, reverse: boolean): KeyRange | undefined {
+export function remainingRange({ start, end }: KeyRange, key: ByteString, reverse: boolean): KeyRange | undefined {
   const next = reverse ? undefined : nextKey(key);
   if (!reverse && next === undefined) return undefined;
   const rest = {
@@ -42,7 +42,7 @@ export function restAfter({ start, end }: KeyRange, key: ByteString, reverse: bo
  * ```
  */
 export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
-  const end = endOfPrefix(boundOf(prefix, 'prefix'));
+  const end = endOfPrefix(checkBound(prefix, 'prefix'));
   return end === undefined ? undefined : unpooledBytes(end);
 }
 
@@ -59,7 +59,7 @@ export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
  * ```
  */
 export function keyAfter(key: BytesLike): Uint8Array {
-  const next = nextKey(keyOf(key));
+  const next = nextKey(checkKey(key));
   if (next !== undefined) return unpooledBytes(next);
   throw new KvorumError('INVALID_ARGUMENT', 'key is the largest possible key: no key comes after it');
 }

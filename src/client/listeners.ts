@@ -21,7 +21,7 @@ export class Listeners {
 
   /** Throws INVALID_ARGUMENT for an unknown event or a non-function, and OVERLOADED above the limit. */
   add(name: Name, listener: Listener): void {
-    const listeners = this.#of(name, listener);
+    const listeners = this.#listenersFor(name, listener);
     if (listeners.size >= listenersMax && !listeners.has(listener)) {
       const message = `${name} has ${listenersMax} listeners already, which is the limit; remove some with off`;
       throw new KvorumError('OVERLOADED', message, { details: { listenersMax } });
@@ -30,7 +30,7 @@ export class Listeners {
   }
 
   remove(name: Name, listener: Listener): void {
-    this.#of(name, listener).delete(listener);
+    this.#listenersFor(name, listener).delete(listener);
   }
 
   emit({ name, event }: ClientEvent): void {
@@ -44,7 +44,7 @@ export class Listeners {
     }
   }
 
-  #of(name: Name, listener: Listener): Set<Listener> {
+  #listenersFor(name: Name, listener: Listener): Set<Listener> {
     if (typeof name !== 'string' || !Object.hasOwn(this.#byName, name)) {
       const names = Object.keys(this.#byName).join(', ');
       const given = typeof name === 'string' ? JSON.stringify((name as string).slice(0, 80)) : typeof name;

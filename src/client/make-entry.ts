@@ -1,6 +1,6 @@
 // Creates entries for fakes of the client in application tests.
 
-import { keyOf, valueOf } from './arguments.js';
+import { checkKey, checkValue } from './arguments.js';
 import { Entry } from './entry.js';
 import type { BytesLike } from './options.js';
 
@@ -22,6 +22,6 @@ export function makeEntry(
   metadata: Partial<Pick<Entry, 'createRevision' | 'modRevision' | 'version' | 'leaseId'>> = {},
 ): Entry {
   const { createRevision = 1, modRevision = createRevision, version = 1, leaseId = 0 } = metadata;
-  const bytes = { key: keyOf(key), value: valueOf(value) };
+  const bytes = { key: checkKey(key), value: checkValue(value) };
   return new Entry({ ...bytes, createRevision, modRevision, version, leaseId });
 }

@@ -456,26 +456,26 @@ export interface CollectionOptions<Value, Input = Value> {
 export type FieldNames = readonly string[];
 
 /** Lists the field names of `Fields`. The compiler checks that `names` has exactly those fields. */
-export function namesOf<Fields>(names: Readonly<Record<keyof Fields, true>>): FieldNames {
+export function fieldNames<Fields>(names: Readonly<Record<keyof Fields, true>>): FieldNames {
   return Object.keys(names);
 }
 
-const ofCall: Record<keyof CallOptions, true> = { timeoutMs: true, signal: true };
-const ofRead: Record<keyof ReadOptions, true> = {
+const callOptionNames: Record<keyof CallOptions, true> = { timeoutMs: true, signal: true };
+const readOptionNames: Record<keyof ReadOptions, true> = {
   consistency: true,
   revision: true,
   minRevision: true,
   readFrom: true,
-  ...ofCall,
+  ...callOptionNames,
 };
-const ofWrite: Record<keyof WriteOptions, true> = { guard: true, ...ofCall };
-const ofSelection: Record<keyof RangeSelection, true> = { prefix: true, start: true, end: true };
+const writeOptionNames: Record<keyof WriteOptions, true> = { guard: true, ...callOptionNames };
+const rangeSelectionNames: Record<keyof RangeSelection, true> = { prefix: true, start: true, end: true };
 
-const ofWatched: Record<keyof WatchSelection, true> = { key: true, ranges: true, ...ofSelection };
+const watchSelectionNames: Record<keyof WatchSelection, true> = { key: true, ranges: true, ...rangeSelectionNames };
 
-export const selectionNames = namesOf<RangeSelection>(ofSelection);
+export const selectionNames = fieldNames<RangeSelection>(rangeSelectionNames);
 
-export const tlsNames = namesOf<TlsOptions>({
+export const tlsNames = fieldNames<TlsOptions>({
   ca: true,
   cert: true,
   key: true,
@@ -485,7 +485,7 @@ export const tlsNames = namesOf<TlsOptions>({
 
 /** The valid option names of each call, in the order in which error messages list them. */
 export const optionNames = {
-  connect: namesOf<ConnectOptions>({
+  connect: fieldNames<ConnectOptions>({
     endpoints: true,
     tls: true,
     token: true,
@@ -496,45 +496,45 @@ export const optionNames = {
     allowExitOnIdle: true,
     limits: true,
   }),
-  put: namesOf<PutOptions>({
+  put: fieldNames<PutOptions>({
     ifRevision: true,
     ifAbsent: true,
     previous: true,
     lease: true,
     ttlMs: true,
-    ...ofWrite,
+    ...writeOptionNames,
   }),
-  get: namesOf<ReadOptions>(ofRead),
-  getWithRevision: namesOf<ReadOptions>(ofRead),
-  getMany: namesOf<ReadOptions>(ofRead),
-  update: namesOf<WriteOptions>(ofWrite),
-  delete: namesOf<DeleteOptions>({ ifRevision: true, previous: true, ...ofWrite }),
-  range: namesOf<RangeOptions>({
-    ...ofSelection,
+  get: fieldNames<ReadOptions>(readOptionNames),
+  getWithRevision: fieldNames<ReadOptions>(readOptionNames),
+  getMany: fieldNames<ReadOptions>(readOptionNames),
+  update: fieldNames<WriteOptions>(writeOptionNames),
+  delete: fieldNames<DeleteOptions>({ ifRevision: true, previous: true, ...writeOptionNames }),
+  range: fieldNames<RangeOptions>({
+    ...rangeSelectionNames,
     after: true,
     limit: true,
     reverse: true,
     keysOnly: true,
-    ...ofRead,
+    ...readOptionNames,
   }),
-  count: namesOf<CountOptions>({ ...ofSelection, ...ofRead }),
-  countWithRevision: namesOf<CountOptions>({ ...ofSelection, ...ofRead }),
-  txn: namesOf<WriteOptions>(ofWrite),
-  batch: namesOf<WriteOptions>(ofWrite),
-  increment: namesOf<IncrementOptions>({ previous: true, ...ofWrite }),
-  transact: namesOf<TransactOptions>({ attemptsMax: true, ...ofWrite }),
-  transactWithRevision: namesOf<TransactOptions>({ attemptsMax: true, ...ofWrite }),
-  scopePut: namesOf<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
-  lease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
-  keepAlive: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
-  keep: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
-  grantLease: namesOf<LeaseOptions>({ ttlMs: true, ...ofWrite }),
-  keepLeaseAlive: namesOf<WriteOptions>(ofWrite),
-  keepLease: namesOf<WriteOptions>(ofWrite),
-  leases: namesOf<CallOptions>(ofCall),
-  leaseKeys: namesOf<CallOptions>(ofCall),
-  revokeLease: namesOf<WriteOptions>(ofWrite),
-  lock: namesOf<LockOptions>({
+  count: fieldNames<CountOptions>({ ...rangeSelectionNames, ...readOptionNames }),
+  countWithRevision: fieldNames<CountOptions>({ ...rangeSelectionNames, ...readOptionNames }),
+  txn: fieldNames<WriteOptions>(writeOptionNames),
+  batch: fieldNames<WriteOptions>(writeOptionNames),
+  increment: fieldNames<IncrementOptions>({ previous: true, ...writeOptionNames }),
+  transact: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
+  transactWithRevision: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
+  scopePut: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
+  lease: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
+  keepAlive: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
+  keep: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
+  grantLease: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
+  keepLeaseAlive: fieldNames<WriteOptions>(writeOptionNames),
+  keepLease: fieldNames<WriteOptions>(writeOptionNames),
+  leases: fieldNames<CallOptions>(callOptionNames),
+  leaseKeys: fieldNames<CallOptions>(callOptionNames),
+  revokeLease: fieldNames<WriteOptions>(writeOptionNames),
+  lock: fieldNames<LockOptions>({
     ttlMs: true,
     lease: true,
     waitMs: true,
@@ -543,7 +543,7 @@ export const optionNames = {
     places: true,
     signal: true,
   }),
-  tryLock: namesOf<TryLockOptions>({
+  tryLock: fieldNames<TryLockOptions>({
     ttlMs: true,
     lease: true,
     shared: true,
@@ -551,17 +551,17 @@ export const optionNames = {
     places: true,
     signal: true,
   }),
-  release: namesOf<CallOptions>(ofCall),
-  lead: namesOf<LeadOptions>({ ttlMs: true, value: true, signal: true }),
-  leader: namesOf<LeaderOptions>({ signal: true }),
-  barrier: namesOf<BarrierOptions>({ parties: true, ttlMs: true, waitMs: true, signal: true }),
-  queue: namesOf<QueueOptions>({ ttlMs: true }),
-  take: namesOf<TakeOptions>({ waitMs: true, signal: true }),
-  history: namesOf<HistoryOptions>({ limit: true, revision: true, ...ofCall }),
-  diff: namesOf<DiffOptions>({ ...ofSelection, ...ofCall }),
-  undo: namesOf<UndoOptions>({ ...ofSelection, ...ofWrite }),
-  watch: namesOf<WatchOptions>({
-    ...ofWatched,
+  release: fieldNames<CallOptions>(callOptionNames),
+  lead: fieldNames<LeadOptions>({ ttlMs: true, value: true, signal: true }),
+  leader: fieldNames<LeaderOptions>({ signal: true }),
+  barrier: fieldNames<BarrierOptions>({ parties: true, ttlMs: true, waitMs: true, signal: true }),
+  queue: fieldNames<QueueOptions>({ ttlMs: true }),
+  take: fieldNames<TakeOptions>({ waitMs: true, signal: true }),
+  history: fieldNames<HistoryOptions>({ limit: true, revision: true, ...callOptionNames }),
+  diff: fieldNames<DiffOptions>({ ...rangeSelectionNames, ...callOptionNames }),
+  undo: fieldNames<UndoOptions>({ ...rangeSelectionNames, ...writeOptionNames }),
+  watch: fieldNames<WatchOptions>({
+    ...watchSelectionNames,
     startRevision: true,
     startAfter: true,
     current: true,
@@ -572,17 +572,17 @@ export const optionNames = {
     readFrom: true,
     signal: true,
   }),
-  backup: namesOf<BackupOptions>({ currentOnly: true, from: true, verify: true, ...ofCall }),
-  reached: namesOf<CallOptions>(ofCall),
-  live: namesOf<LiveOptions>({ ...ofWatched, ...ofCall }),
-  changesSince: namesOf<ChangesSinceOptions>({ key: true, limit: true, ...ofSelection, ...ofCall }),
-  collection: namesOf<CollectionOptions<unknown>>({ codec: true, version: true, upgrade: true }),
-  revisionAt: namesOf<CallOptions>(ofCall),
-  compact: namesOf<WriteOptions>(ofWrite),
-  raiseRevision: namesOf<WriteOptions>(ofWrite),
-  status: namesOf<CallOptions>(ofCall),
-  raiseFormat: namesOf<CallOptions>(ofCall),
-  members: namesOf<CallOptions>(ofCall),
+  backup: fieldNames<BackupOptions>({ currentOnly: true, from: true, verify: true, ...callOptionNames }),
+  reached: fieldNames<CallOptions>(callOptionNames),
+  live: fieldNames<LiveOptions>({ ...watchSelectionNames, ...callOptionNames }),
+  changesSince: fieldNames<ChangesSinceOptions>({ key: true, limit: true, ...rangeSelectionNames, ...callOptionNames }),
+  collection: fieldNames<CollectionOptions<unknown>>({ codec: true, version: true, upgrade: true }),
+  revisionAt: fieldNames<CallOptions>(callOptionNames),
+  compact: fieldNames<WriteOptions>(writeOptionNames),
+  raiseRevision: fieldNames<WriteOptions>(writeOptionNames),
+  status: fieldNames<CallOptions>(callOptionNames),
+  raiseFormat: fieldNames<CallOptions>(callOptionNames),
+  members: fieldNames<CallOptions>(callOptionNames),
 };
 
 /** The result of `put`. */

@@ -4,11 +4,11 @@
 
 import { KvorumError } from '../base/errors.js';
 import type { RangeResponse } from '../wire/clients/responses.js';
-import { isAborted, reasonOf } from './abort-signals.js';
+import { isAborted, abortReason } from './abort-signals.js';
 import { Entry } from './entry.js';
 import type { Revision } from '../kv/commands.js';
 import type { EngineRange } from './engine/requests.js';
-import { restAfter } from './key-order.js';
+import { remainingRange } from './key-order.js';
 import type { EntryRange } from './api.js';
 import { showFields } from './printable.js';
 
@@ -51,7 +51,7 @@ export class PagedRange implements EntryRange {
   /** Checked after every entry, so that an aborted loop does not receive the rest of the page. */
   #throwIfAborted(): void {
     if (!isAborted(this.#signal)) return;
-    const cause = reasonOf(this.#signal);
+    const cause = abortReason(this.#signal);
     throw new KvorumError('ABORTED', 'the range was aborted while it was read', { cause });
   }
 
@@ -73,7 +73,7 @@ export class PagedRange implements EntryRange {
       if (!page.more || page.records.length >= query.limit) return;
       if (last === undefined)
         throw new KvorumError('PROTOCOL', 'the node sent an empty page although the range has more keys');
-      const rest = restAfter(query, last.key, query.reverse);
+      const rest = remainingRange(query, last.key, query.reverse);
       if (rest === undefined) return;
       query = {
         ...query,

@@ -6,11 +6,11 @@ import * as check from './arguments.js';
 import type { EngineGet, ReadFrom } from './engine/requests.js';
 import type { ReadOptions } from './options.js';
 
-/** Builds a get request. It does not use `readOf`, to save an allocation on this hot path. */
-export function getOf(key: ByteString, options: ReadOptions): EngineGet {
+/** Builds a get request. It does not use `buildReadFields`, to save an allocation on this hot path. */
+export function buildGet(key: ByteString, options: ReadOptions): EngineGet {
   return {
     kind: 'get',
-    consistency: check.consistencyOf(options.consistency),
+    consistency: check.checkConsistency(options.consistency),
     revision: revisionOrNone(options.revision, 'revision'),
     minRevision: revisionOrNone(options.minRevision, 'minRevision'),
     readFrom: readFromOrDefault(options),
@@ -18,23 +18,23 @@ export function getOf(key: ByteString, options: ReadOptions): EngineGet {
   };
 }
 
-/** Builds a get request with the settings of `readAt`. */
-export function getAt(key: ByteString, revision: Revision): EngineGet {
-  const { consistency, minRevision, readFrom } = readAt(revision);
+/** Builds a get request with the settings of `readAtRevision`. */
+export function getAtRevision(key: ByteString, revision: Revision): EngineGet {
+  const { consistency, minRevision, readFrom } = readAtRevision(revision);
   return { kind: 'get', consistency, revision, minRevision, readFrom, key };
 }
 
 /**
  * Revision 0 means the latest and needs a linearizable read. Any other can be served by any node that has it.
  */
-export function readAt(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
+export function readAtRevision(revision: Revision): Omit<EngineGet, 'kind' | 'key'> {
   const consistency = { kind: revision === 0 ? 'linearizable' : 'serializable' } as const;
-  return { consistency, revision, minRevision: revision, readFrom: 'leaderOrQuicker' };
+  return { consistency, revision, minRevision: revision, readFrom: 'leaderOrFaster' };
 }
 
-export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
+export function buildReadFields(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
   return {
-    consistency: check.consistencyOf(options.consistency),
+    consistency: check.checkConsistency(options.consistency),
     revision: revisionOrNone(options.revision, 'revision'),
     minRevision: revisionOrNone(options.minRevision, 'minRevision'),
     readFrom: readFromOrDefault(options),
@@ -42,9 +42,9 @@ export function readOf(options: ReadOptions): Omit<EngineGet, 'kind' | 'key'> {
 }
 
 function revisionOrNone(given: Revision | undefined, name: string): Revision {
-  return given === undefined ? 0 : check.revisionOf(given, name, 1);
+  return given === undefined ? 0 : check.checkRevision(given, name, 1);
 }
 
 function readFromOrDefault({ readFrom }: ReadOptions): ReadFrom {
-  return readFrom === undefined ? 'leaderOrQuicker' : check.readFromOf(readFrom);
+  return readFrom === undefined ? 'leaderOrFaster' : check.checkReadFrom(readFrom);
 }

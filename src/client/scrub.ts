@@ -41,13 +41,13 @@ export function scrubNode(
     };
     const stream = engine.openStream(
       { topic: scrubTopic, argument: new Uint8Array(), creditBytes: windowBytes, nodeId },
-      { data, end: (error) => end(errorOf(nodeId, error)) },
+      { data, end: (error) => end(scrubError(nodeId, error)) },
     );
     idleTimeout.set(engine.nowMs() + timeoutMs);
   });
 }
 
-function errorOf(nodeId: string, cause: KvorumError | undefined): KvorumError {
+function scrubError(nodeId: string, cause: KvorumError | undefined): KvorumError {
   if (cause === undefined)
     return new KvorumError('PROTOCOL', `node ${nodeId} ended the scrub without a result`);
   if (cause.code !== 'UNSUPPORTED') return cause;

@@ -23,7 +23,7 @@ export async function readStatus(
   const nodes = await Promise.all(
     engine.nodes().map(async ({ nodeId, address }): Promise<NodeReport> => {
       try {
-        const response = await statusOf(engine, nodeId, address, (request) =>
+        const response = await fetchNodeStatus(engine, nodeId, address, (request) =>
           send(request, Math.min(timeoutMs, nodeTimeoutMs)),
         );
         const { status, health } = response;
@@ -32,8 +32,8 @@ export async function readStatus(
           id: status.nodeId,
           address,
           reachable: true,
-          ...reportFieldsOf(status),
-          ...capacityOf(health),
+          ...reportFields(status),
+          ...capacityFields(health),
         };
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
@@ -60,7 +60,7 @@ export async function readStatus(
     term,
     ...(principal === undefined ? {} : { principal }),
     nodes,
-    ...quorumOf(views, leader),
+    ...summarizeQuorum(views, leader),
   };
 }
 
@@ -68,7 +68,7 @@ export async function readStatus(
  * Requests a member's status. If the member's address may be unreachable from this client, a connected node
  * is also asked to fetch that status, and the first success is used.
  */
-async function statusOf(
+async function fetchNodeStatus(
   engine: ClientEngine,
   nodeId: string | undefined,
   address: string,
@@ -94,7 +94,7 @@ interface HealthView {
  * Quorum information from the best-informed node: in the highest term, the leader, or else a node with a
  * quorum.
  */
-function quorumOf(views: readonly HealthView[], leader: string | undefined): Partial<ClusterStatus> {
+function summarizeQuorum(views: readonly HealthView[], leader: string | undefined): Partial<ClusterStatus> {
   const [best] = [...views].sort(
     (one, other) =>
       other.status.term - one.status.term ||
@@ -120,7 +120,7 @@ function quorumOf(views: readonly HealthView[], leader: string | undefined): Par
   };
 }
 
-function capacityOf(health: NodeHealth | undefined): Partial<NodeReport> {
+function capacityFields(health: NodeHealth | undefined): Partial<NodeReport> {
   if (health === undefined) return {};
   const { diskFreeBytes, spaceShortage, refusedNoSpace, refusedOverloaded } = health;
   return {
@@ -132,7 +132,7 @@ function capacityOf(health: NodeHealth | undefined): Partial<NodeReport> {
 }
 
 /** The fields of a node's status that appear in its report. */
-function reportFieldsOf(status: NodeStatus): Partial<NodeReport> {
+function reportFields(status: NodeStatus): Partial<NodeReport> {
   return {
     role: status.role,
     state: status.state,
@@ -155,7 +155,7 @@ function reportFieldsOf(status: NodeStatus): Partial<NodeReport> {
 }
 
 /** The leader's address. Throws UNAVAILABLE if no leader is known. */
-export function leaderAddressOf({ leader, nodes }: ClusterStatus): string {
+export function requireLeaderAddress({ leader, nodes }: ClusterStatus): string {
   const endpoint = nodes.find((node) => node.id === leader)?.address;
   if (endpoint === undefined) throw new KvorumError('UNAVAILABLE', 'no leader is known; retry');
   return endpoint;

@@ -3,7 +3,7 @@
 
 import { tracingChannel } from 'node:diagnostics_channel';
 import { KvorumError } from '../base/errors.js';
-import { callError, conflictError, contextOf } from './call-errors.js';
+import { callError, conflictError, callContext } from './call-errors.js';
 import type { EngineRequest, EngineResult } from './engine/requests.js';
 
 /** The message of the tracing channel `kvorum.request`. All events of one request receive the same object. */
@@ -41,9 +41,9 @@ export function isTraced(): boolean {
  * here: it would publish the whole response, and the engine's errors arrive as results.
  */
 export function traceRequest(request: EngineRequest, pending: Promise<EngineResult | KvorumError>): void {
-  const trace: { -readonly [Field in keyof RequestTrace]: RequestTrace[Field] } = contextOf(request);
+  const trace: { -readonly [Field in keyof RequestTrace]: RequestTrace[Field] } = callContext(request);
   const settle = (result: EngineResult | KvorumError): void => {
-    const error = errorOf(request, result);
+    const error = errorToTrace(request, result);
     if (error === undefined) {
       trace.result =
         'revision' in result && typeof result.revision === 'number' ? { revision: result.revision } : {};
@@ -63,7 +63,7 @@ export function traceRequest(request: EngineRequest, pending: Promise<EngineResu
   });
 }
 
-function errorOf(request: EngineRequest, result: EngineResult | KvorumError): KvorumError | undefined {
+function errorToTrace(request: EngineRequest, result: EngineResult | KvorumError): KvorumError | undefined {
   if (result instanceof KvorumError) return callError(result, request);
   if (request.kind !== 'write' || result.kind !== 'written' || result.code === 'OK') return undefined;
   // Publish a plain error, because a `ConflictError` holds the key's current value, and traces must not

@@ -12,7 +12,7 @@ import { copyBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, PutOperation } from '../kv/commands.js';
 import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
-import { isAborted, reasonOf, stopListening, listenTo } from './abort-signals.js';
+import { isAborted, abortReason, stopListening, listenTo } from './abort-signals.js';
 import * as check from './arguments.js';
 import { updateError } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
@@ -57,7 +57,7 @@ interface CasResult {
   /** The key's state after the update. */
   readonly record: KeyRecord | undefined;
   /** `undefined` if the update wrote nothing. */
-  readonly won: Written | undefined;
+  readonly written: Written | undefined;
 }
 
 const burstWritesMax = 16;
@@ -90,20 +90,20 @@ export class Updates {
     queue.written = undefined;
     let yieldMs = 0;
     try {
-      const { record, won } = await this.#casLoop(update, calledMs, before);
-      if (won !== undefined) {
+      const { record, written } = await this.#casLoop(update, calledMs, before);
+      if (written !== undefined) {
         // A win after a conflict means that another client's burst has ended and a new one starts here.
-        if (won.conflicts > 0) beginBurst(queue);
+        if (written.conflicts > 0) beginBurst(queue);
         queue.burstWrites++;
-        queue.burstMs += this.#sinceMs(won.sentMs);
+        queue.burstMs += this.#sinceMs(written.sentMs);
         if (queue.burstWrites < burstWritesMax) {
-          queue.written = won;
+          queue.written = written;
         } else {
           yieldMs = queue.burstMs / queue.burstWrites;
           beginBurst(queue);
         }
       }
-      return entryOf(record);
+      return copyToEntry(record);
     } finally {
       if (yieldMs === 0) this.#leave(key, queue);
       else this.#engine.pause(4 * yieldMs, 6 * yieldMs, () => this.#leave(key, queue));
@@ -123,18 +123,18 @@ export class Updates {
         const message = `other clients changed the key ${conflicts} times within ${timeoutMs} ms, so this update changed nothing; increase timeoutMs or spread the writes over several keys`;
         throw updateError(new KvorumError('TIMEOUT', message, { details: { conflicts } }), key);
       }
-      const value = check.updateResultOf(fn(entryOf(record)));
-      if (value === undefined) return { record, won: undefined };
+      const value = check.checkUpdateResult(fn(copyToEntry(record)));
+      if (value === undefined) return { record, written: undefined };
       const condition = { kind: 'modRevision', revision: record?.modRevision ?? 0 } as const;
       const put = { kind: 'put', key, value, condition } as const;
       // An update keeps the key attached to its lease.
       const leaseId = record?.leaseId ?? 0;
       const operation = leaseId === 0 ? put : { ...put, leaseId };
-      const response = await update.put(operation, this.#leftMs(deadlineMs));
+      const response = await update.put(operation, this.#remainingMs(deadlineMs));
       if (response instanceof KvorumError) throw updateError(response, key);
       if (response.code === 'OK') {
-        record = recordOf(key, value, response.revision, record);
-        return { record, won: { record, sentMs, conflicts } };
+        record = recordAfterPut(key, value, response.revision, record);
+        return { record, written: { record, sentMs, conflicts } };
       }
       record = response.current;
       if (conflicts > 0)
@@ -169,7 +169,7 @@ export class Updates {
   }
 
   async #read(update: Update, deadlineMs: number): Promise<KeyRecord | undefined> {
-    const found = await update.get(this.#leftMs(deadlineMs));
+    const found = await update.get(this.#remainingMs(deadlineMs));
     if (found instanceof KvorumError) throw updateError(found, update.key);
     return found.record;
   }
@@ -184,7 +184,7 @@ export class Updates {
     });
   }
 
-  #leftMs(deadlineMs: number): number {
+  #remainingMs(deadlineMs: number): number {
     return Math.max(1, deadlineMs - this.#engine.nowMs());
   }
 
@@ -246,7 +246,7 @@ export class Updates {
       this.#waiting++;
       this.#engine.beginWait();
       alarm.set(this.#engine.nowMs() + timeoutMs);
-      if (isAborted(signal)) call.cancel(reasonOf(signal));
+      if (isAborted(signal)) call.cancel(abortReason(signal));
     });
   }
 }
@@ -257,12 +257,12 @@ function beginBurst(queue: UpdateQueue): void {
 }
 
 /** Copies the value, so that a caller that modifies it does not affect the next update. */
-function entryOf(record: KeyRecord | undefined): Entry | undefined {
+function copyToEntry(record: KeyRecord | undefined): Entry | undefined {
   return record === undefined ? undefined : new Entry({ ...record, value: copyBytes(record.value) });
 }
 
 /** The record that results from a successful put over `before` at `revision`. */
-function recordOf(
+function recordAfterPut(
   key: ByteString,
   value: Uint8Array,
   revision: number,

@@ -3,12 +3,12 @@
 // up.
 
 import { KvorumError } from '../base/errors.js';
-import { isAborted, listenTo, reasonOf, stopListening } from './abort-signals.js';
+import { isAborted, listenTo, abortReason, stopListening } from './abort-signals.js';
 import type { ClientEngine } from './engine/engine.js';
 import { timeoutMsMax } from '../wire/limits.js';
 
 export class WaitScope {
-  readonly #stops: (() => void)[] = [];
+  readonly #cleanups: (() => void)[] = [];
   readonly #waiting = new Set<(error: KvorumError) => void>();
   #end: KvorumError | undefined;
 
@@ -22,13 +22,13 @@ export class WaitScope {
     if (signal === undefined) return;
     const call = { cancel: (cause: unknown): void => this.#finish(errorOf(cause)) };
     listenTo(signal, call);
-    this.#stops.push(() => stopListening(signal, call));
-    if (isAborted(signal)) call.cancel(reasonOf(signal));
+    this.#cleanups.push(() => stopListening(signal, call));
+    if (isAborted(signal)) call.cancel(abortReason(signal));
   }
 
   endAfter(engine: ClientEngine, timeMs: number, errorOf: () => KvorumError): void {
     const alarm = engine.alarm(() => this.#finish(errorOf()));
-    this.#stops.push(() => alarm.clear());
+    this.#cleanups.push(() => alarm.clear());
     alarm.set(engine.nowMs() + timeMs);
   }
 
@@ -62,7 +62,7 @@ export class WaitScope {
 
   /** Removes the scope's signal listeners and timers. */
   close(): void {
-    for (const stop of this.#stops.splice(0)) stop();
+    for (const stop of this.#cleanups.splice(0)) stop();
   }
 
   #finish(error: KvorumError): void {
@@ -82,7 +82,7 @@ export interface WaitLimits {
 }
 
 /** Creates the scope for a recipe's wait. `what` names the recipe in error messages. */
-export function waitScopeOf(engine: ClientEngine, what: string, limits: WaitLimits): WaitScope {
+export function createWaitScope(engine: ClientEngine, what: string, limits: WaitLimits): WaitScope {
   const { waitMs, timeoutMs, signal } = limits;
   const scope = new WaitScope();
   scope.endWith(signal, (cause) => new KvorumError('ABORTED', `${what} was aborted`, { cause }));

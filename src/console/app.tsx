@@ -11,7 +11,7 @@ import {
   config,
   isReadOnly,
   isSignInOpen,
-  ownBase,
+  ownBaseUrl,
   rejection,
   self,
   token,
@@ -99,7 +99,7 @@ function Settings(): VNode {
   const { isEnabled = false, user } = self.value ?? {};
   return (
     <div class="settings">
-      {apiBase.value !== ownBase && (
+      {apiBase.value !== ownBaseUrl && (
         <small class="muted" role="status">
           {config.value.nodeId} served this page, and is down or cut off. Requests go to another node.
         </small>

@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asApiError, getJson } from './data/api.js';
 import { useLoad } from './data/load.js';
-import { encode, fieldOf, showKey } from './text/bytes.js';
+import { encode, readBytesField, showKey } from './text/bytes.js';
 import { formatCount, formatDuration, plural } from './text/format.js';
 import { propose, showToast } from './ui/action.js';
 import { Badge, Card, Empty, Form, Heading, Name, Result, Table, WriteButton } from './ui/parts.js';
@@ -154,7 +154,7 @@ async function proposeRevocation(id: number): Promise<void> {
     details: (
       <>
         <p>This deletes its {plural(keys, 'key')}, and its holder loses its locks.</p>
-        {keys > 0 && <pre>{attached.map((one) => showKey(fieldOf(one, 'key') ?? '')).join('\n')}</pre>}
+        {keys > 0 && <pre>{attached.map((one) => showKey(readBytesField(one, 'key') ?? '')).join('\n')}</pre>}
       </>
     ),
     call: { method: 'DELETE', path },

@@ -6,7 +6,7 @@
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KvorumError } from '../base/errors.js';
-import { tokenUriOf } from '../certificates/identity.js';
+import { tokenUri } from '../certificates/identity.js';
 import { anonymousUser, rootRole, type AccessView } from '../kv/access/model.js';
 import { anonymous } from '../server/api/caller.js';
 import type { NodeParts } from '../server/server.js';
@@ -54,8 +54,8 @@ async function recoverWithRetries(backend: Backend, parts: NodeParts, signal: Ab
 
 async function recover(backend: Backend, parts: NodeParts, table: AccessView, path: string): Promise<void> {
   if (!table.state.isEnabled) throw new Error('access control is off, so clients need no token');
-  const user = rootUserOf(table) ?? (await addFallbackUser(backend));
-  const name = tokenUriOf(parts.options.cluster.tls?.cluster, user);
+  const user = findRootUser(table) ?? (await addFallbackUser(backend));
+  const name = tokenUri(parts.options.cluster.tls?.cluster, user);
   const options = { ttlMs: tokenTtlMs, note: `--recover-access on ${parts.options.nodeId}` };
   const { token, id } = await backend.withClient({ name }, (kv) => kv.access.createToken(user, options));
   parts.node.access.recovered({ name, tokenId: id });
@@ -67,7 +67,7 @@ async function recover(backend: Backend, parts: NodeParts, table: AccessView, pa
 }
 
 /** The first root user by name that can hold a token. */
-function rootUserOf({ users }: AccessView): string | undefined {
+function findRootUser({ users }: AccessView): string | undefined {
   const roots = [...users.values()].filter(
     ({ name, roles }) => name !== anonymousUser && roles.includes(rootRole),
   );

@@ -26,7 +26,7 @@ export interface Principal extends NodePrincipal {
 
 /** Who makes a call, and for how long. */
 export interface Call {
-  /** From the connection's certificate (`principalOf`) or a verified token, never from a plain header. */
+  /** From the connection's certificate (`toPrincipal`) or a verified token, never from a plain header. */
   readonly principal: Principal;
   /** 1 .. 2^31-1. Default 10,000. */
   readonly timeoutMs?: number | undefined;

@@ -23,7 +23,7 @@ export interface GatewayContext {
  * Callers with the same key share a client engine for writes (`engine-pool.ts`) and a local caller for reads
  * (`local-callers.ts`). Calls with different tokens never do.
  */
-export function keyOf({ name, tokenId, address }: Principal): string {
+export function principalKey({ name, tokenId, address }: Principal): string {
   return tokenId === undefined && address === undefined
     ? name
     : `${name}\n${tokenId ?? ''}\n${address ?? ''}`;

@@ -3,7 +3,7 @@
 
 import { toBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import { errorOf, retryActionFor } from '../client/internal.js';
+import { errorFromResponse, retryActionFor } from '../client/internal.js';
 import { accessLimits } from '../kv/access/model.js';
 import { isAccessName } from '../kv/access/validation.js';
 import type { Requester } from '../server/access/authorizer.js';
@@ -53,7 +53,7 @@ export class Credentials {
         throw new KvorumError('PROTOCOL', `a login got the response ${response.kind}`);
       const { code, message } = response;
       if (retryActionFor(code, false, false) !== 'retry' || clock.nowMs() + 2 * retryMs >= deadlineMs) {
-        throw errorOf(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none');
+        throw errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none');
       }
       await this.call<undefined>((done) => timers.set(retryMs, () => done(undefined)));
     }

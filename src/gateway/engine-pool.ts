@@ -9,7 +9,7 @@ import { KvorumClient } from '../client/index.js';
 import { defaultCallTimeoutMs } from '../client/internal.js';
 import { kvLimits } from '../kv/commands.js';
 import type { Principal } from './backend.js';
-import { keyOf, stoppedError, withoutAddress, type GatewayContext } from './context.js';
+import { principalKey, stoppedError, withoutAddress, type GatewayContext } from './context.js';
 import { GatewayEngine } from './engine.js';
 
 /** The most engines on one node. Seven nodes at this limit use about a third of the cluster's sessions. */
@@ -23,7 +23,7 @@ export const addressEnginesMax = enginesMax / 2;
  * closed session stays in the session table until it is this old, so replacing engines faster would fill the
  * table.
  */
-export const engineIdleMs: number = kvLimits.sessionLifeMs;
+export const engineIdleMs: number = kvLimits.sessionTtlMs;
 
 export class PooledEngine {
   readonly engine: GatewayEngine;
@@ -31,7 +31,7 @@ export class PooledEngine {
   /** The calls that are using the engine. */
   users = 0;
   wasUsed = true;
-  private madeClient: KvorumClient | undefined;
+  private cachedClient: KvorumClient | undefined;
 
   constructor(context: GatewayContext, principal: Principal) {
     this.engine = new GatewayEngine(context, principal);
@@ -40,7 +40,7 @@ export class PooledEngine {
   }
 
   get client(): KvorumClient {
-    return (this.madeClient ??= new KvorumClient(this.engine, defaultCallTimeoutMs, (done) => done()));
+    return (this.cachedClient ??= new KvorumClient(this.engine, defaultCallTimeoutMs, (done) => done()));
   }
 
   release(): void {
@@ -66,7 +66,7 @@ export class EnginePool {
 
   /** The caller must `release` the engine. Throws `OVERLOADED` at the limit, and `UNAVAILABLE` after `close`. */
   acquire(principal: Principal): PooledEngine {
-    const key = keyOf(principal);
+    const key = principalKey(principal);
     const known = this.engines.get(key);
     if (known === undefined && principal.address !== undefined && this.engines.size >= addressEnginesMax)
       return this.acquire(withoutAddress(principal));
@@ -90,7 +90,7 @@ export class EnginePool {
     }
     const pooled = new PooledEngine(this.context, principal);
     this.engines.set(key, pooled);
-    this.setSweep();
+    this.scheduleSweep();
     return pooled;
   }
 
@@ -110,7 +110,7 @@ export class EnginePool {
     engine.close(() => undefined);
   }
 
-  private setSweep(): void {
+  private scheduleSweep(): void {
     if (this.sweepTimer !== undefined || this.engines.size === 0) return;
     this.sweepTimer = this.context.env.timers.set(engineIdleMs, () => {
       this.sweepTimer = undefined;
@@ -118,7 +118,7 @@ export class EnginePool {
         if (pooled.users === 0 && !pooled.wasUsed) this.remove(key, pooled);
         pooled.wasUsed = false;
       }
-      this.setSweep();
+      this.scheduleSweep();
     });
   }
 }

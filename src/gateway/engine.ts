@@ -110,7 +110,7 @@ export class GatewayEngine extends ClientEngine {
 
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
   protected override rejection(request: PendingRequest): KvorumError | undefined {
-    const obstacle = requestRule(request.request).takesEffect ? this.gateway.node.versionObstacle : undefined;
+    const obstacle = requestRule(request.request).isMutation ? this.gateway.node.versionMismatch : undefined;
     if (obstacle === undefined) return super.rejection(request);
     return new KvorumError('UNAVAILABLE', obstacle, { details: { cause: 'UNSUPPORTED' } });
   }

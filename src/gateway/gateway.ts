@@ -27,7 +27,7 @@ import { Credentials } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
 import { PrincipalCallers } from './local-callers.js';
 import { Queries } from './queries.js';
-import { checkCommand, timeoutOf } from './validation.js';
+import { checkCommand, checkTimeout } from './validation.js';
 import { Watches } from './watches.js';
 
 /** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
@@ -59,12 +59,12 @@ export class Gateway implements Backend {
 
   execute<Request extends Command>(command: Request, call: Call): Promise<ResultOf<Request>> {
     return new Promise((resolve, reject) => {
-      const timeoutMs = timeoutOf(call);
+      const timeoutMs = checkTimeout(call);
       checkCommand(command);
       const pooled = this.engines.acquire(call.principal);
       const done: EngineDone = (result) => {
         pooled.release();
-        if (result instanceof KvorumError) reject(withoutClosed(result));
+        if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as ResultOf<Request>);
       };
       if (call.signal === undefined) pooled.engine.submit(command, timeoutMs, done);
@@ -99,7 +99,7 @@ export class Gateway implements Backend {
       await this.waitFor(pooled.engine.dialed);
       return await use(pooled.client);
     } catch (error) {
-      throw KvorumError.is(error) ? withoutClosed(error) : error;
+      throw KvorumError.is(error) ? closedToUnavailable(error) : error;
     } finally {
       pooled.release();
     }
@@ -188,7 +188,7 @@ export class Gateway implements Backend {
  * Converts CLOSED to UNAVAILABLE. An engine is closed during a call only when the node stops, and the caller
  * should then try another node.
  */
-function withoutClosed(error: KvorumError): KvorumError {
+function closedToUnavailable(error: KvorumError): KvorumError {
   if (error.code !== 'CLOSED') return error;
   const { outcome } = error;
   const effect = outcome === 'unknown' ? '; the request may have taken effect' : '; try another node';

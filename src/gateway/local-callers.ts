@@ -8,7 +8,7 @@ import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
 import type { StreamCaller } from '../server/api/streams.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import type { Principal, WatchOutlet } from './backend.js';
-import { keyOf, withoutAddress, type GatewayContext } from './context.js';
+import { principalKey, withoutAddress, type GatewayContext } from './context.js';
 
 /** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
 const limits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
@@ -21,8 +21,8 @@ export class PrincipalCaller implements StreamCaller {
   readonly principal: Principal;
   readonly limits = limits;
   readonly address: string;
-  readonly knowsSlots = false;
-  readonly knowsHealth = true;
+  readonly supportsSlots = false;
+  readonly supportsHealth = true;
   readonly isGone = false;
   readonly requests = new Map<number, (response: ResponseFrame) => void>();
   readonly streams = new Map<number, (frame: StreamData | StreamEnd) => void>();
@@ -91,7 +91,7 @@ export class PrincipalCallers {
 
   /** The caller stays valid as long as it has a request or a stream. */
   of(principal: Principal, outlet?: WatchOutlet): PrincipalCaller {
-    const key = outlet ?? keyOf(principal);
+    const key = outlet ?? principalKey(principal);
     let caller = this.callers.get(key);
     if (caller === undefined) {
       caller =
@@ -99,7 +99,7 @@ export class PrincipalCallers {
           ? new PrincipalCaller(principal)
           : new OutletCaller(principal, this.context, outlet);
       this.callers.set(key, caller);
-      this.setSweep();
+      this.scheduleSweep();
     }
     return caller;
   }
@@ -119,7 +119,7 @@ export class PrincipalCallers {
     this.callers.clear();
   }
 
-  private setSweep(): void {
+  private scheduleSweep(): void {
     if (this.sweepTimer !== undefined || this.callers.size === 0) return;
     this.sweepTimer = this.context.env.timers.set(sweepMs, () => {
       this.sweepTimer = undefined;
@@ -128,7 +128,7 @@ export class PrincipalCallers {
         this.callers.delete(key);
         this.context.node.local.release(caller);
       }
-      this.setSweep();
+      this.scheduleSweep();
     });
   }
 }

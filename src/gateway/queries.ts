@@ -4,10 +4,10 @@
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import {
-  errorOf,
+  errorFromResponse,
   isAborted,
   listenTo,
-  reasonOf,
+  abortReason,
   requestRule,
   retryActionFor,
   stopListening,
@@ -20,7 +20,7 @@ import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { Call, Query } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
-import { checkFrame, timeoutOf } from './validation.js';
+import { checkFrame, checkTimeout } from './validation.js';
 
 const linearizable: Consistency = { kind: 'linearizable' };
 const retryMsMin = 5;
@@ -73,10 +73,10 @@ class PendingQuery {
     resolve: PendingQuery['resolve'],
     reject: PendingQuery['reject'],
   ) {
-    const timeoutMs = timeoutOf(call);
+    const timeoutMs = checkTimeout(call);
     this.owner = owner;
     this.call = call;
-    this.frame = checkFrame(() => frameOf(query, timeoutMs));
+    this.frame = checkFrame(() => toRequestFrame(query, timeoutMs));
     this.onLeader = query.onLeader === true ? true : undefined;
     this.deadlineMs = owner.context.env.clock.nowMs() + timeoutMs;
     this.resolve = resolve;
@@ -87,7 +87,7 @@ class PendingQuery {
     const { signal } = this.call;
     if (signal !== undefined) listenTo(signal, this);
     this.owner.context.activity?.begin();
-    if (isAborted(signal)) this.cancel(reasonOf(signal));
+    if (isAborted(signal)) this.cancel(abortReason(signal));
     else this.send(this.frame.timeoutMs);
   }
 
@@ -113,18 +113,18 @@ class PendingQuery {
     this.caller = caller;
     this.requestId = requestId;
     caller.requests.set(requestId, (response) => {
-      if (response.kind === 'error') return this.rejected(response);
+      if (response.kind === 'error') return this.onRejected(response);
       this.finish();
       this.resolve(response);
     });
     this.owner.context.node.request(caller, { ...this.frame, requestId, timeoutMs }, this.onLeader);
   }
 
-  private rejected({ code, message }: ErrorResponse): void {
+  private onRejected({ code, message }: ErrorResponse): void {
     const { clock, timers } = this.owner.context.env;
     const isFinal = this.owner.isClosed || retryActionFor(code, false, false) === 'fail';
     if (isFinal || clock.nowMs() + 2 * this.retryMs >= this.deadlineMs) {
-      this.fail(errorOf(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none'));
+      this.fail(errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none'));
       return;
     }
     this.owner.delayed.add(this);
@@ -136,7 +136,7 @@ class PendingQuery {
   }
 }
 
-function frameOf(query: Query, timeoutMs: number): RequestFrame {
+function toRequestFrame(query: Query, timeoutMs: number): RequestFrame {
   const { consistency = linearizable, revision = 0, minRevision = 0 } = query;
   // A spread followed by new properties takes V8's slow path, and would be the most expensive step of a get.
   const defaults = { consistency, revision, minRevision, readFrom: 'nearest' };

@@ -14,7 +14,7 @@ export class SharedReads<Result> {
   private readonly byBackend = new WeakMap<Backend, SharedValues<Result>>();
 
   /** The result for exactly these records. `create` must depend on nothing else. */
-  obtain(backend: Backend, records: readonly (KeyRecord & { sub?: number })[], create: () => Result): Result {
+  getOrRead(backend: Backend, records: readonly (KeyRecord & { sub?: number })[], create: () => Result): Result {
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length + recordBytes, 0);
     if (bytes < sharedBytesMin) return create();
     const values = this.byBackend.get(backend) ?? new SharedValues<Result>(rememberedBytesMax);
@@ -22,6 +22,6 @@ export class SharedReads<Result> {
     const name = records
       .map(({ key, modRevision, sub }) => `${modRevision} ${sub} ${key.length} ${key}`)
       .join('');
-    return values.obtain(name, bytes, create);
+    return values.getOrCreate(name, bytes, create);
   }
 }

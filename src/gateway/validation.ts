@@ -11,21 +11,21 @@ import type { Frame } from '../wire/frame.js';
 import { timeoutMsMax } from '../wire/limits.js';
 import type { Call, Command } from './backend.js';
 
-const anySession: SessionHeader = {
+const placeholderSession: SessionHeader = {
   sessionId: '\0'.repeat(16),
   createdClusterTimeMs: 0,
   sequence: 1,
   acknowledgedThrough: 0,
 };
 
-export function timeoutOf({ timeoutMs = defaultCallTimeoutMs }: Call): number {
+export function checkTimeout({ timeoutMs = defaultCallTimeoutMs }: Call): number {
   if (timeoutMs > 0 && timeoutMs <= timeoutMsMax) return Math.ceil(timeoutMs);
   throw new KvorumError('INVALID_ARGUMENT', `timeoutMs must be 1 .. ${timeoutMsMax}, not ${timeoutMs}`);
 }
 
 /** Returns the frame that `build` makes. Throws `INVALID_ARGUMENT` or `TOO_LARGE` if a node would reject it. */
 export function checkFrame<T extends ClientFrame>(build: () => T): T {
-  return checked(() => {
+  return runValidation(() => {
     const frame = build();
     const declared = clientFrames[frame.kind] as unknown as Frame<ClientFrame>;
     // On the wire, an absent field arrives as nil.
@@ -48,10 +48,10 @@ export function checkCommand(command: Command): void {
     throw new KvorumError('INVALID_ARGUMENT', `a ${command.kind} command cannot hold a ${operation.kind}`);
   const tooLarge = operation.kind === 'transaction' ? transactionTooLarge(operation, guard) : undefined;
   if (tooLarge !== undefined) throw tooLarge;
-  checked(() => decodeClientCommand(encodeCommand(clientCommand(anySession, operation, guard, undefined))));
+  runValidation(() => decodeClientCommand(encodeCommand(clientCommand(placeholderSession, operation, guard, undefined))));
 }
 
-export function checked<T>(run: () => T): T {
+export function runValidation<T>(run: () => T): T {
   try {
     return run();
   } catch (cause) {

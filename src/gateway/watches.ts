@@ -2,7 +2,7 @@
 // of its own work, so the events are queued and passed to their readers afterwards, in deferred steps.
 
 import { KvorumError } from '../base/errors.js';
-import { errorOf, rejectedStream, validateStreamRequest } from '../client/internal.js';
+import { errorFromResponse, rejectedStream, validateStreamRequest } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
@@ -15,7 +15,7 @@ import {
 import type { WatchEvent, WatchHandle, WatchReader, WatchRequest } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';
-import { checked } from './validation.js';
+import { runValidation } from './validation.js';
 
 /** A frame costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
 const tickFramesMax = 256;
@@ -23,7 +23,7 @@ const tickFramesMax = 256;
 /** Watches of the same keys get the same payload, which is decoded once for all of them. */
 const decodedPayloads = new WeakMap<Uint8Array, readonly WatchEvent[]>();
 
-function eventsOf(payload: Uint8Array): readonly WatchEvent[] {
+function decodeEvents(payload: Uint8Array): readonly WatchEvent[] {
   let events = decodedPayloads.get(payload);
   if (events === undefined) decodedPayloads.set(payload, (events = decodeWatchFrames(payload)));
   return events;
@@ -72,12 +72,12 @@ class LocalWatch implements WatchHandle {
     if (this.isEnded) return;
     if (frame.kind === 'streamEnd') {
       this.isEnded = true;
-      this.reader.end(errorOf(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
+      this.reader.end(errorFromResponse(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
       return;
     }
     this.heldBytes += frame.payload.length;
     try {
-      this.reader.events(eventsOf(frame.payload), frame.payload.length);
+      this.reader.events(decodeEvents(frame.payload), frame.payload.length);
     } catch (cause) {
       // One reader's failure must not cost the other watches of this step their events.
       this.close();
@@ -101,7 +101,7 @@ export class Watches {
 
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
     const { node } = this.context;
-    const argument = this.isClosed ? stoppedError() : argumentOf(request, creditBytes);
+    const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
     if (argument instanceof KvorumError) return this.rejected(argument, reader);
     const caller = this.callers.of(principal, reader.outlet);
     const watch = new LocalWatch(this.context, caller, reader);
@@ -139,11 +139,11 @@ export class Watches {
   }
 }
 
-function argumentOf(request: WatchRequest, creditBytes: number): Uint8Array | KvorumError {
+function encodeArgument(request: WatchRequest, creditBytes: number): Uint8Array | KvorumError {
   try {
-    const argument = checked(() => encodeWatchRequest(request));
+    const argument = runValidation(() => encodeWatchRequest(request));
     const error = validateStreamRequest({ topic: watchTopic, argument, creditBytes });
-    if (error === undefined) checked(() => decodeWatchRequest(argument));
+    if (error === undefined) runValidation(() => decodeWatchRequest(argument));
     return error ?? argument;
   } catch (error) {
     if (!KvorumError.is(error)) throw error;

@@ -44,15 +44,15 @@ export interface ApplyContext {
   /** The running hash of the effects so far. */
   readonly effects: Hash64;
   /** The current command's prefetch, if it needs a range. */
-  load: Prefetch | undefined;
+  prefetch: Prefetch | undefined;
   /** The sender of the current command; `undefined` if anonymous. */
   principal: PrincipalName | undefined;
   /** Whether the leader found the sender of the current command to be a root user. */
   isRoot: boolean;
   /** The session of the current command while that command is partly applied. */
-  writingFor: Session | undefined;
+  activeSession: Session | undefined;
   /** The range that the current command waits for. */
-  needed: StoreRange | undefined;
+  neededRange: StoreRange | undefined;
 }
 
 /** Starts an entry: advances the timestamps and chains its index into the state hash. */
@@ -87,25 +87,25 @@ export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyC
     formatLevel,
     results: [],
     effects,
-    load: undefined,
+    prefetch: undefined,
     principal: undefined,
     isRoot: false,
-    writingFor: undefined,
-    needed: undefined,
+    activeSession: undefined,
+    neededRange: undefined,
   };
 }
 
 /** Supplies the records that the entry waits for. Throws CORRUPT. */
-export function provideTo(context: ApplyContext, range: StoreRange, records: readonly StoreRecord[]): void {
-  const { load, needed } = context;
+export function provideRecords(context: ApplyContext, range: StoreRange, records: readonly StoreRecord[]): void {
+  const { prefetch, neededRange } = context;
   assert(
-    load !== undefined && needed !== undefined,
+    prefetch !== undefined && neededRange !== undefined,
     () => `entry ${context.index} is not waiting for a range`,
   );
   assert(
-    needed.start === range.start && needed.end === range.end && needed.limit === range.limit,
+    neededRange.start === range.start && neededRange.end === range.end && neededRange.limit === range.limit,
     () => `entry ${context.index} is waiting for a different range than the one provided`,
   );
-  context.needed = undefined;
-  load.provide(needed, records);
+  context.neededRange = undefined;
+  prefetch.provide(neededRange, records);
 }

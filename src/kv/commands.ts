@@ -1,7 +1,7 @@
 // The decoded commands and results of the replicated state machine, and its limits. Their encoding is in
 // `wire`. Keys are ByteStrings (see base/bytes.ts); revisions are positive integers below 2^53.
 
-import { fromByteString, signedWordAt, type ByteString } from '../base/bytes.js';
+import { fromByteString, int32At, type ByteString } from '../base/bytes.js';
 import type { ErrorCode } from '../base/errors.js';
 import type { AccessChange, Token } from './access/model.js';
 
@@ -74,10 +74,10 @@ export interface SlotClaim extends SessionSlot {
 }
 
 /** Builds the claim that a command must carry to be accepted for the session with this id. */
-export function claimOf(id: SessionId, slot: number, { epochIndex, epochPosition }: Epoch): SlotClaim {
+export function createSlotClaim(id: SessionId, slot: number, { epochIndex, epochPosition }: Epoch): SlotClaim {
   const bytes = fromByteString(id);
-  const firstIdWord = signedWordAt(bytes, 0);
-  const secondIdWord = signedWordAt(bytes, 4);
+  const firstIdWord = int32At(bytes, 0);
+  const secondIdWord = int32At(bytes, 4);
   return { slot, epochIndex, epochPosition, firstIdWord, secondIdWord };
 }
 
@@ -90,7 +90,7 @@ export interface SlotSessionHeader extends SlotClaim, Sequenced {}
  */
 export type SessionHeader = IdSessionHeader | SlotSessionHeader;
 
-export function isBySlot(header: SessionHeader): header is SlotSessionHeader {
+export function usesSlot(header: SessionHeader): header is SlotSessionHeader {
   return 'slot' in header;
 }
 
@@ -537,7 +537,7 @@ export const kvLimits = {
    */
   transactionSinceMax: 10_000,
   /** A session expires after this much cluster time without a write. */
-  sessionLifeMs: 60_000,
+  sessionTtlMs: 60_000,
   /** How far a session's creation time may be ahead of the cluster time of the entry that opens it. */
   sessionAheadMsMax: 300_000,
   /** The number of open sessions, and therefore of slots. */
@@ -553,7 +553,7 @@ export const kvLimits = {
    * The number of results that a session may cache even when the session table is full. Summed over all
    * sessions, this allowance at most doubles the table's size.
    */
-  sessionOutcomesAlways: 64,
+  sessionOutcomesGuaranteed: 64,
   /** The bounds of a lease's TTL, in cluster time. */
   leaseTtlMsMin: 1_000,
   leaseTtlMsMax: 30 * 24 * 3_600_000,

@@ -6,7 +6,7 @@ import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 import { sliceKeysMax } from './reading/pages.js';
 import type { Head } from './records/schema.js';
-import { putSize, readSavedSize, sizeKey, type ContentWords } from './records/size-record.js';
+import { putSize, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
 import { scan, type Pace, type ScanSource, type Visit } from './reading/scan.js';
 
@@ -14,14 +14,14 @@ import { scan, type Pace, type ScanSource, type Visit } from './reading/scan.js'
 const keyOverheadBytes = 64;
 const scanBatchBytes = 1_048_576;
 
-export function dataBytesOf(key: ByteString, valueBytes: number): number {
+export function entryDataBytes(key: ByteString, valueBytes: number): number {
   return keyOverheadBytes + key.length + valueBytes;
 }
 
 /** How much the data grows when `head` replaces `replaced` as the latest state of the key. */
 export function headGrowth(key: ByteString, replaced: Head | undefined, head: Head): number {
-  const before = replaced === undefined || replaced.deleted ? 0 : dataBytesOf(key, replaced.valueBytes);
-  return (head.deleted ? 0 : dataBytesOf(key, head.valueBytes)) - before;
+  const before = replaced === undefined || replaced.deleted ? 0 : entryDataBytes(key, replaced.valueBytes);
+  return (head.deleted ? 0 : entryDataBytes(key, head.valueBytes)) - before;
 }
 
 /** What is known of the size before it is measured. */
@@ -46,7 +46,7 @@ export class DataSize {
   }
 
   /** `applied` describes the store's state; it is `undefined` for a new store. Throws CORRUPT. */
-  load(store: Pick<OrderedStore, 'getSync'>, applied: ContentWords | undefined): void {
+  load(store: Pick<OrderedStore, 'getSync'>, applied: ContentHashFields | undefined): void {
     const isEmpty = applied === undefined || (applied.contentHigh === 0 && applied.contentLow === 0);
     const saved = isEmpty
       ? { dataBytes: 0, isCurrent: true }
@@ -66,13 +66,13 @@ export class DataSize {
   measure(source: ScanSource, pace: Pace, done: Done): void {
     let baseBytes = -this.growthBytes;
     const visit: Visit = (key, { valueBytes }) => {
-      baseBytes += dataBytesOf(key, valueBytes);
+      baseBytes += entryDataBytes(key, valueBytes);
       return true;
     };
     const span = { start: '', end: undefined };
     const revision = source.newestRevision();
     const limits = { sliceKeys: sliceKeysMax, batchBytes: scanBatchBytes };
-    scan(source, { span, reverse: false, revision, wants: 'heads', ...limits, pace }, visit, (error) => {
+    scan(source, { span, reverse: false, revision, requiredData: 'heads', ...limits, pace }, visit, (error) => {
       if (error === undefined) {
         this.baseBytes = baseBytes;
         this.isUnsaved = true;

@@ -14,7 +14,7 @@ import type {
   LeaderCommand,
 } from './commands.js';
 import { newestFeatureOf, type CommandLevels } from './format-level.js';
-import { existingOf } from './operations/keys/condition.js';
+import { liveHead } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
 import type { Prefetch } from './operations/prefetch.js';
 import type { OperationRule, Scope } from './operations/rule.js';
@@ -48,7 +48,7 @@ export class Executor {
   }
 
   /**
-   * Executes a command. Returns `undefined` if the method must be called again: either `context.needed` must
+   * Executes a command. Returns `undefined` if the method must be called again: either `context.neededRange` must
    * be fetched first and nothing has changed, or the command is partly applied and continues with the next
    * call.
    */
@@ -63,11 +63,11 @@ export class Executor {
     const { kind } = command;
     if (this.isEnabled(context, kind)) {
       const result = leaderCommandRules[kind].apply(scope, context, command);
-      if (result !== undefined && context.load !== undefined) endPrefetch(context, context.load);
+      if (result !== undefined && context.prefetch !== undefined) endPrefetch(context, context.prefetch);
       return result;
     }
     context.effects.number(codeNumbers.UNSUPPORTED);
-    return scope.change.result('UNSUPPORTED', 0);
+    return scope.txn.result('UNSUPPORTED', 0);
   }
 
   private executeClient(context: ApplyContext, command: ClientCommand): CommandResult | undefined {
@@ -77,7 +77,7 @@ export class Executor {
     const rule = operationRules[operation.kind];
     context.principal = this.isEnabled(context, 'principal') ? command.principal : undefined;
     context.isRoot = command.authorization?.isRoot === true;
-    if (context.writingFor !== undefined) return this.write(context, command, rule, context.writingFor);
+    if (context.activeSession !== undefined) return this.write(context, command, rule, context.activeSession);
     // A command with a malformed session header is never executed and touches no session.
     const isValid = isValidHeader(header);
     let verdict: Verdict = isValid
@@ -93,19 +93,19 @@ export class Executor {
     }
     const epoch = header.sequence === 1 ? this.epochOf(context) : undefined;
     const session = isValid
-      ? sessions.enter(header, context.clusterTimeMs, verdict, context.principal, epoch)
+      ? sessions.recordArrival(header, context.clusterTimeMs, verdict, context.principal, epoch)
       : undefined;
     if (verdict === 'execute') {
-      scope.change.begin(context);
+      scope.txn.begin(context);
       const known = defined(session, 'the session of the executed command');
       if (isHeld) return this.write(context, command, rule, known);
-      const rejection = scope.change.result('GUARD_FAILED', 0);
+      const rejection = scope.txn.result('GUARD_FAILED', 0);
       sessions.cacheResult(known, header.sequence, rejection);
       return this.hashResult(context, command, known, rejection);
     }
     // "If it receives a command whose serial number has already been executed, it responds immediately
     // without re-executing the request" (§6.3).
-    const result = typeof verdict === 'string' ? scope.change.result(verdict, 0) : verdict;
+    const result = typeof verdict === 'string' ? scope.txn.result(verdict, 0) : verdict;
     return this.hashResult(context, command, session, result);
   }
 
@@ -117,9 +117,9 @@ export class Executor {
   ): CommandResult | undefined {
     const { scope } = this;
     const result = rule.apply(scope, context, command.operation, session);
-    context.writingFor = result === undefined ? session : undefined;
+    context.activeSession = result === undefined ? session : undefined;
     if (result === undefined) return undefined;
-    if (context.load !== undefined) endPrefetch(context, context.load);
+    if (context.prefetch !== undefined) endPrefetch(context, context.prefetch);
     if (rule.cachesResult) scope.tables.sessions.cacheResult(session, command.session.sequence, result);
     return this.hashResult(context, command, session, result);
   }
@@ -161,17 +161,17 @@ export class Executor {
   private checkAccess({ authorization, principal, session }: ClientCommand): Verdict {
     const { access, sessions } = this.scope.tables;
     if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
-    if (!sessions.wouldOpen(session)) return 'execute';
-    return sessions.countOf(principal) < access.shareOf(principal, 'sessions') ? 'execute' : 'SESSION_LIMIT';
+    if (!sessions.opensSession(session)) return 'execute';
+    return sessions.countForOwner(principal) < access.userLimit(principal, 'sessions') ? 'execute' : 'SESSION_LIMIT';
   }
 
   /** Whether the lock that guards the command still has the same holder. */
   private isGuardHeld({ guard }: ClientCommand): boolean {
     if (guard === undefined) return true;
-    return existingOf(this.scope.memtables.head(guard.key))?.createRevision === guard.createRevision;
+    return liveHead(this.scope.memtables.head(guard.key))?.createRevision === guard.createRevision;
   }
 
-  /** Whether all ranges that the command needs have been fetched. If not, sets `context.needed`. */
+  /** Whether all ranges that the command needs have been fetched. If not, sets `context.neededRange`. */
   private isPrefetched(
     context: ApplyContext,
     operation: ClientOperation,
@@ -179,12 +179,12 @@ export class Executor {
   ): boolean {
     if (rule.needs === undefined) return true;
     const needed = rule.needs(this.scope, context, operation);
-    context.needed = needed === 'turn' ? undefined : needed;
+    context.neededRange = needed === 'nextTick' ? undefined : needed;
     return needed === undefined;
   }
 }
 
 function endPrefetch(context: ApplyContext, load: Prefetch): void {
   load.close();
-  context.load = undefined;
+  context.prefetch = undefined;
 }

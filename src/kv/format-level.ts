@@ -24,7 +24,7 @@ export type CommandFeature = 'putWithLease' | 'guard' | 'etcdOption';
  * Everything that can be rejected because of the format level: client operations, their later features, and
  * leader commands.
  */
-export type LevelledKind = ClientOperation['kind'] | CommandFeature | Exclude<Command['kind'], 'client'>;
+export type LevelGatedKind = ClientOperation['kind'] | CommandFeature | Exclude<Command['kind'], 'client'>;
 
 /**
  * The format level of each command, and of these features:
@@ -34,7 +34,7 @@ export type LevelledKind = ClientOperation['kind'] | CommandFeature | Exclude<Co
  * `distinctKeys`: a key counts once towards a transaction's limit, however often it is used.
  */
 export type CommandLevels = Readonly<
-  Record<LevelledKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys', number>
+  Record<LevelGatedKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys', number>
 >;
 
 /** The levels that this software reads and writes. */
@@ -87,7 +87,7 @@ export interface Software {
   readonly commandLevels: CommandLevels;
 }
 
-export const thisSoftware: Software = { formatLevelMax: formatLevels.max, commandLevels };
+export const currentSoftware: Software = { formatLevelMax: formatLevels.max, commandLevels };
 
 /**
  * The most recently introduced feature that a command uses. It determines the format level that the command
@@ -96,8 +96,8 @@ export const thisSoftware: Software = { formatLevelMax: formatLevels.max, comman
 export function newestFeatureOf(
   { operation, guard }: Pick<ClientCommand, 'operation' | 'guard'>,
   levels: CommandLevels = commandLevels,
-): LevelledKind {
-  let newest: LevelledKind = operation.kind;
+): LevelGatedKind {
+  let newest: LevelGatedKind = operation.kind;
   if (putsWithLease(operation) && levels.putWithLease > levels[newest]) newest = 'putWithLease';
   if (guard !== undefined && levels.guard > levels[newest]) newest = 'guard';
   if (usesEtcdOption(operation) && levels.etcdOption > levels[newest]) newest = 'etcdOption';

@@ -12,13 +12,13 @@ import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import type { Done } from '../base/env.js';
 import type { Revision } from './commands.js';
-import { failureOf } from './records/failure.js';
+import { catchKvorumError } from './records/failure.js';
 import {
   decodeTombstone,
   encodeGcProgress,
   historyPage,
   noGcProgress,
-  positionOf,
+  parseHistoryKey,
   gcProgressKey,
   subMax,
   supersededEnd,
@@ -27,7 +27,7 @@ import {
   type HistoryPosition,
   type GcProgress,
 } from './records/schema.js';
-import { decodeSuperseded, supersededKey, type Superseding } from './records/superseded.js';
+import { decodeSuperseded, supersededKey, type PredecessorLink } from './records/superseded.js';
 import { decodeVersion, keyOfVersion } from './records/version-record.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
@@ -52,9 +52,9 @@ export class GarbageCollector {
   private collectedThrough: Revision = 0;
   /** The next batch, ready to be written. */
   private slice: Slice | undefined;
-  private gathering = false;
+  private isGathering = false;
   /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
-  private passTarget: Revision | undefined;
+  private passTargetRevision: Revision | undefined;
 
   /** `compactedRevision` returns the compacted revision of the durable state. */
   constructor(store: OrderedStore, compactedRevision: () => Revision) {
@@ -65,30 +65,30 @@ export class GarbageCollector {
   /** Resumes from the stored progress. The last batch may have been interrupted, so it is repeated. */
   begin(stored: GcProgress): void {
     this.stored = stored;
-    this.collectedThrough = stored.done;
+    this.collectedThrough = stored.doneThrough;
   }
 
   /** History records through this revision may be missing from the store. */
-  get begun(): Revision {
-    return this.stored.begun;
+  get startedThrough(): Revision {
+    return this.stored.startedThrough;
   }
 
   /** Whether there is work to do and no batch is in progress. */
   get isDue(): boolean {
-    if (this.gathering || this.slice !== undefined) return false;
-    return this.collectedThrough < this.compactedRevision() || this.stored.done !== this.stored.begun;
+    if (this.isGathering || this.slice !== undefined) return false;
+    return this.collectedThrough < this.compactedRevision() || this.stored.doneThrough !== this.stored.startedThrough;
   }
 
   /** True from when a compaction overtakes the current pass until no garbage is left. */
   get isBehind(): boolean {
-    return this.passTarget !== undefined && this.compactedRevision() > this.passTarget;
+    return this.passTargetRevision !== undefined && this.compactedRevision() > this.passTargetRevision;
   }
 
   /** Collects the next batch. `done` gets CORRUPT or a store error. */
   gather(done: Done): void {
     assert(this.isDue, 'garbage collection is not due');
-    this.gathering = true;
-    this.passTarget ??= this.compactedRevision();
+    this.isGathering = true;
+    this.passTargetRevision ??= this.compactedRevision();
     const slice: Slice = {
       through: this.collectedThrough,
       superseded: [],
@@ -96,7 +96,7 @@ export class GarbageCollector {
       supersededKeys: [],
     };
     this.readSuperseded(slice, this.compactedRevision(), (error) => {
-      this.gathering = false;
+      this.isGathering = false;
       if (error === undefined) this.slice = slice;
       done(error);
     });
@@ -110,12 +110,12 @@ export class GarbageCollector {
     const { slice, collectedThrough } = this;
     assert(slice !== undefined, 'no garbage collection batch was gathered');
     const isEmpty = slice.superseded.length === 0 && slice.deletions.length === 0;
-    // `begun` never decreases, because a restore or an interrupted collection may have left gaps in history
+    // `startedThrough` never decreases, because a restore or an interrupted collection may have left gaps in history
     // beyond this slice.
-    const begun = Math.max(this.stored.begun, slice.through);
-    this.stored = { begun, done: isEmpty ? slice.through : collectedThrough };
+    const startedThrough = Math.max(this.stored.startedThrough, slice.through);
+    this.stored = { startedThrough, doneThrough: isEmpty ? slice.through : collectedThrough };
     const { store, stored } = this;
-    return { [Symbol.iterator]: () => operationsOf(store, slice, stored) };
+    return { [Symbol.iterator]: () => deleteOperations(store, slice, stored) };
   }
 
   /** Records that the batch is durable. */
@@ -123,17 +123,17 @@ export class GarbageCollector {
     assert(this.slice !== undefined, 'a garbage collection batch completed but none was started');
     this.collectedThrough = this.slice.through;
     this.slice = undefined;
-    if (this.collectedThrough >= this.compactedRevision()) this.passTarget = undefined;
+    if (this.collectedThrough >= this.compactedRevision()) this.passTargetRevision = undefined;
   }
 
   /** Reads `G/` records until the slice is full. */
   private readSuperseded(slice: Slice, compacted: Revision, done: Done): void {
-    if (slice.through >= compacted || countOf(slice) >= sliceRecords) return done(undefined);
+    if (slice.through >= compacted || sliceSize(slice) >= sliceRecords) return done(undefined);
     const start = supersededKey(slice.through + 1);
     this.store.fetchRange({ start, end: supersededEnd, limit: 1, reverse: false }, (error, [record]) => {
       if (error !== undefined) return done(error);
       let listedFrom: Revision = Infinity;
-      const corruption = failureOf(() => {
+      const corruption = catchKvorumError(() => {
         if (record !== undefined) listedFrom = takeSuperseded(slice, record, compacted);
       });
       if (corruption !== undefined) return done(corruption);
@@ -150,10 +150,10 @@ export class GarbageCollector {
       if (error !== undefined) return done(error);
       let next = position;
       let isFull = false;
-      const corruption = failureOf(() => {
+      const corruption = catchKvorumError(() => {
         for (const { key: storeKey, value } of records) {
-          const here = positionOf(storeKey) ?? position;
-          isFull = here.revision > next.revision && countOf(slice) >= sliceRecords;
+          const here = parseHistoryKey(storeKey) ?? position;
+          isFull = here.revision > next.revision && sliceSize(slice) >= sliceRecords;
           if (isFull) return;
           next = here;
           const { revision, sub } = here;
@@ -169,11 +169,11 @@ export class GarbageCollector {
   }
 }
 
-function countOf({ superseded, deletions }: Slice): number {
+function sliceSize({ superseded, deletions }: Slice): number {
   return superseded.length + deletions.length;
 }
 
-function takeVersion(slice: Slice, version: Superseding): void {
+function takeVersion(slice: Slice, version: PredecessorLink): void {
   const { revision, sub, deleted, previousRevision, previousSub } = version;
   if (previousRevision !== 0) slice.superseded.push({ revision: previousRevision, sub: previousSub });
   if (deleted) slice.deletions.push({ revision, sub });
@@ -191,7 +191,7 @@ function takeSuperseded(slice: Slice, { key, value }: StoreRecord, compacted: Re
   return first;
 }
 
-function* operationsOf(
+function* deleteOperations(
   store: OrderedStore,
   { superseded, deletions, supersededKeys }: Slice,
   stored: GcProgress,

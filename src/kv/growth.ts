@@ -13,10 +13,10 @@ import {
   type TransactionOperation,
   type TransactionStep,
 } from './commands.js';
-import { dataBytesOf } from './data-size.js';
-import { holds } from './operations/keys/condition.js';
+import { entryDataBytes } from './data-size.js';
+import { conditionHolds } from './operations/keys/condition.js';
 import { numberHolds } from './operations/transactions/compare.js';
-import { integerBytesMax, mutated } from './operations/transactions/mutations.js';
+import { integerBytesMax, applyMutation } from './operations/transactions/mutations.js';
 import { isSpan, type PlainStep } from './operations/transactions/walk.js';
 import type { Head } from './records/schema.js';
 
@@ -31,7 +31,7 @@ export interface Growth {
   /** The growth on the branches that the compares select now. */
   readonly bytes: number;
   /** The growth on the worst branches. */
-  readonly worstBytes: number;
+  readonly worstCaseBytes: number;
   /** It deletes an existing key, or a range. */
   readonly deletes: boolean;
   /** Every value that it writes is attached to a lease. */
@@ -47,21 +47,21 @@ export function growthBound(operation: ClientOperation): number {
 
 /** Reads the heads of the keys that the operation names. A range deletion counts as freeing nothing. */
 export function estimateGrowth(operation: PutOperation | TransactionOperation, source: GrowthSource): Growth {
-  const selected = new Walk(source, 'selected');
+  const selected = new GrowthEstimator(source, 'selected');
   const bytes = selected.step(operation);
-  const worstBytes = new Walk(source, 'all').step(operation);
+  const worstCaseBytes = new GrowthEstimator(source, 'all').step(operation);
   const { deletes, isLeased, fences, written } = selected;
-  return { bytes, worstBytes, deletes, isLeased, isFenced: fences.some((key) => !written.has(key)) };
+  return { bytes, worstCaseBytes, deletes, isLeased, isFenced: fences.some((key) => !written.has(key)) };
 }
 
 function stepBound(step: TransactionStep): number {
   switch (step.kind) {
     case 'put':
-      return step.keepValue === true ? 0 : dataBytesOf(step.key, step.value.length);
+      return step.keepValue === true ? 0 : entryDataBytes(step.key, step.value.length);
     case 'putStamped':
-      return dataBytesOf(step.prefix, step.value.length) + kvLimits.stampBytes;
+      return entryDataBytes(step.prefix, step.value.length) + kvLimits.stampBytes;
     case 'mutate':
-      return dataBytesOf(step.key, step.how === 'append' ? step.operand.length : integerBytesMax);
+      return entryDataBytes(step.key, step.how === 'append' ? step.operand.length : integerBytesMax);
     case 'transaction':
       return Math.max(sum(step.success, stepBound), sum(step.failure, stepBound));
     case 'delete':
@@ -80,7 +80,7 @@ function sum(steps: readonly TransactionStep[], measure: (step: TransactionStep)
 }
 
 /** Adds up the growth of steps. Where it follows both branches of a transaction, the larger one counts. */
-class Walk {
+class GrowthEstimator {
   deletes = false;
   isLeased = true;
   readonly fences: ByteString[] = [];
@@ -148,7 +148,7 @@ class Walk {
     const head = this.source.liveHead(step.key);
     this.written.add(step.key);
     this.isLeased &&= step.leaseId !== undefined;
-    if (step.keepValue === true || (this.branches === 'selected' && !holds(step.condition, head))) return 0;
+    if (step.keepValue === true || (this.branches === 'selected' && !conditionHolds(step.condition, head))) return 0;
     return head === undefined ? stepBound(step) : step.value.length - head.valueBytes;
   }
 
@@ -160,7 +160,7 @@ class Walk {
     if (step.how === 'append') return step.operand.length;
     // A longer value is no integer, so the transaction has no effect.
     if (head.valueBytes > integerBytesMax) return 0;
-    const after = mutated(step, this.source.get(step.key)?.value);
+    const after = applyMutation(step, this.source.get(step.key)?.value);
     return after === undefined ? 0 : after.length - head.valueBytes;
   }
 
@@ -171,6 +171,6 @@ class Walk {
     this.deletes = true;
     if (this.freed.has(key)) return 0;
     this.freed.add(key);
-    return -dataBytesOf(key, head.valueBytes);
+    return -entryDataBytes(key, head.valueBytes);
   }
 }

@@ -12,20 +12,20 @@
 import {
   hasByteString,
   pooledCopy,
-  wordAt,
+  uint32At,
   writeByteString,
-  writeWord,
+  putUint32,
   type ByteString,
 } from '../base/bytes.js';
 import { headBytes, readHead, writeHead, type Head } from './records/schema.js';
 
 // Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the
 // key, head and value, and possibly unused space left from an earlier state.
-const slotAt = 4;
-const keyLengthAt = 8;
-const isUsedAt = 12;
-const hasValueAt = 13;
-const keyAt = 14;
+const slotOffset = 4;
+const keyLengthOffset = 8;
+const isUsedOffset = 12;
+const hasValueOffset = 13;
+const keyOffset = 14;
 
 /** A slot is two words: the key's hash, and the offset of its record plus 1 (0 if the slot is free). */
 const slotWords = 2;
@@ -39,7 +39,7 @@ const none = -1;
  * Values up to this size are cached without a further admission check. It is also the most unused space that
  * a record keeps when the key's state shrinks.
  */
-const allowanceBytes = 4_096;
+const smallValueBytes = 4_096;
 /** A value larger than this fraction of the cache is always read from the store. */
 const valueShareMax = 1 / 32;
 /**
@@ -77,16 +77,16 @@ export class KeyCache {
     const { ring } = this;
     const at = ring.find(key);
     if (at === none) return undefined;
-    ring.records[at + isUsedAt] = 1;
-    return readHead(ring.records, at + keyAt + key.length);
+    ring.records[at + isUsedOffset] = 1;
+    return readHead(ring.records, at + keyOffset + key.length);
   }
 
   /** Returns a copy of the key's value if it is cached. `head` must be the key's latest state. */
-  valueOf(key: ByteString, head: Head): Uint8Array | undefined {
+  getValue(key: ByteString, head: Head): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
-    if (at === none || ring.records[at + hasValueAt] === 0) return undefined;
-    const valueAt = at + keyAt + key.length + headBytes(head);
+    if (at === none || ring.records[at + hasValueOffset] === 0) return undefined;
+    const valueAt = at + keyOffset + key.length + headBytes(head);
     return pooledCopy(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
 
@@ -99,8 +99,8 @@ export class KeyCache {
   /** Caches the value of the key's latest state. The caller has verified its checksum. */
   setValue(key: ByteString, head: Head, value: Uint8Array): void {
     const at = this.ring.find(key);
-    if (at === none || this.ring.records[at + hasValueAt] === 1) return;
-    if (value.length > allowanceBytes) {
+    if (at === none || this.ring.records[at + hasValueOffset] === 1) return;
+    if (value.length > smallValueBytes) {
       if (value.length > this.bytesMax * valueShareMax) return;
       if (value.length > this.ring.bytes * valueShareMax) this.grow();
       if (!this.ring.admits()) return;
@@ -114,11 +114,11 @@ export class KeyCache {
 
   private write(key: ByteString, head: Head, value: Uint8Array | undefined): void {
     const { ring } = this;
-    const valueAt = keyAt + key.length + headBytes(head);
+    const valueAt = keyOffset + key.length + headBytes(head);
     const at = ring.reserve(key, valueAt + (value?.length ?? 0));
     if (at === none) return;
-    writeHead(ring.records, head, at + keyAt + key.length);
-    ring.records[at + hasValueAt] = value === undefined ? 0 : 1;
+    writeHead(ring.records, head, at + keyOffset + key.length);
+    ring.records[at + hasValueOffset] = value === undefined ? 0 : 1;
     if (value !== undefined) ring.records.set(value, at + valueAt);
   }
 }
@@ -163,10 +163,10 @@ class Ring {
   find(key: ByteString): number {
     if (key !== this.lastKey) {
       this.lastKey = key;
-      this.lastHash = hashOf(key);
-      this.lastSlot = this.slotOf(key, this.lastHash);
+      this.lastHash = hashKey(key);
+      this.lastSlot = this.findSlot(key, this.lastHash);
     }
-    return this.lastSlot === none ? none : this.recordOf(this.lastSlot);
+    return this.lastSlot === none ? none : this.recordOffset(this.lastSlot);
   }
 
   /**
@@ -179,8 +179,8 @@ class Ring {
     if (before !== none) {
       // Reuse the record only if little of it stays unused. This releases the space of a large value, which
       // may never be read again.
-      const spareBytes = wordAt(records, before) - length;
-      if (spareBytes >= 0 && spareBytes <= allowanceBytes) return before;
+      const spareBytes = uint32At(records, before) - length;
+      if (spareBytes >= 0 && spareBytes <= smallValueBytes) return before;
       slots[this.lastSlot + 1] = 0;
       this.lastSlot = none;
     }
@@ -190,26 +190,26 @@ class Ring {
     slots[slot] = this.lastHash;
     slots[slot + 1] = at + 1;
     this.lastSlot = slot;
-    writeWord(records, length, at);
-    writeWord(records, slot, at + slotAt);
-    writeWord(records, key.length, at + keyLengthAt);
-    records[at + isUsedAt] = 0;
-    writeByteString(records, at + keyAt, key);
+    putUint32(records, length, at);
+    putUint32(records, slot, at + slotOffset);
+    putUint32(records, key.length, at + keyLengthOffset);
+    records[at + isUsedOffset] = 0;
+    writeByteString(records, at + keyOffset, key);
     return at;
   }
 
-  private recordOf(slot: number): number {
+  private recordOffset(slot: number): number {
     return (this.slots[slot + 1] as number) - 1;
   }
 
-  private slotOf(key: ByteString, hash: number): number {
+  private findSlot(key: ByteString, hash: number): number {
     const { records, slots } = this;
     const first = (hash % this.buckets) * bucketWords;
     for (let slot = first; slot < first + bucketWords; slot += slotWords) {
       if (slots[slot] !== hash) continue;
-      const at = this.recordOf(slot);
-      if (at === none || wordAt(records, at + keyLengthAt) !== key.length) continue;
-      if (hasByteString(records, key, at + keyAt)) return slot;
+      const at = this.recordOffset(slot);
+      if (at === none || uint32At(records, at + keyLengthOffset) !== key.length) continue;
+      if (hasByteString(records, key, at + keyOffset)) return slot;
     }
     return none;
   }
@@ -218,9 +218,9 @@ class Ring {
   private slotFor(hash: number): number {
     const first = (hash % this.buckets) * bucketWords;
     const end = first + bucketWords;
-    for (let slot = first; slot < end; slot += slotWords) if (this.recordOf(slot) === none) return slot;
+    for (let slot = first; slot < end; slot += slotWords) if (this.recordOffset(slot) === none) return slot;
     for (let slot = first; slot < end; slot += slotWords) {
-      if (this.records[this.recordOf(slot) + isUsedAt] === 0) return slot;
+      if (this.records[this.recordOffset(slot) + isUsedOffset] === 0) return slot;
     }
     return first;
   }
@@ -250,14 +250,14 @@ class Ring {
    */
   private evictOldest(maySpare: boolean): number {
     const { records, slots, oldest: at } = this;
-    const slot = wordAt(records, at + slotAt);
-    this.oldest += wordAt(records, at);
-    if (this.recordOf(slot) !== at) return 0;
-    if (!maySpare || records[at + isUsedAt] === 0) {
+    const slot = uint32At(records, at + slotOffset);
+    this.oldest += uint32At(records, at);
+    if (this.recordOffset(slot) !== at) return 0;
+    if (!maySpare || records[at + isUsedOffset] === 0) {
       slots[slot + 1] = 0;
       return 0;
     }
-    records[at + isUsedAt] = 0;
+    records[at + isUsedOffset] = 0;
     records.copyWithin(this.next, at, this.oldest);
     slots[slot + 1] = this.next + 1;
     this.next += this.oldest - at;
@@ -266,7 +266,7 @@ class Ring {
 }
 
 /** 31 bits: FNV-1a, with its upper bits mixed into the lower ones. */
-function hashOf(key: ByteString): number {
+function hashKey(key: ByteString): number {
   let hash = 0x811c_9dc5 | 0;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);
   return (hash ^ (hash >>> 15)) & 0x7fff_ffff;

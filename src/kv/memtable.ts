@@ -3,7 +3,7 @@
 // just long enough to reach V8's old generation, leaving 700 bytes of garbage there per put. Because blocks
 // are reused, only the flush batch may receive views into them.
 
-import { lowerBound, pooledBytes, wordAt, writeWord, type ByteString } from '../base/bytes.js';
+import { lowerBound, pooledBytes, uint32At, putUint32, type ByteString } from '../base/bytes.js';
 import type { KeySpan, Revision } from './commands.js';
 import { checksumBytes, writeChecksum } from './records/checksum.js';
 import {
@@ -28,7 +28,7 @@ import {
 import {
   encodeVersion,
   readVersion,
-  supersedingOf,
+  readPredecessorLink,
   versionRecordBytes,
   writeVersion,
 } from './records/version-record.js';
@@ -48,8 +48,8 @@ const spareBlocksMax = 256;
 // Layout of a version in a block: u32 start of its history (`V/`) record, u32 end of that record, its head
 // (`L/`) record, which holds the key's metadata and gets its checksum at flush time, and then the `V/`
 // record. records/schema.ts describes these records.
-const endAt = 4;
-const headAt = 8;
+const endOffset = 4;
+const headOffset = 8;
 
 /**
  * A version object, or the address of a packed version: block number times `blockBytes`, plus the offset in
@@ -71,7 +71,7 @@ export class Memtable {
   /** The newest version or tombstone of each key. */
   private readonly heads = new Map<ByteString, StoredVersion>();
   /** Keys that have or had a tombstone, so the store may hold a tombstone (`T/`) record for them. */
-  private readonly onceDeleted = new Set<ByteString>();
+  private readonly everDeletedKeys = new Set<ByteString>();
   /** Invariant: `sorted` and `unsorted` together are the keys of `heads`, each once. */
   private sorted: ByteString[] = [];
   private unsorted: ByteString[] = [];
@@ -95,7 +95,7 @@ export class Memtable {
     const { size } = this.heads;
     this.heads.set(key, stored);
     if (this.heads.size > size) this.unsorted.push(key);
-    if (version.deleted) this.onceDeleted.add(key);
+    if (version.deleted) this.everDeletedKeys.add(key);
     this.bytes += versionOverheadBytes + 2 * key.length + valueBytes;
   }
 
@@ -104,41 +104,41 @@ export class Memtable {
    * record, which this memtable's flush must then delete.
    */
   clearTombstone(key: ByteString): void {
-    this.onceDeleted.add(key);
+    this.everDeletedKeys.add(key);
   }
 
   /** The key's latest state in this memtable. */
   head(key: ByteString): Head | undefined {
     const stored = this.heads.get(key);
-    return stored === undefined ? undefined : this.headOf(stored);
+    return stored === undefined ? undefined : this.unpackHead(stored);
   }
 
   /** Like `head`, with the value and the link to the previous version. */
   newest(key: ByteString): Version | undefined {
     const stored = this.heads.get(key);
-    return stored === undefined ? undefined : this.versionOf(stored);
+    return stored === undefined ? undefined : this.unpackVersion(stored);
   }
 
   versionAt(revision: Revision, sub: number): Version | undefined {
-    const at = this.indexOf(revision, sub);
+    const at = this.firstIndexFrom(revision, sub);
     if (this.revisions[at] !== revision || this.subs[at] !== sub) return undefined;
-    return this.versionOf(this.versions[at] as StoredVersion);
+    return this.unpackVersion(this.versions[at] as StoredVersion);
   }
 
   /**
    * Appends up to `limit` versions to `versions`, in order, from after `position` through revision `through`.
    */
   collectVersions(position: HistoryPosition, through: Revision, limit: number, versions: Version[]): void {
-    const first = this.indexOf(position.revision, position.sub + 1);
-    const end = Math.min(first + limit, this.indexOf(through + 1, 0));
-    for (let at = first; at < end; at++) versions.push(this.versionOf(this.versions[at] as StoredVersion));
+    const first = this.firstIndexFrom(position.revision, position.sub + 1);
+    const end = Math.min(first + limit, this.firstIndexFrom(through + 1, 0));
+    for (let at = first; at < end; at++) versions.push(this.unpackVersion(this.versions[at] as StoredVersion));
   }
 
   /** Yields the newest first. */
   *versionsAfter(revision: Revision): Generator<Version> {
-    const first = this.indexOf(revision + 1, 0);
+    const first = this.firstIndexFrom(revision + 1, 0);
     for (let at = this.versions.length - 1; at >= first; at--)
-      yield this.versionOf(this.versions[at] as StoredVersion);
+      yield this.unpackVersion(this.versions[at] as StoredVersion);
   }
 
   /**
@@ -170,16 +170,16 @@ export class Memtable {
       const sub = this.subs[at] as number;
       const value = this.versionRecordOf(this.versions[at] as StoredVersion);
       yield { type: 'put', key: versionKey(revision, sub), value };
-      const full = superseded.add(supersedingOf(value, revision, sub));
+      const full = superseded.add(readPredecessorLink(value, revision, sub));
       if (full !== undefined) yield supersededOperation(full);
     }
     const rest = superseded.end();
     if (rest !== undefined) yield supersededOperation(rest);
     for (const { 0: key, 1: stored } of this.heads) {
-      const wasDeleted = this.onceDeleted.has(key);
-      if (wasDeleted && this.headOf(stored).deleted) {
+      const wasDeleted = this.everDeletedKeys.has(key);
+      if (wasDeleted && this.unpackHead(stored).deleted) {
         yield { type: 'delete', key: liveKey(key) };
-        yield { type: 'put', key: tombstoneKey(key), value: encodeTombstone(this.headOf(stored)) };
+        yield { type: 'put', key: tombstoneKey(key), value: encodeTombstone(this.unpackHead(stored)) };
       } else {
         yield { type: 'put', key: liveKey(key), value: this.liveRecordOf(stored) };
         if (wasDeleted) yield { type: 'delete', key: tombstoneKey(key) };
@@ -196,7 +196,7 @@ export class Memtable {
   }
 
   private pack(version: Version): number {
-    const versionAt = headAt + headBytes(version) + checksumBytes;
+    const versionAt = headOffset + headBytes(version) + checksumBytes;
     const length = versionAt + versionRecordBytes(version);
     if (this.usedBytes + length > blockBytes) {
       this.blocks.push(this.spareBlocks.pop() ?? pooledBytes(blockBytes));
@@ -206,45 +206,45 @@ export class Memtable {
     const block = this.blocks[number] as Buffer;
     const at = this.usedBytes;
     this.usedBytes += length;
-    writeWord(block, at + versionAt, at);
-    writeWord(block, at + length, at + endAt);
-    writeHead(block, version, at + headAt);
+    putUint32(block, at + versionAt, at);
+    putUint32(block, at + length, at + endOffset);
+    writeHead(block, version, at + headOffset);
     writeVersion(block, version, at + versionAt);
     return number * blockBytes + at;
   }
 
-  private blockOf(address: number): Buffer {
+  private blockAt(address: number): Buffer {
     return this.blocks[Math.floor(address / blockBytes)] as Buffer;
   }
 
-  private headOf(stored: StoredVersion): Head {
+  private unpackHead(stored: StoredVersion): Head {
     return typeof stored === 'number'
-      ? readHead(this.blockOf(stored), (stored % blockBytes) + headAt)
+      ? readHead(this.blockAt(stored), (stored % blockBytes) + headOffset)
       : stored;
   }
 
-  private versionOf(stored: StoredVersion): Version {
+  private unpackVersion(stored: StoredVersion): Version {
     if (typeof stored !== 'number') return stored;
-    const block = this.blockOf(stored);
-    return readVersion(block, wordAt(block, stored % blockBytes), this.headOf(stored));
+    const block = this.blockAt(stored);
+    return readVersion(block, uint32At(block, stored % blockBytes), this.unpackHead(stored));
   }
 
   private versionRecordOf(stored: StoredVersion): Uint8Array {
     if (typeof stored !== 'number') return encodeVersion(stored);
-    const block = this.blockOf(stored);
+    const block = this.blockAt(stored);
     const at = stored % blockBytes;
-    return block.subarray(wordAt(block, at), wordAt(block, at + endAt));
+    return block.subarray(uint32At(block, at), uint32At(block, at + endOffset));
   }
 
   private liveRecordOf(stored: StoredVersion): Uint8Array {
     if (typeof stored !== 'number') return encodeLive(stored);
-    const block = this.blockOf(stored);
+    const block = this.blockAt(stored);
     const at = stored % blockBytes;
-    return writeChecksum(block.subarray(at + headAt, wordAt(block, at)));
+    return writeChecksum(block.subarray(at + headOffset, uint32At(block, at)));
   }
 
   /** The index of the first version at or after (`revision`, `sub`). */
-  private indexOf(revision: Revision, sub: number): number {
+  private firstIndexFrom(revision: Revision, sub: number): number {
     let low = 0;
     let high = this.revisions.length;
     while (low < high) {

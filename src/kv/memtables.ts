@@ -23,7 +23,7 @@ import { KeyCache } from './key-cache.js';
 import { PrefixCache } from './prefix-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
-import { decodeVersion, toRecord, verified } from './records/version-record.js';
+import { decodeVersion, toRecord, verifyAgainstHead } from './records/version-record.js';
 
 /** The most keys that are remembered as absent. With keys of the largest size, they take 2 MiB. */
 const absentKeysMax = 512;
@@ -32,7 +32,7 @@ const absentKeysMax = 512;
  * Identifies an open fetch, and keeps in memory the memtables that the fetch may need. A hold is released
  * once the fetched records have been merged.
  */
-export type Hold = number;
+export type FetchHold = number;
 
 /** The newest state of a key within a range. */
 export interface Candidate {
@@ -63,9 +63,9 @@ export class Memtables {
    * For each durable memtable, oldest first: the number of the first hold that was opened after the memtable
    * became durable, and so does not need it.
    */
-  private readonly neededBefore: Hold[] = [];
-  private readonly openHolds = new Set<Hold>();
-  private nextHold: Hold = 1;
+  private readonly firstHoldAfterFlush: FetchHold[] = [];
+  private readonly openHolds = new Set<FetchHold>();
+  private nextHold: FetchHold = 1;
   private readonly keys: KeyCache;
   private readonly prefixes: PrefixCache;
   /**
@@ -93,7 +93,7 @@ export class Memtables {
 
   /** The number of durable memtables pinned by open fetches. */
   get pinnedCount(): number {
-    return this.neededBefore.length;
+    return this.firstHoldAfterFlush.length;
   }
 
   /** Memory used by the key cache and, as an estimate, by all memtables. */
@@ -113,13 +113,13 @@ export class Memtables {
    * Call before a fetch that will be merged with the memtables. Until `closeHold`, it pins every memtable
    * that the fetch may miss in the store.
    */
-  openHold(): Hold {
+  openHold(): FetchHold {
     const hold = this.nextHold++;
     this.openHolds.add(hold);
     return hold;
   }
 
-  closeHold(hold: Hold): void {
+  closeHold(hold: FetchHold): void {
     assert(this.openHolds.delete(hold), `memtable hold ${hold} does not exist or was already released`);
     this.dropUnneeded();
   }
@@ -136,7 +136,7 @@ export class Memtables {
   /** Records that the frozen memtable's batch is durable. */
   markFlushed(): void {
     assert(this.frozenMemtable !== undefined, 'a flush completed but no memtable was frozen');
-    this.neededBefore.push(this.nextHold);
+    this.firstHoldAfterFlush.push(this.nextHold);
     this.frozenMemtable = undefined;
     this.dropUnneeded();
   }
@@ -169,9 +169,9 @@ export class Memtables {
 
   /** The record for a live `head` that was just looked up. Throws CORRUPT. */
   current(key: ByteString, head: Head): KeyRecord {
-    const cached = this.cachedRecordOf(key, head);
+    const cached = this.cachedRecord(key, head);
     if (cached !== undefined) return cached;
-    const found = verified(head, this.version(key, head.modRevision, head.sub));
+    const found = verifyAgainstHead(head, this.version(key, head.modRevision, head.sub));
     this.keys.setValue(key, head, found.value);
     return toRecord(found);
   }
@@ -179,7 +179,7 @@ export class Memtables {
   /** The newest record of a key, if the cache has its value. */
   cached(key: ByteString): KeyRecord | undefined {
     const head = this.keys.get(key);
-    return head === undefined ? undefined : this.cachedRecordOf(key, head);
+    return head === undefined ? undefined : this.cachedRecord(key, head);
   }
 
   /** Caches a fetched and verified value, unless the key has been written since. */
@@ -265,19 +265,19 @@ export class Memtables {
     const tombstonesAscending = reverse ? tombstones.toReversed() : tombstones;
     // A source that reached its limit may have more keys beyond its last one.
     let covered = span;
-    if (memory.length === limit) covered = upToLast(covered, reverse ? memory[0] : memory.at(-1), reverse);
+    if (memory.length === limit) covered = truncateSpan(covered, reverse ? memory[0] : memory.at(-1), reverse);
     for (const records of [live, tombstones]) {
       const last = records.at(-1);
       if (last !== undefined && records.length >= limit) {
-        covered = upToLast(covered, withoutPrefix(last.key), reverse);
+        covered = truncateSpan(covered, withoutPrefix(last.key), reverse);
       }
     }
     return { covered, candidates: this.mergeCovered(covered, memory, liveAscending, tombstonesAscending) };
   }
 
-  private cachedRecordOf(key: ByteString, head: Head): KeyRecord | undefined {
+  private cachedRecord(key: ByteString, head: Head): KeyRecord | undefined {
     const { createRevision, modRevision, version, leaseId } = head;
-    const value = this.keys.valueOf(key, head);
+    const value = this.keys.getValue(key, head);
     return value === undefined ? undefined : { key, value, createRevision, modRevision, version, leaseId };
   }
 
@@ -297,7 +297,7 @@ export class Memtables {
       const tombstone = tombstones[atTombstone];
       const liveKeyOnly = liveRecord === undefined ? undefined : withoutPrefix(liveRecord.key);
       const tombstoneKeyOnly = tombstone === undefined ? undefined : withoutPrefix(tombstone.key);
-      const key = smallest(memoryKey, smallest(liveKeyOnly, tombstoneKeyOnly));
+      const key = minKey(memoryKey, minKey(liveKeyOnly, tombstoneKeyOnly));
       if (key === undefined || (covered.end !== undefined && key >= covered.end)) return candidates;
       if (key === memoryKey) atMemory++;
       if (key === liveKeyOnly) atLive++;
@@ -355,14 +355,14 @@ export class Memtables {
       oldestHold = hold;
       break;
     }
-    while ((this.neededBefore[0] ?? Infinity) <= oldestHold) {
-      this.neededBefore.shift();
+    while ((this.firstHoldAfterFlush[0] ?? Infinity) <= oldestHold) {
+      this.firstHoldAfterFlush.shift();
       this.memtables.pop()?.release();
     }
   }
 }
 
-function upToLast(span: KeySpan, last: ByteString | undefined, reverse: boolean): KeySpan {
+function truncateSpan(span: KeySpan, last: ByteString | undefined, reverse: boolean): KeySpan {
   if (last === undefined) return span;
   if (reverse) return last > span.start ? { start: last, end: span.end } : span;
   // The smallest string after `last`.
@@ -370,7 +370,7 @@ function upToLast(span: KeySpan, last: ByteString | undefined, reverse: boolean)
   return span.end === undefined || end < span.end ? { start: span.start, end } : span;
 }
 
-function smallest(a: ByteString | undefined, b: ByteString | undefined): ByteString | undefined {
+function minKey(a: ByteString | undefined, b: ByteString | undefined): ByteString | undefined {
   if (a === undefined) return b;
   if (b === undefined) return a;
   return a < b ? a : b;

@@ -115,7 +115,7 @@ export function tablePrefixes(kinds: TableKinds): ByteString[] {
 }
 
 /** Opens a view of an idle store. The caller must not write to the store while the view is open. */
-export function viewOfIdleStore(store: OrderedStore, tables: readonly ByteString[]): StoreView {
+export function openIdleStoreView(store: OrderedStore, tables: readonly ByteString[]): StoreView {
   const view = new PinnedView(store, tables);
   view.capture(() => undefined);
   return view;

@@ -37,12 +37,12 @@ export class PrefixCache {
   /** The live keys of a span in ascending order, or `undefined` if the span is not cached. */
   keysOf(span: KeySpan): readonly ByteString[] | undefined {
     const keys = this.prefixes.get(span.start);
-    return keys === undefined || prefixOf(span) === undefined ? undefined : [...keys].sort();
+    return keys === undefined || cacheablePrefix(span) === undefined ? undefined : [...keys].sort();
   }
 
   /** Caches the complete list of live keys that was just read for a span. */
   set(span: KeySpan, keys: readonly ByteString[]): void {
-    const prefix = prefixOf(span);
+    const prefix = cacheablePrefix(span);
     if (prefix === undefined || keys.length > keysMax || this.bytesMax === 0) return;
     this.evict(prefix);
     this.prefixes.set(prefix, new Set(keys));
@@ -83,7 +83,7 @@ export class PrefixCache {
 }
 
 /** The prefix whose keys are exactly this span, if it is cacheable. */
-function prefixOf({ start, end }: KeySpan): ByteString | undefined {
+function cacheablePrefix({ start, end }: KeySpan): ByteString | undefined {
   if (!start.endsWith(separator) || end !== start.slice(0, -1) + afterSeparator) return undefined;
   return start.split(separator).length - 1 <= depthMax ? start : undefined;
 }

@@ -7,7 +7,7 @@ import { leaseRecord, type LeaseRecord } from './tables/leases.js';
 import { revisionTimeRecord, type RevisionTime } from './tables/revision-times.js';
 import { sessionRecord, type Session } from './tables/sessions.js';
 import { accessRecord, type AccessItem } from './records/access-record.js';
-import { isOfKind, type RecordKind } from './records/record-kind.js';
+import { isRecordOfKind, type RecordKind } from './records/record-kind.js';
 import {
   appliedKey,
   corrupt,
@@ -22,7 +22,7 @@ import {
   encodeStaging,
   encodeTombstone,
   livePrefix,
-  positionOf,
+  parseHistoryKey,
   gcProgressKey,
   stagingKey,
   supersededPrefix,
@@ -39,18 +39,18 @@ import { decodeSuperseded, encodeSuperseded, type SupersededRecord } from './rec
 import { decodeVersion, encodeVersion } from './records/version-record.js';
 
 /** The decoded type of each kind. */
-interface Contents {
+interface RecordValues {
   live: Head;
   tombstone: Head;
   version: Version;
   session: Session;
-  moment: RevisionTime;
+  revisionTime: RevisionTime;
   lease: LeaseRecord;
   configuration: AppliedConfiguration;
   access: AccessItem;
   applied: AppliedRecord;
   superseded: SupersededRecord;
-  removal: GcProgress;
+  gcProgress: GcProgress;
   size: SizeRecord;
   staging: StagingRecord;
 }
@@ -58,13 +58,13 @@ interface Contents {
 export const recordKinds = {
   live: {
     keys: livePrefix,
-    inSnapshot: 'follows',
+    inSnapshot: 'derived',
     encode: encodeLive,
     decode: (storeKey, record) => decodeLive(record, storeKey),
   },
   tombstone: {
     keys: tombstonePrefix,
-    inSnapshot: 'follows',
+    inSnapshot: 'derived',
     encode: encodeTombstone,
     decode: (storeKey, record) => decodeTombstone(record, storeKey),
   },
@@ -73,13 +73,13 @@ export const recordKinds = {
     inSnapshot: 'history',
     encode: encodeVersion,
     decode: (storeKey, record) => {
-      const position = positionOf(storeKey);
+      const position = parseHistoryKey(storeKey);
       if (position === undefined) throw corrupt(storeKey, 'is not a history record');
       return decodeVersion(record, undefined, position.revision, position.sub);
     },
   },
   session: sessionRecord,
-  moment: revisionTimeRecord,
+  revisionTime: revisionTimeRecord,
   lease: leaseRecord,
   configuration: configurationRecord,
   access: accessRecord,
@@ -95,7 +95,7 @@ export const recordKinds = {
     encode: encodeSuperseded,
     decode: decodeSuperseded,
   },
-  removal: {
+  gcProgress: {
     keys: gcProgressKey,
     inSnapshot: 'local',
     encode: encodeGcProgress,
@@ -108,11 +108,11 @@ export const recordKinds = {
     encode: encodeStaging,
     decode: (_storeKey, record) => decodeStaging(record),
   },
-} satisfies { [K in keyof Contents]: RecordKind<Contents[K]> };
+} satisfies { [K in keyof RecordValues]: RecordKind<RecordValues[K]> };
 
-const all: readonly RecordKind<unknown>[] = Object.values<RecordKind<unknown>>(recordKinds);
+const allKinds: readonly RecordKind<unknown>[] = Object.values<RecordKind<unknown>>(recordKinds);
 
 /** The kind of a record; `undefined` for one that no store should hold. */
 export function recordKindOf(storeKey: ByteString): RecordKind<unknown> | undefined {
-  return all.find((kind) => isOfKind(kind, storeKey));
+  return allKinds.find((kind) => isRecordOfKind(kind, storeKey));
 }

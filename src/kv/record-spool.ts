@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.js';
 import { writeByteString, type ByteString } from '../base/bytes.js';
-import { pageWithin, recordsBytes, type StoreRange, type StoreRecord } from './store.js';
+import { truncatePage, recordsBytes, type StoreRange, type StoreRecord } from './store.js';
 
 /** The size of the header that precedes each record: u32 key length, u32 value length. */
 const headerBytes = 8;
@@ -44,7 +44,7 @@ export class RecordSpool {
       foundBytes += recordsBytes(records);
       if (lastKey >= end || found.length >= limit || foundBytes >= bytesMax) break;
     }
-    return pageWithin(found.slice(0, limit), bytesMax);
+    return truncatePage(found.slice(0, limit), bytesMax);
   }
 }
 

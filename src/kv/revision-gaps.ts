@@ -16,7 +16,7 @@ export const revisionStep = 2 ** 20;
  * The minimum amount by which revisions are raised after a cluster is lost. No cluster writes this many
  * revisions after its last backup.
  */
-export const lossMarginMin = 2 ** 32;
+export const revisionMarginMin = 2 ** 32;
 
 /** The revision that `raiseRevision` moves to when asked for at least `revision`. */
 export function roundUpToStep(revision: Revision): Revision {
@@ -27,7 +27,7 @@ export function roundUpToStep(revision: Revision): Revision {
  * Whether `raiseRevision` or `beginRevisions` may have skipped this revision and those directly before it. If
  * so, history may have no records for them.
  */
-export function mayEndGap(revision: Revision): boolean {
+export function mayFollowGap(revision: Revision): boolean {
   return revision === 1 || (revision > 0 && revision % revisionStep === 0);
 }
 
@@ -45,7 +45,7 @@ export function isNextPosition(
     return here.sub === position.sub + 1 || (here.sub > position.sub && here.revision <= removedThrough);
   }
   if (here.revision <= position.revision) return false;
-  if (here.sub === 0 && mayEndGap(here.revision - 1)) return true;
+  if (here.sub === 0 && mayFollowGap(here.revision - 1)) return true;
   // Check the revisions in between, and the earlier records of this revision.
   const isCompleteBefore = here.revision === position.revision + 1 || here.revision - 1 <= removedThrough;
   return isCompleteBefore && (here.sub === 0 || here.revision <= removedThrough);
@@ -58,8 +58,8 @@ export function isNextPosition(
  * `revisionStep` revisions for every second since 1970. A time after the year 2106 is treated as 2106, which
  * leaves half of all revision numbers unused.
  */
-export function marginAfterLoss(revision: Revision, wallTimeMs: number): number {
+export function revisionMarginAfterLoss(revision: Revision, wallTimeMs: number): number {
   const seconds = Math.min(Math.floor(wallTimeMs / 1_000), 2 ** 32);
   const behindSeconds = Math.max(0, seconds - Math.floor(revision / revisionStep));
-  return lossMarginMin + behindSeconds * revisionStep;
+  return revisionMarginMin + behindSeconds * revisionStep;
 }

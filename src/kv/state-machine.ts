@@ -22,7 +22,7 @@ import { DataSize, type UnmeasuredSize } from './data-size.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
 import { Memtables } from './memtables.js';
-import { existingOf } from './operations/keys/condition.js';
+import { liveHead } from './operations/keys/condition.js';
 import { countKeys, type Counted, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
@@ -32,10 +32,10 @@ import {
   type ChangesQuery,
   type KeyHistoryQuery,
 } from './reading/history.js';
-import { readAt, readWithin, revisionError, type Heavy } from './reading/reads.js';
-import { previousOf, readRevisions, revisionsInMemory, type Revisions } from './reading/revisions.js';
+import { readAt, readWithinBudget, revisionError, type Heavy } from './reading/reads.js';
+import { previousRecord, readRevisions, revisionsInMemory, type Revisions } from './reading/revisions.js';
 import type { Pace, ScanSource } from './reading/scan.js';
-import { failureOf } from './records/failure.js';
+import { catchKvorumError } from './records/failure.js';
 import {
   appliedKey,
   corrupt,
@@ -43,7 +43,7 @@ import {
   decodeGcProgress,
   encodeApplied,
   historyEnd,
-  positionOf,
+  parseHistoryKey,
   prunedRevisionOf,
   gcProgressKey,
   stateStart,
@@ -54,8 +54,8 @@ import {
   type Version,
 } from './records/schema.js';
 import { GarbageCollector } from './gc.js';
-import { mayEndGap } from './revision-gaps.js';
-import { createApplyContext, provideTo, type EntryToApply, type ApplyContext } from './apply-context.js';
+import { mayFollowGap } from './revision-gaps.js';
+import { createApplyContext, provideRecords, type EntryToApply, type ApplyContext } from './apply-context.js';
 import { hashHex, StateHashes } from './state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './store.js';
 import type { AppliedConfiguration } from './tables/configuration.js';
@@ -110,7 +110,7 @@ const initialState: AppliedState = {
 export class StateMachine {
   private readonly store: OrderedStore;
   private readonly memtables: Memtables;
-  private readonly change: WriteTxn;
+  private readonly txn: WriteTxn;
   private readonly tables: Tables;
   private readonly software: Software;
   private readonly executor: Executor;
@@ -118,9 +118,9 @@ export class StateMachine {
   private readonly dataSize = new DataSize();
   private readonly scanSource: ScanSource;
   /** The default pace: continues as soon as possible, but asynchronously. */
-  private readonly unpaced: Pace = (proceed) => this.store.fetchMany([], (error) => proceed(error));
+  private readonly defaultPace: Pace = (proceed) => this.store.fetchMany([], (error) => proceed(error));
   private context: ApplyContext | undefined;
-  private loaded = false;
+  private isLoaded = false;
   /** What readers see: the state after the last entry that was applied in full. */
   private applied = initialState;
   /** The state of the latest flush, in progress or durable. Never ahead of `applied`. */
@@ -128,7 +128,7 @@ export class StateMachine {
   /** The state in the store. Never ahead of `frozen`. */
   private durable = initialState;
   /** The garbage collector for compacted history. */
-  readonly removal: GarbageCollector;
+  readonly gc: GarbageCollector;
 
   /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache. */
   constructor(store: OrderedStore, software: Software, kinds: TableKinds, cacheBytesMax: number) {
@@ -136,10 +136,10 @@ export class StateMachine {
     this.software = software;
     this.memtables = new Memtables(store, cacheBytesMax);
     this.tables = new Tables(kinds);
-    this.change = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
-    this.removal = new GarbageCollector(store, () => this.durable.prunedRevision);
-    const { memtables, change, tables } = this;
-    this.executor = new Executor({ memtables, change, tables, software });
+    this.txn = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
+    this.gc = new GarbageCollector(store, () => this.durable.prunedRevision);
+    const { memtables, txn, tables } = this;
+    this.executor = new Executor({ memtables, txn, tables, software });
     this.scanSource = {
       store,
       memtables,
@@ -177,18 +177,18 @@ export class StateMachine {
    * yet, and `undefined` if the revision is unknown or compacted.
    */
   revisionAt(wallTimeMs: number): Revision | undefined {
-    const revision = this.tables.moments.revisionAt(wallTimeMs, this.applied.revision);
+    const revision = this.tables.revisionTimes.revisionAt(wallTimeMs, this.applied.revision);
     return revision === undefined || revision < this.applied.compactedRevision ? undefined : revision;
   }
 
   /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
   revisionTimeThrough(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
-    return this.tables.moments.newestThrough(clusterTimeMs, revision);
+    return this.tables.revisionTimes.latestAtOrBefore(clusterTimeMs, revision);
   }
 
   /** The estimated size of all versions and tombstones ever superseded. */
   get supersededBytes(): number {
-    return this.change.supersededBytes;
+    return this.txn.supersededBytes;
   }
 
   /** The size of the live keys and values; `undefined` if it was not saved, until `measureData` succeeds. */
@@ -237,8 +237,8 @@ export class StateMachine {
   }
 
   /** The number of items in a table, such as open sessions. */
-  sizeOf(table: TableName): number {
-    return this.tables.visibleSizeOf(table);
+  tableSize(table: TableName): number {
+    return this.tables.visibleSize(table);
   }
 
   /**
@@ -300,20 +300,20 @@ export class StateMachine {
    * which is not corruption.
    */
   load(done: Done): void {
-    assert(!this.loaded, 'the state machine was already loaded');
-    this.loaded = true;
+    assert(!this.isLoaded, 'the state machine was already loaded');
+    this.isLoaded = true;
     this.store.fetchRange(stateStart, (error, records) => {
       if (error !== undefined) return done(error);
       let applied: AppliedRecord | undefined;
-      const failure = failureOf(() => {
+      const failure = catchKvorumError(() => {
         applied = this.loadApplied(records.length > 0);
       });
       if (failure !== undefined) return done(failure);
-      this.checkHistory(applied?.revision ?? 0, this.removal.begun, (corruption) => {
+      this.checkHistory(applied?.revision ?? 0, this.gc.startedThrough, (corruption) => {
         if (corruption !== undefined) return done(corruption);
         loadTables(this.store, this.tables, (loadError) => {
           this.tables.publishSizes();
-          done(loadError ?? failureOf(() => this.checkTables(applied)));
+          done(loadError ?? catchKvorumError(() => this.checkTables(applied)));
         });
       });
     });
@@ -330,7 +330,7 @@ export class StateMachine {
       index === context.index && term === context.term,
       () => `entry ${index} of term ${term} interrupts entry ${context.index} of term ${context.term}`,
     );
-    if (context.needed !== undefined) return waitingStep(context);
+    if (context.neededRange !== undefined) return waitingStep(context);
     while (context.results.length < commands.length) {
       const result = this.executor.execute(context, commands[context.results.length] as Command);
       if (result === undefined) return waitingStep(context);
@@ -345,7 +345,7 @@ export class StateMachine {
   /** Supplies the records that `needs` requested, read at any time since. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     assert(this.context !== undefined, 'a range is provided but no entry is being applied');
-    provideTo(this.context, range, records);
+    provideRecords(this.context, range, records);
   }
 
   /**
@@ -369,7 +369,7 @@ export class StateMachine {
 
   /** The head of a live key. It may include commands of a partly applied entry, which are committed. */
   liveHead(key: ByteString): Head | undefined {
-    return existingOf(this.memtables.head(key));
+    return liveHead(this.memtables.head(key));
   }
 
   /** The current record of a key. */
@@ -389,9 +389,9 @@ export class StateMachine {
    * Like `getAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or many old
    * versions. The caller can then try `getCached`, and otherwise read the key with `range`.
    */
-  getWithin(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
+  getWithinBudget(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
     this.expectReadable(revision);
-    return readWithin(this.memtables, key, revision === 0 ? this.applied.revision : revision, bytesMax);
+    return readWithinBudget(this.memtables, key, revision === 0 ? this.applied.revision : revision, bytesMax);
   }
 
   /**
@@ -413,7 +413,7 @@ export class StateMachine {
   range(
     query: RangeQuery,
     done: (error: Error | undefined, page: RangePage) => void,
-    pace: Pace = this.unpaced,
+    pace: Pace = this.defaultPace,
   ): void {
     readPage(this.scanSource, query, pace, done);
   }
@@ -422,7 +422,7 @@ export class StateMachine {
   count(
     query: CountQuery,
     done: (error: Error | undefined, counted: Counted) => void,
-    pace: Pace = this.unpaced,
+    pace: Pace = this.defaultPace,
   ): void {
     countKeys(this.scanSource, query, pace, done);
   }
@@ -431,7 +431,7 @@ export class StateMachine {
   keyHistory(
     query: KeyHistoryQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Pace = this.unpaced,
+    pace: Pace = this.defaultPace,
   ): void {
     readKeyHistory(this.scanSource, query, pace, done);
   }
@@ -440,7 +440,7 @@ export class StateMachine {
   changes(
     query: ChangesQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Pace = this.unpaced,
+    pace: Pace = this.defaultPace,
   ): void {
     readChanges(this.scanSource, query, pace, done);
   }
@@ -467,8 +467,8 @@ export class StateMachine {
   }
 
   /** A key's record before a version that `recentRevisions` or `readRevisions` has just returned. */
-  previousOf(version: Version): KeyRecord | undefined {
-    return previousOf(this.memtables, version);
+  previousRecord(version: Version): KeyRecord | undefined {
+    return previousRecord(this.memtables, version);
   }
 
   /**
@@ -482,7 +482,7 @@ export class StateMachine {
     const memtable = this.memtables.freeze();
     const operations: StoreOperation[] = [];
     for (const table of this.tables.all) table.takeOperations(operations);
-    this.dataSize.save(operations, this.change.content);
+    this.dataSize.save(operations, this.txn.content);
     const tables = this.tables.hash();
     operations.push({
       type: 'put',
@@ -491,9 +491,9 @@ export class StateMachine {
         ...this.applied,
         tablesHigh: tables.high,
         tablesLow: tables.low,
-        supersededBytes: this.change.supersededBytes,
+        supersededBytes: this.txn.supersededBytes,
         keepsCompactedChanges: this.applied.prunedRevision < this.applied.compactedRevision,
-        hasLargeValues: this.change.hasLargeValues,
+        hasLargeValues: this.txn.hasLargeValues,
       }),
     });
     this.frozen = this.applied;
@@ -520,13 +520,13 @@ export class StateMachine {
     } else {
       checkKnownLevel(applied.formatLevel, this.software, 'the store has');
       this.applied = { ...applied, prunedRevision: prunedRevisionOf(applied) };
-      this.change.prunedRevision = this.applied.prunedRevision;
-      this.change.hasLargeValues = applied.hasLargeValues === true;
-      this.change.revision = applied.revision;
-      this.change.compactedRevision = applied.compactedRevision;
-      this.change.supersededBytes = applied.supersededBytes;
-      this.removal.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
-      this.change.content.set(applied.contentHigh, applied.contentLow);
+      this.txn.prunedRevision = this.applied.prunedRevision;
+      this.txn.hasLargeValues = applied.hasLargeValues === true;
+      this.txn.revision = applied.revision;
+      this.txn.compactedRevision = applied.compactedRevision;
+      this.txn.supersededBytes = applied.supersededBytes;
+      this.gc.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
+      this.txn.content.set(applied.contentHigh, applied.contentLow);
     }
     this.dataSize.load(this.store, applied);
     this.frozen = this.applied;
@@ -542,9 +542,9 @@ export class StateMachine {
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
     this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {
-      const found = last === undefined ? 0 : positionOf(last.key)?.revision;
+      const found = last === undefined ? 0 : parseHistoryKey(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
-      if (mayEndGap(revision)) return done(undefined);
+      if (mayFollowGap(revision)) return done(undefined);
       done(corrupt(appliedKey, `has revision ${revision}, but history ends at ${found}`));
     });
   }
@@ -575,24 +575,24 @@ export class StateMachine {
     this.applied = {
       appliedIndex: context.index,
       term: context.term,
-      revision: this.change.revision,
-      compactedRevision: this.change.compactedRevision,
-      prunedRevision: this.change.prunedRevision,
+      revision: this.txn.revision,
+      compactedRevision: this.txn.compactedRevision,
+      prunedRevision: this.txn.prunedRevision,
       clusterTimeMs: context.clusterTimeMs,
       wallTimeMs: context.wallTimeMs,
       formatLevel: context.formatLevel,
       stateHigh: high,
       stateLow: low,
-      contentHigh: this.change.content.high,
-      contentLow: this.change.content.low,
+      contentHigh: this.txn.content.high,
+      contentLow: this.txn.content.low,
     };
-    this.dataSize.growthBytes = this.change.growthBytes;
+    this.dataSize.growthBytes = this.txn.growthBytes;
     this.tables.publishSizes();
     this.hashes.push(context.index, high, low);
     this.context = undefined;
   }
 }
 
-function waitingStep({ needed }: ApplyContext): ApplyStep {
-  return needed === undefined ? { kind: 'more' } : { kind: 'needs', range: needed };
+function waitingStep({ neededRange }: ApplyContext): ApplyStep {
+  return neededRange === undefined ? { kind: 'more' } : { kind: 'needs', range: neededRange };
 }

@@ -48,7 +48,7 @@ export function recordsBytes(records: readonly StoreRecord[]): number {
 }
 
 /** Truncates a page after the record that reaches `bytesMax`. */
-export function pageWithin(records: readonly StoreRecord[], bytesMax = Infinity): readonly StoreRecord[] {
+export function truncatePage(records: readonly StoreRecord[], bytesMax = Infinity): readonly StoreRecord[] {
   let bytes = 0;
   const last = records.findIndex(({ key, value }) => {
     bytes += key.length + value.length;

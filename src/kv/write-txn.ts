@@ -10,10 +10,10 @@
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
 import type { CommandResult, LeaseId, ResultOf, Revision } from './commands.js';
-import { dataBytesOf } from './data-size.js';
+import { entryDataBytes } from './data-size.js';
 import { isLarge } from './format-level.js';
 import type { Memtables } from './memtables.js';
-import { milestonesAfter, clearCompactedLinks, noSkipLinks, skipsOf } from './records/skip-list.js';
+import { headLinksAfter, clearCompactedLinks, noSkipLinks, skipLinksFor } from './records/skip-list.js';
 import type { Head } from './records/schema.js';
 import type { ApplyContext } from './apply-context.js';
 import { ContentHash, hashDeletion, hashRecord } from './state-hash.js';
@@ -43,7 +43,7 @@ export class WriteTxn {
   supersededBytes = 0;
   /** How much the live keys and values have grown since this instance was created. Not replicated state. */
   growthBytes = 0;
-  private readonly moments: RevisionTimeTable;
+  private readonly revisionTimes: RevisionTimeTable;
   private readonly leases: LeaseTable;
   private readonly revisionTimesLevel: number;
   private context: Pick<ApplyContext, 'effects' | 'formatLevel' | 'clusterTimeMs' | 'wallTimeMs'> = {
@@ -57,11 +57,11 @@ export class WriteTxn {
   /** `revisionTimesLevel` is the first format level that records revision timestamps. */
   constructor(
     memtables: Memtables,
-    { moments, leases }: { readonly moments: RevisionTimeTable; readonly leases: LeaseTable },
+    { revisionTimes, leases }: { readonly revisionTimes: RevisionTimeTable; readonly leases: LeaseTable },
     revisionTimesLevel: number,
   ) {
     this.memtables = memtables;
-    this.moments = moments;
+    this.revisionTimes = revisionTimes;
     this.leases = leases;
     this.revisionTimesLevel = revisionTimesLevel;
   }
@@ -77,7 +77,7 @@ export class WriteTxn {
     this.prunedRevision = Math.max(this.prunedRevision, keepsChanges ? revision - 1 : revision);
     if (revision <= this.compactedRevision) return;
     this.compactedRevision = revision;
-    this.moments.compact(revision);
+    this.revisionTimes.compact(revision);
   }
 
   /** Raises the current revision to `revision` without writing a key. */
@@ -103,7 +103,7 @@ export class WriteTxn {
     const createRevision = existing === undefined ? revision : existing.createRevision;
     const version = existing === undefined ? 1 : existing.version + 1;
     const historyLength = previous === undefined ? 1 : previous.historyLength + 1;
-    const milestones = previous === undefined ? noSkipLinks : this.milestonesOf(previous);
+    const headLinks = previous === undefined ? noSkipLinks : this.validHeadLinks(previous);
     const { 0: hashHigh, 1: hashLow } = hashRecord(key, value, createRevision, revision, version, leaseId);
     this.moveToLease(key, existing === undefined ? 0 : existing.leaseId, leaseId);
     if (existing !== undefined) {
@@ -112,7 +112,7 @@ export class WriteTxn {
     }
     this.content.add(hashHigh, hashLow);
     this.growthBytes +=
-      existing === undefined ? dataBytesOf(key, value.length) : value.length - existing.valueBytes;
+      existing === undefined ? entryDataBytes(key, value.length) : value.length - existing.valueBytes;
     if (isLarge(value)) this.hasLargeValues = true;
     this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
@@ -128,11 +128,11 @@ export class WriteTxn {
       hashHigh,
       hashLow,
       historyLength,
-      milestones: milestonesAfter(historyLength, milestones, revision, sub, value.length),
+      headLinks: headLinksAfter(historyLength, headLinks, revision, sub, value.length),
       previousRevision: previous === undefined ? 0 : previous.modRevision,
       previousSub: previous === undefined ? 0 : previous.sub,
       previousValueBytes: previous === undefined ? 0 : previous.valueBytes,
-      skips: skipsOf(historyLength, milestones),
+      skipLinks: skipLinksFor(historyLength, headLinks),
     });
     if (known?.deleted === true) this.memtables.active.clearTombstone(key);
   }
@@ -141,7 +141,7 @@ export class WriteTxn {
   delete(key: ByteString, existing: Head): void {
     const sub = this.nextSub();
     const { revision } = this;
-    const milestones = this.milestonesOf(existing);
+    const headLinks = this.validHeadLinks(existing);
     const historyLength = existing.historyLength + 1;
     const [hashHigh, hashLow] = hashDeletion(key, revision);
     this.moveToLease(key, existing.leaseId, 0);
@@ -149,7 +149,7 @@ export class WriteTxn {
     // Count both the old version and the tombstone, which compaction also removes.
     this.supersede(key, existing.valueBytes);
     this.supersede(key, 0);
-    this.growthBytes -= dataBytesOf(key, existing.valueBytes);
+    this.growthBytes -= entryDataBytes(key, existing.valueBytes);
     this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
       key,
@@ -164,11 +164,11 @@ export class WriteTxn {
       hashHigh,
       hashLow,
       historyLength,
-      milestones: milestonesAfter(historyLength, milestones, revision, sub, 0),
+      headLinks: headLinksAfter(historyLength, headLinks, revision, sub, 0),
       previousRevision: existing.modRevision,
       previousSub: existing.sub,
       previousValueBytes: existing.valueBytes,
-      skips: skipsOf(historyLength, milestones),
+      skipLinks: skipLinksFor(historyLength, headLinks),
     });
   }
 
@@ -190,7 +190,7 @@ export class WriteTxn {
   private recordRevisionTime(): void {
     const { formatLevel, clusterTimeMs, wallTimeMs } = this.context;
     if (formatLevel >= this.revisionTimesLevel) {
-      this.moments.record(this.revision, clusterTimeMs, wallTimeMs, this.supersededBytes);
+      this.revisionTimes.record(this.revision, clusterTimeMs, wallTimeMs, this.supersededBytes);
     }
   }
 
@@ -211,8 +211,8 @@ export class WriteTxn {
     return head?.deleted === true && head.modRevision <= this.compactedRevision;
   }
 
-  private milestonesOf({ milestones }: Head): Head['milestones'] {
-    if (milestones.length === 0 || this.compactedRevision === 0) return milestones;
-    return clearCompactedLinks(milestones, this.compactedRevision);
+  private validHeadLinks({ headLinks }: Head): Head['headLinks'] {
+    if (headLinks.length === 0 || this.compactedRevision === 0) return headLinks;
+    return clearCompactedLinks(headLinks, this.compactedRevision);
   }
 }

@@ -42,7 +42,7 @@ export function decodeBatch({ index, payload }: Pick<LogEntry, 'index' | 'payloa
     let at = headerBytes;
     for (let left = bytes.readUInt32LE(17); left > 0; left--) {
       const end = at + 4 + bytes.readUInt32LE(at);
-      commands.push(commandOf(unpackr.unpack(bytes.subarray(at + 4, end)) as unknown[]));
+      commands.push(decodeCommand(unpackr.unpack(bytes.subarray(at + 4, end)) as unknown[]));
       at = end;
     }
     if (at !== bytes.length)
@@ -55,44 +55,44 @@ export function decodeBatch({ index, payload }: Pick<LogEntry, 'index' | 'payloa
   }
 }
 
-function commandOf([kind, id, createdMs, sequence, acknowledged, ...operation]: unknown[]): LegacyCommand {
+function decodeCommand([kind, id, createdMs, sequence, acknowledged, ...operation]: unknown[]): LegacyCommand {
   if (kind === 2) return { kind: 'expireSessions' };
   if (kind !== 1) throw new Error(`unknown command ${String(kind)}`);
   const stamp = {
-    sessionId: textOf(id),
-    createdMs: countOf(createdMs),
-    sequence: countOf(sequence),
-    acknowledgedThrough: countOf(acknowledged),
+    sessionId: checkText(id),
+    createdMs: checkCount(createdMs),
+    sequence: checkCount(sequence),
+    acknowledgedThrough: checkCount(acknowledged),
   };
-  return { kind: 'client', stamp, operation: operationOf(operation) };
+  return { kind: 'client', stamp, operation: decodeOperation(operation) };
 }
 
-function operationOf([kind, first, second, third]: unknown[]): LegacyOperation {
-  if (kind === 1) return { kind: 'put', key: textOf(first), value: bytesOf(second), ...conditionOf(third) };
-  if (kind === 2) return { kind: 'delete', key: textOf(first), ...conditionOf(second) };
+function decodeOperation([kind, first, second, third]: unknown[]): LegacyOperation {
+  if (kind === 1) return { kind: 'put', key: checkText(first), value: checkBytes(second), ...decodeCondition(third) };
+  if (kind === 2) return { kind: 'delete', key: checkText(first), ...decodeCondition(second) };
   if (kind === 3) {
-    return { kind: 'deleteRange', start: textOf(first), end: second === null ? undefined : textOf(second) };
+    return { kind: 'deleteRange', start: checkText(first), end: second === null ? undefined : checkText(second) };
   }
   if (kind === 4) return { kind: 'closeSession' };
   throw new Error(`unknown operation ${String(kind)}`);
 }
 
-function conditionOf(field: unknown): { readonly ifRevision?: number } {
+function decodeCondition(field: unknown): { readonly ifRevision?: number } {
   if (field === null) return {};
   if (!Array.isArray(field) || field[0] !== 1) throw new Error('unknown condition');
-  return { ifRevision: countOf(field[1]) };
+  return { ifRevision: checkCount(field[1]) };
 }
 
-function bytesOf(field: unknown): Uint8Array {
+function checkBytes(field: unknown): Uint8Array {
   if (field instanceof Uint8Array) return field;
   throw new Error('a field is not binary');
 }
 
-function textOf(field: unknown): ByteString {
-  return toByteString(bytesOf(field));
+function checkText(field: unknown): ByteString {
+  return toByteString(checkBytes(field));
 }
 
-function countOf(field: unknown): number {
+function checkCount(field: unknown): number {
   if (typeof field === 'number' && Number.isSafeInteger(field) && field >= 0) return field;
   throw new Error('a field is not an integer from 0 to 2^53-1');
 }

@@ -56,7 +56,7 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
  * Rejects a directory of the first release by throwing `FORMAT` with the migration steps. It also throws the
  * errors of `readLegacyMember`. Does nothing for any other directory.
  */
-export function refuseLegacyDirectory(dataDirectory: string): void {
+export function rejectLegacyDirectory(dataDirectory: string): void {
   if (!isLegacyDirectory(dataDirectory)) return;
   const { nodeId } = readLegacyMember(dataDirectory);
   const steps = [

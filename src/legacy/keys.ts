@@ -63,7 +63,7 @@ export class ScratchKeys {
 
   /**
    * Like `apply`, for a version that is not in the legacy store. The version is also saved, so that
-   * `appended` yields it.
+   * `readAppended` yields it.
    */
   append(next: SavedVersion, before: LiveKey | undefined): void {
     this.apply(next, before);
@@ -95,7 +95,7 @@ export class ScratchKeys {
   }
 
   /** Yields the versions passed to `append`, in order. Versions that are not flushed yet are omitted. */
-  *appended(): Generator<SavedVersion[], void> {
+  *readAppended(): Generator<SavedVersion[], void> {
     for (let number = 0; number < this.versionBatches; number++) {
       yield decodeVersions(this.database.getSync(storeKey(`V/${number}`)) as Buffer);
     }

@@ -1,7 +1,7 @@
 // Decodes the store records of the first release (store format 2), so that its data can be migrated.
 // All numbers are big endian, and every record's checksum is verified.
 
-import { numberAt, type ByteString } from '../base/bytes.js';
+import { uint64At, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import { Hash64 } from '../base/hash.js';
 import type { SavedVersion } from '../kv/backup/types.js';
@@ -26,18 +26,18 @@ const checkBytes = 4;
 
 /** u32 format, u64 index, u64 term, u64 state hash, u64 content hash, u64 revision, u64 and u64 times. */
 export function decodeApplied(record: Buffer): LegacyApplied {
-  if (record.length !== 64 || !isSealed(record)) throw corruptRecord(appliedKey);
+  if (record.length !== 64 || !hasValidChecksum(record)) throw corruptRecord(appliedKey);
   const format = record.readUInt32BE(0);
   if (format !== storeFormatVersion) {
     throw new KvorumError('FORMAT', `the store has format ${format}; only format 2 can be migrated`);
   }
   return {
-    index: numberAt(record, 4),
-    term: numberAt(record, 12),
+    index: uint64At(record, 4),
+    term: uint64At(record, 12),
     contentHash: hashHex(record.readUInt32BE(28), record.readUInt32BE(32)),
-    revision: numberAt(record, 36),
-    clusterTimeMs: numberAt(record, 44),
-    wallTimeMs: numberAt(record, 52),
+    revision: uint64At(record, 36),
+    clusterTimeMs: uint64At(record, 44),
+    wallTimeMs: uint64At(record, 52),
   };
 }
 
@@ -47,17 +47,17 @@ export function decodeApplied(record: Buffer): LegacyApplied {
  */
 export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
   if (storeKey.length !== 14 || record.length < 43) throw corruptRecord(storeKey.toString('latin1'));
-  const [revision, sub] = [numberAt(storeKey, 2), storeKey.readUInt32BE(10)];
+  const [revision, sub] = [uint64At(storeKey, 2), storeKey.readUInt32BE(10)];
   const valueAt = 43 + record.readUInt16BE(37);
   const key = record.toString('latin1', 43, valueAt);
   const value = record.subarray(valueAt);
   const deleted = record[0] === 2;
-  const [createRevision, version] = [numberAt(record, 13), numberAt(record, 21)];
+  const [createRevision, version] = [uint64At(record, 13), uint64At(record, 21)];
   const [high, low] = deleted
     ? hashDeletion(key, revision)
     : hashRecord(key, value, createRevision, revision, version, 0);
   const check = new Hash64(high, low)
-    .number(numberAt(record, 1))
+    .number(uint64At(record, 1))
     .number(record.readUInt32BE(9))
     .number(deleted ? -key.length - 1 : key.length);
   if (check.words()[1] !== record.readUInt32BE(39)) throw corruptRecord(`V/${revision}.${sub}`);
@@ -69,22 +69,22 @@ export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
  * begin with its sequence as a u16 above acknowledgedThrough.
  */
 export function decodeSession(storeKey: ByteString, record: Buffer): LegacySession {
-  if (record.length < 29 + checkBytes || !isSealed(record)) throw corruptRecord(storeKey);
-  const acknowledgedThrough = numberAt(record, 16);
+  if (record.length < 29 + checkBytes || !hasValidChecksum(record)) throw corruptRecord(storeKey);
+  const acknowledgedThrough = uint64At(record, 16);
   const executed = new Set<number>();
   for (let at = 29; at < record.length - checkBytes; at += 15) {
     executed.add(acknowledgedThrough + record.readUInt16BE(at));
   }
   return {
-    createdMs: numberAt(record, 0),
-    deadlineMs: numberAt(record, 8),
+    createdMs: uint64At(record, 0),
+    deadlineMs: uint64At(record, 8),
     acknowledgedThrough,
     closed: record[24] === 1,
     executed,
   };
 }
 
-function isSealed(record: Buffer): boolean {
+function hasValidChecksum(record: Buffer): boolean {
   const end = record.length - checkBytes;
   return record.readUInt32BE(end) === new Hash64().bytes(record.subarray(0, end)).words()[1];
 }

@@ -22,12 +22,12 @@ export interface LegacySession {
 }
 
 const ttlMs = 60_000;
-const aheadMsMax = 300_000;
+const clockSkewMsMax = 300_000;
 const sessionsMax = 10_000;
 const sequenceWindow = 4_096;
 const tableBytesMax = 64 * 1_048_576;
 /** A session with fewer cached results than this may execute commands even when the table is full. */
-const outcomesAlways = 64;
+const guaranteedOutcomes = 64;
 const sessionBytes = 256;
 const outcomeBytes = 96;
 
@@ -72,7 +72,7 @@ export class LegacySessions {
 
   private mayOpen({ sequence, createdMs }: LegacyStamp, nowMs: number): boolean {
     const ageMs = nowMs - createdMs;
-    if (sequence !== 1 || ageMs >= ttlMs || ageMs < -aheadMsMax) return false;
+    if (sequence !== 1 || ageMs >= ttlMs || ageMs < -clockSkewMsMax) return false;
     return this.openCount < sessionsMax && this.bytes + sessionBytes + outcomeBytes <= tableBytesMax;
   }
 
@@ -85,7 +85,7 @@ export class LegacySessions {
     );
     if (sequence > acknowledged + sequenceWindow) return false;
     const isFull = this.bytes + outcomeBytes > tableBytesMax;
-    return !isFull || closes || session.executed.size < outcomesAlways;
+    return !isFull || closes || session.executed.size < guaranteedOutcomes;
   }
 
   private acknowledge(session: LegacySession, through: number): void {

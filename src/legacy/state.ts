@@ -62,8 +62,8 @@ export class LegacyState {
   static async open({ original, copy, scratch }: LegacyPaths): Promise<LegacyState> {
     const opened: { close(): Promise<void> }[] = [];
     try {
-      const damage = await findStoreCorruption(copy);
-      if (damage !== undefined) throw new KvorumError('CORRUPT', damage);
+      const corruption = await findStoreCorruption(copy);
+      if (corruption !== undefined) throw new KvorumError('CORRUPT', corruption);
       const store = await openDatabase(copy, { createIfMissing: false });
       opened.push(store);
       const keys = await ScratchKeys.create(scratch);
@@ -109,7 +109,7 @@ export class LegacyState {
   /** Yields all versions in order or, with `currentOnly`, only the current version of each live key. */
   async *parts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
     const isLive = ({ key, revision }: SavedVersion): boolean => this.keys.get(key)?.revision === revision;
-    for (const pages of [this.history(), this.keys.appended()]) {
+    for (const pages of [this.history(), this.keys.readAppended()]) {
       for await (const page of pages)
         yield { kind: 'versions', versions: currentOnly ? page.filter(isLive) : page };
     }
@@ -127,7 +127,7 @@ export class LegacyState {
     for await (const page of this.history()) {
       for (const version of page) {
         const before = this.keys.get(version.key);
-        if (!follows(version, last, before)) {
+        if (!isNextVersion(version, last, before)) {
           throw new KvorumError(
             'CORRUPT',
             `history lacks a record before ${version.revision}.${version.sub}`,
@@ -222,7 +222,7 @@ export class LegacyState {
 }
 
 /** Whether the version comes directly after `last` in history, and directly after `before` for its key. */
-function follows(
+function isNextVersion(
   { revision, sub, deleted, version }: SavedVersion,
   last: Pick<SavedVersion, 'revision' | 'sub'>,
   before: LiveKey | undefined,

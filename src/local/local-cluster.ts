@@ -49,7 +49,7 @@ export interface LocalClusterOptions {
   /** The address that a node uses to reach another, such as that of a proxy. */
   addressSeenBy?(nodeId: string, other: LocalNode): string;
   /** More flags for a node's process. */
-  flagsOf?(nodeId: string): readonly string[];
+  extraFlags?(nodeId: string): readonly string[];
   /** One line that a node wrote to stderr. */
   onLine?(nodeId: string, line: string): void;
   onExit?(nodeId: string, exit: NodeExit): void;
@@ -134,7 +134,7 @@ export class LocalCluster {
       '--data-dir',
       node.dataDirectory,
     ];
-    flags.push(...(this.options.flagsOf?.(nodeId) ?? []));
+    flags.push(...(this.options.extraFlags?.(nodeId) ?? []));
     const child = spawn(
       process.execPath,
       [commandPath, 'start', ...flags, '--log-level', this.options.logLevel ?? 'warn'],
@@ -274,13 +274,13 @@ export async function freePorts(count: number): Promise<number[]> {
   for (let tries = 0; tries < portTriesMax; tries++) {
     const first = randomInt(22_000, 32_000);
     const ports = Array.from({ length: count }, (_, i) => first + i);
-    if ((await takenPort(ports)) === undefined) return ports;
+    if ((await findPortInUse(ports)) === undefined) return ports;
   }
   throw new Error(`cannot find ${count} consecutive free ports on 127.0.0.1 after ${portTriesMax} attempts`);
 }
 
 /** The first of `ports` that cannot be bound on loopback, with the errno. */
-export async function takenPort(
+export async function findPortInUse(
   ports: readonly number[],
 ): Promise<{ port: number; code: string } | undefined> {
   for (const port of ports) {

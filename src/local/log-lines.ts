@@ -1,6 +1,6 @@
 // Formats a node's JSON log lines as text, for commands that run nodes in the foreground.
 
-import { visible } from '../base/escapes.js';
+import { escapeControls } from '../base/escapes.js';
 
 const levels = new Map([
   [10, 'trace'],
@@ -11,7 +11,7 @@ const levels = new Map([
   [60, 'fatal'],
 ]);
 
-const hidden = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'event', 'node', 'nodeId', 'name']);
+const hiddenFields = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'event', 'node', 'nodeId', 'name']);
 
 /** Parses a JSON log line. Returns `undefined` for any other line. */
 export function logRecord(line: string): Readonly<Record<string, unknown>> | undefined {
@@ -33,7 +33,7 @@ export function readableLogLine(line: string): string {
   if (record === undefined || typeof message !== 'string') return line;
   const level = levels.get(Number(record['level'])) ?? String(record['level']);
   const fields = Object.entries(record)
-    .filter(([name]) => !hidden.has(name))
+    .filter(([name]) => !hiddenFields.has(name))
     .map(([name, value]) => `${name} ${typeof value === 'object' ? JSON.stringify(value) : String(value)}`);
-  return visible(`${level}: ${message}${fields.length === 0 ? '' : ` (${fields.join(', ')})`}`);
+  return escapeControls(`${level}: ${message}${fields.length === 0 ? '' : ` (${fields.join(', ')})`}`);
 }

@@ -34,7 +34,7 @@ const waitingBytesMax = 4 * bytesMax;
 const overheadBytes = 100;
 
 /** Splits writes into pieces that each fit into one transaction. */
-export function piecesOf(writes: readonly WriteStep[]): WriteStep[][] {
+export function splitIntoTransactions(writes: readonly WriteStep[]): WriteStep[][] {
   const pieces: WriteStep[][] = [];
   let bytes = Infinity;
   for (const step of writes) {

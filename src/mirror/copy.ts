@@ -9,7 +9,7 @@ import { recordKey } from './record.js';
 export interface CopyStep {
   readonly writes: readonly WriteStep[];
   /** After these writes, the target matches the source up to this key. */
-  readonly through: Uint8Array;
+  readonly lastKey: Uint8Array;
 }
 
 /** A step ends when it reaches one of these limits. Its last value may take it above `bytesMax`. */
@@ -27,7 +27,7 @@ export async function* copySteps(
   let bytes = 0;
   let keys = 0;
   let last: Uint8Array | undefined;
-  for await (const [key, wanted, found] of pairs(mirrored(source), mirrored(target))) {
+  for await (const [key, wanted, found] of mergeByKey(mirroredEntries(source), mirroredEntries(target))) {
     if (wanted === undefined) {
       writes.push({ delete: key });
     } else if (found === undefined || Buffer.compare(wanted.value, found.value) !== 0) {
@@ -38,10 +38,10 @@ export async function* copySteps(
     keys++;
     last = key;
     if (writes.length < writesMax && bytes < bytesMax && keys < keysMax) continue;
-    yield { writes, through: key };
+    yield { writes, lastKey: key };
     [writes, bytes, keys, last] = [[], 0, 0, undefined];
   }
-  if (last !== undefined) yield { writes, through: last };
+  if (last !== undefined) yield { writes, lastKey: last };
 }
 
 /**
@@ -52,14 +52,14 @@ export function isMirrored({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseI
   return leaseId === 0 && keyText !== recordKey;
 }
 
-async function* mirrored(entries: AsyncIterable<Entry> | Iterable<Entry>): AsyncGenerator<Entry, void> {
+async function* mirroredEntries(entries: AsyncIterable<Entry> | Iterable<Entry>): AsyncGenerator<Entry, void> {
   for await (const entry of entries) if (isMirrored(entry)) yield entry;
 }
 
 type Pair = readonly [key: Uint8Array, left: Entry | undefined, right: Entry | undefined];
 
 /** Merges two sorted streams, yielding each key with its entry on either side. */
-async function* pairs(
+async function* mergeByKey(
   left: AsyncGenerator<Entry, void>,
   right: AsyncGenerator<Entry, void>,
 ): AsyncGenerator<Pair> {

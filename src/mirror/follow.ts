@@ -39,7 +39,7 @@ export class Follower {
   /** The error that stopped further writes. */
   private failure: unknown;
   private reached: number;
-  private wroteMs: number;
+  private lastWriteMs: number;
   private slowestMs = 0;
   /** The watch's position at the previous poll. */
   private previousPosition = 0;
@@ -48,12 +48,12 @@ export class Follower {
     this.options = options;
     const { source, range, from, signal, env } = options;
     this.reached = from;
-    this.wroteMs = env.nowMs();
+    this.lastWriteMs = env.nowMs();
     this.watch = source.watch({ ...range, startAfter: from, resync: false, signal });
   }
 
   /** The newest known source revision, and whether the watch is up to date. */
-  get heard(): WatchStatus {
+  get sourceStatus(): WatchStatus {
     return this.watch.status;
   }
 
@@ -67,7 +67,7 @@ export class Follower {
 
   async run(): Promise<void> {
     const { env } = this.options;
-    const stopPolling = env.every(pollMs, () => this.poll());
+    const stopPolling = env.setInterval(pollMs, () => this.poll());
     try {
       for await (const batch of this.watch) {
         this.backlog.add(batch, env.nowMs());
@@ -94,8 +94,8 @@ export class Follower {
     const done = (): void => {
       this.isWriting = false;
       this.reached = step.revision;
-      this.wroteMs = env.nowMs();
-      this.slowestMs = Math.max(this.slowestMs, this.wroteMs - step.arrivedMs);
+      this.lastWriteMs = env.nowMs();
+      this.slowestMs = Math.max(this.slowestMs, this.lastWriteMs - step.arrivedMs);
       if (until !== undefined && this.reached >= until) this.watch.close();
       this.writeNext();
     };
@@ -118,6 +118,6 @@ export class Follower {
     if (!isIdle || revision <= this.reached) return;
     const nowMs = env.nowMs();
     const isEnd = until !== undefined && revision >= until;
-    if (isEnd || nowMs - this.wroteMs >= idleWriteMs) this.write({ revision, writes: [], arrivedMs: nowMs });
+    if (isEnd || nowMs - this.lastWriteMs >= idleWriteMs) this.write({ revision, writes: [], arrivedMs: nowMs });
   }
 }

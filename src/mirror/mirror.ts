@@ -7,14 +7,14 @@ import { raiseOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
 import { copySteps, isMirrored } from './copy.js';
 import { Follower } from './follow.js';
-import { piecesOf, type BacklogStep } from './backlog.js';
-import { entriesOf, Outages, type MirrorEnv } from './outages.js';
+import { splitIntoTransactions, type BacklogStep } from './backlog.js';
+import { scanWithRetries, Outages, type MirrorEnv } from './outages.js';
 import {
   overwriteAdvice,
   parseRecord,
   rangeText,
   recordKey,
-  rejectionOf,
+  findResumeError,
   releasedError,
   type MirrorRecord,
 } from './record.js';
@@ -76,7 +76,7 @@ export class Mirror {
     const { record, follower, written } = this;
     if (record === undefined) return undefined;
     const { phase, revision } = record;
-    const { state, revision: newestKnown } = follower?.heard ?? { state: 'catchingUp', revision };
+    const { state, revision: newestKnown } = follower?.sourceStatus ?? { state: 'catchingUp', revision };
     return {
       phase,
       revision,
@@ -85,7 +85,7 @@ export class Mirror {
       state,
       lagMs: Math.round(follower?.takeLagMs() ?? 0),
       written,
-      trouble: this.outages.trouble,
+      trouble: this.outages.description,
     };
   }
 
@@ -97,7 +97,7 @@ export class Mirror {
       if (record.phase === 'copying') await this.copy(record);
       await this.follow(switchOver ? await this.newestRevision() : undefined);
     } catch (error) {
-      throw await this.explained(error);
+      throw await this.explainCompaction(error);
     }
     if (switchOver) await this.switchOver();
   }
@@ -120,7 +120,7 @@ export class Mirror {
     if (found?.phase === 'released') throw releasedError(found);
     const wanted = { source: await this.sourceId(), range: rangeText(range) };
     if (value !== undefined && !overwrite) {
-      const rejection = rejectionOf(found, wanted);
+      const rejection = findResumeError(found, wanted);
       if (rejection !== undefined || found === undefined) throw rejection;
       await this.expectNoOtherWrites();
       this.record = { ...found, writer };
@@ -156,7 +156,7 @@ export class Mirror {
 
   private async expectEmpty(): Promise<void> {
     const { target, range, signal } = this.options;
-    for await (const entry of entriesOf(this.outages, 'target', target, {
+    for await (const entry of scanWithRetries(this.outages, 'target', target, {
       ...range,
       keysOnly: true,
       signal,
@@ -177,7 +177,7 @@ export class Mirror {
     const { target, range, signal } = this.options;
     const { revision: recordRevision, readRevision: revision } = this.target;
     if (revision === recordRevision) return;
-    const keys = entriesOf(this.outages, 'target', target, { ...range, revision, keysOnly: true, signal });
+    const keys = scanWithRetries(this.outages, 'target', target, { ...range, revision, keysOnly: true, signal });
     for await (const entry of keys) {
       if (entry.modRevision <= recordRevision || !isMirrored(entry)) continue;
       throw new KvorumError(
@@ -199,10 +199,10 @@ export class Mirror {
     const { revision, through: after } = begun;
     const rest = { ...range, after, signal };
     // Revision 0 is the empty store, and cannot be read.
-    const wanted = revision === 0 ? [] : entriesOf(this.outages, 'source', source, { ...rest, revision });
-    const found = entriesOf(this.outages, 'target', target, rest);
-    for await (const { writes, through } of copySteps(wanted, found)) {
-      await this.commit(writes, { ...begun, through });
+    const wanted = revision === 0 ? [] : scanWithRetries(this.outages, 'source', source, { ...rest, revision });
+    const found = scanWithRetries(this.outages, 'target', target, rest);
+    for await (const { writes, lastKey } of copySteps(wanted, found)) {
+      await this.commit(writes, { ...begun, through: lastKey });
     }
     await this.commit([], { ...begun, phase: 'following', through: undefined });
   }
@@ -229,7 +229,7 @@ export class Mirror {
       await this.commit(writes, after);
     } catch (error) {
       if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
-      const pieces = piecesOf(writes);
+      const pieces = splitIntoTransactions(writes);
       for (const [at, piece] of pieces.entries()) {
         // Each piece stores a distinct mirror record, so that a retry can recognize that this piece was
         // already written.
@@ -249,11 +249,11 @@ export class Mirror {
    * Explains a `COMPACTED` error: either the source is a different cluster, or the mirror fell too far
    * behind.
    */
-  private async explained(error: unknown): Promise<unknown> {
+  private async explainCompaction(error: unknown): Promise<unknown> {
     const { record, options } = this;
     if (!KvorumError.is(error, 'COMPACTED') || record === undefined) return error;
     const { clusterId = record.source } = await options.source.status();
-    const rejection = rejectionOf(record, { ...record, source: clusterId });
+    const rejection = findResumeError(record, { ...record, source: clusterId });
     if (rejection !== undefined) return rejection;
     return new KvorumError(
       'COMPACTED',

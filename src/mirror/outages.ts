@@ -8,7 +8,7 @@ export interface MirrorEnv {
   nowMs(): number;
   pause(delayMs: number): Promise<unknown>;
   /** Calls `callback` periodically until the returned function is called. */
-  every(intervalMs: number, callback: () => void): () => void;
+  setInterval(intervalMs: number, callback: () => void): () => void;
 }
 
 /** One of the two clusters. */
@@ -19,7 +19,7 @@ const pauseMs = 500;
 
 export class Outages {
   /** Which cluster is not responding and why, or `undefined` if both are. */
-  trouble: string | undefined;
+  description: string | undefined;
   private readonly env: MirrorEnv;
 
   constructor(env: MirrorEnv) {
@@ -27,14 +27,14 @@ export class Outages {
   }
 
   /** Waits before a retry, or rethrows the error if it is permanent. */
-  async waitOrThrow(side: Side, error: unknown): Promise<void> {
+  async waitIfTransient(side: Side, error: unknown): Promise<void> {
     const isTransient =
       KvorumError.is(error) &&
       error.code !== 'ABORTED' &&
       error.code !== 'CLOSED' &&
       (error.retryable || error.outcome !== 'none');
     if (!isTransient) throw error;
-    this.trouble = `the ${side} is not responding: ${error.message}`;
+    this.description = `the ${side} is not responding: ${error.message}`;
     await this.env.pause(pauseMs);
   }
 
@@ -43,17 +43,17 @@ export class Outages {
     for (;;) {
       try {
         const response = await request();
-        this.trouble = undefined;
+        this.description = undefined;
         return response;
       } catch (error) {
-        await this.waitOrThrow(side, error);
+        await this.waitIfTransient(side, error);
       }
     }
   }
 }
 
 /** Iterates over a range, resuming after the last key on a transient failure. */
-export async function* entriesOf(
+export async function* scanWithRetries(
   outages: Outages,
   side: Side,
   client: Kvorum,
@@ -65,14 +65,14 @@ export async function* entriesOf(
       for await (const entry of client.range({ ...range, after })) {
         yield entry;
         after = entry.key;
-        outages.trouble = undefined;
+        outages.description = undefined;
       }
       return;
     } catch (error) {
       // If the caller did not fix a revision, a read whose revision was compacted can continue at the current
       // revision.
       const isLate = KvorumError.is(error, 'COMPACTED') && range.revision === undefined;
-      if (!isLate) await outages.waitOrThrow(side, error);
+      if (!isLate) await outages.waitIfTransient(side, error);
     }
   }
 }
@@ -81,7 +81,7 @@ export async function* entriesOf(
 export const systemEnv: MirrorEnv = {
   nowMs: () => performance.now(),
   pause: (delayMs) => sleep(delayMs),
-  every: (intervalMs, callback) => {
+  setInterval: (intervalMs, callback) => {
     const timer = setInterval(callback, intervalMs);
     return () => clearInterval(timer);
   },

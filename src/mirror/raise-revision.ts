@@ -4,7 +4,7 @@
 
 import { KvorumError, type Kvorum, type WriteOptions } from '../client/index.js';
 import type { Revision } from '../kv/commands.js';
-import { marginAfterLoss } from '../kv/revision-gaps.js';
+import { revisionMarginAfterLoss } from '../kv/revision-gaps.js';
 
 /**
  * Raises the cluster's revision, or returns a warning if its format level does not support that. This is not
@@ -29,5 +29,5 @@ export async function raiseOrWarn(
  * as a restore.
  */
 export function takeoverRevision(lastKnown: Revision): Revision {
-  return lastKnown + marginAfterLoss(lastKnown, Date.now());
+  return lastKnown + revisionMarginAfterLoss(lastKnown, Date.now());
 }

@@ -70,14 +70,14 @@ export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
     range: range as RangeText,
     phase,
     revision,
-    through: throughOf(fields),
+    through: parseLastCopiedKey(fields),
     writer,
     ...(typeof partial === 'number' ? { partial } : {}),
     ...(typeof raiseTo === 'number' ? { raiseTo } : {}),
   };
 }
 
-function throughOf({ through, throughBase64 }: Partial<Record<string, unknown>>): Uint8Array | undefined {
+function parseLastCopiedKey({ through, throughBase64 }: Partial<Record<string, unknown>>): Uint8Array | undefined {
   if (typeof throughBase64 === 'string') return Buffer.from(throughBase64, 'base64');
   return typeof through === 'string' ? Buffer.from(through) : undefined;
 }
@@ -98,7 +98,7 @@ export function releasedError({ source, revision }: MirrorRecord): KvorumError {
 }
 
 /** The error that prevents resuming from the record, or `undefined` if there is none. */
-export function rejectionOf(
+export function findResumeError(
   record: MirrorRecord | undefined,
   wanted: Pick<MirrorRecord, 'source' | 'range'>,
 ): KvorumError | undefined {

@@ -6,7 +6,7 @@ import { KvorumError, type Kvorum } from '../client/index.js';
 import { raiseOrWarn, takeoverRevision } from './raise-revision.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
-export interface TakeOver {
+export interface TakeoverResult {
   readonly record: MirrorRecord;
   readonly warnings: readonly string[];
 }
@@ -21,7 +21,7 @@ const attemptsMax = 100;
  * Marks the target as released and raises its revision. The call is safe to repeat. Throws `CONFLICT` if the
  * target is not a mirror or its initial copy is incomplete.
  */
-export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<TakeOver> {
+export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<TakeoverResult> {
   const record = await release(target, signal);
   const warnings: string[] = [];
   if (record.partial !== undefined) {

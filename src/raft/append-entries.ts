@@ -4,7 +4,7 @@
 // "AppendEntries RPC, Receiver implementation" 1-5.
 
 import { assert } from '../base/assert.js';
-import { contradictsAppend } from './divergence.js';
+import { appendDiverges } from './divergence.js';
 import { noteAppended, noteTruncated } from './membership.js';
 import type { AppendEntries } from './messages.js';
 import { sendResult } from './output.js';
@@ -39,7 +39,7 @@ export function handleAppendEntries(state: RaftState, message: AppendEntries): v
   const follower = followLeader(state, message.from);
   const { log } = state;
   const lastInMessage = message.prevLogIndex + message.entries.length;
-  if (contradictsAppend(state, message)) return;
+  if (appendDiverges(state, message)) return;
   // Entries through commitIndex are in every later leader's log (Leader Completeness), and the terms compared
   // above matched. A request that ends at or before commitIndex is therefore stale.
   if (lastInMessage <= state.commitIndex) {

@@ -6,9 +6,9 @@ import { ByteWindow } from './byte-window.js';
 import type { LogIndex } from './types.js';
 
 export class ApplyQueue {
-  /** appliedIndex <= handedOutIndex <= min(commitIndex, durableIndex). */
+  /** appliedIndex <= applyingIndex <= min(commitIndex, durableIndex). */
   appliedIndex: LogIndex;
-  handedOutIndex: LogIndex;
+  applyingIndex: LogIndex;
   /** Entries handed to the state machine but not yet applied. */
   readonly pending = new ByteWindow();
   /** A `readEntries` request for the state machine is outstanding. */
@@ -21,6 +21,6 @@ export class ApplyQueue {
 
   constructor(appliedIndex: LogIndex) {
     this.appliedIndex = appliedIndex;
-    this.handedOutIndex = appliedIndex;
+    this.applyingIndex = appliedIndex;
   }
 }

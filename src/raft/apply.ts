@@ -12,22 +12,22 @@ import type { LogEntry, LogIndex } from './types.js';
 export function noteApplied(state: RaftState, index: LogIndex): void {
   const { apply } = state;
   assert(
-    index <= apply.handedOutIndex,
+    index <= apply.applyingIndex,
     () =>
-      `entry ${index} was reported as applied, but entries were handed to the state machine only up to ${apply.handedOutIndex}`,
+      `entry ${index} was reported as applied, but entries were handed to the state machine only up to ${apply.applyingIndex}`,
   );
   apply.appliedIndex = Math.max(apply.appliedIndex, index);
   apply.pending.releaseThrough(index);
 }
 
 /** Hands over the committed, locally durable entries that fit the limit, or requests them from disk. */
-export function handOutCommitted(state: RaftState): void {
+export function emitCommitted(state: RaftState): void {
   const { apply, log, config } = state;
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
-  if (apply.handedOutIndex >= endIndex || apply.isReading) return;
+  if (apply.applyingIndex >= endIndex || apply.isReading) return;
   const availableBytes = config.applyBytesMax - apply.pending.bytes;
   if (availableBytes <= 0 && apply.pending.count > 0) return;
-  const firstIndex = apply.handedOutIndex + 1;
+  const firstIndex = apply.applyingIndex + 1;
   if (firstIndex < log.cacheFirstIndex) {
     if (apply.retryReadMs !== Infinity) return;
     apply.isReading = true;
@@ -42,7 +42,7 @@ export function handOutCommitted(state: RaftState): void {
   }
   const firstBytes = log.entry(firstIndex)?.payload.length ?? 0;
   if (apply.pending.count > 0 && firstBytes > availableBytes) return;
-  handOut(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: availableBytes }));
+  emitEntries(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: availableBytes }));
 }
 
 /** Handles the result of a `readEntries` for the state machine. */
@@ -55,7 +55,7 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
   }
   // Committed entries are never truncated, so the result must be exactly the requested entries.
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
-  let index = apply.handedOutIndex;
+  let index = apply.applyingIndex;
   for (const entry of entries) {
     index++;
     const isExpected = entry.index === index && index <= endIndex && entry.term === log.termAt(index);
@@ -65,14 +65,14 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
         `the disk returned entry ${entry.index} of term ${entry.term} instead of entry ${index}, the next one to apply`,
     );
   }
-  handOut(state, entries);
+  emitEntries(state, entries);
 }
 
-function handOut(state: RaftState, entries: readonly LogEntry[]): void {
+function emitEntries(state: RaftState, entries: readonly LogEntry[]): void {
   const { apply, output } = state;
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;
-  apply.handedOutIndex += entries.length;
-  apply.pending.push(apply.handedOutIndex, bytes);
+  apply.applyingIndex += entries.length;
+  apply.pending.push(apply.applyingIndex, bytes);
   output.commit(entries);
 }

@@ -9,7 +9,7 @@ import type { LogIndex } from './types.js';
  * How many released batches may stay at the front of the arrays before the arrays are compacted. This slack
  * makes a release amortized O(1).
  */
-const slackMax = 64;
+const compactAfterSlots = 64;
 
 export class ByteWindow {
   /** Ascending. The batches from `head` on are outstanding. */
@@ -47,7 +47,7 @@ export class ByteWindow {
       this.head++;
     }
     if (this.head === this.sizes.length) this.clear();
-    else if (this.head > slackMax && this.head * 2 > this.sizes.length) {
+    else if (this.head > compactAfterSlots && this.head * 2 > this.sizes.length) {
       this.lastIndexes = this.lastIndexes.slice(this.head);
       this.sizes = this.sizes.slice(this.head);
       this.head = 0;

@@ -3,7 +3,7 @@
 import { KvorumError } from '../base/errors.js';
 import {
   checkSettings,
-  defaultsOf,
+  defaultValues,
   gibibyte,
   kibibyte,
   mebibyte,
@@ -19,14 +19,14 @@ export const raftSettings = {
     min: 1,
     max: timeMsMax / 3,
     unit: 'ms',
-    words: 'interval between a leader’s heartbeats; at most a third of `electionTimeoutMsMin`',
+    description: 'interval between a leader’s heartbeats; at most a third of `electionTimeoutMsMin`',
   },
   electionTimeoutMsMin: {
     default: 1_000,
     min: 3,
     max: timeMsMax,
     unit: 'ms',
-    words:
+    description:
       'lower bound of the random election timeout, after which a follower without leader contact starts a pre-vote',
   },
   electionTimeoutMsMax: {
@@ -34,35 +34,35 @@ export const raftSettings = {
     min: 3,
     max: timeMsMax,
     unit: 'ms',
-    words: 'upper bound of the random election timeout',
+    description: 'upper bound of the random election timeout',
   },
   linkDownElectionMsMin: {
     default: 20,
     min: 1,
     max: timeMsMax,
     unit: 'ms',
-    words: 'lower bound of the random delay before a pre-vote when the link to the leader breaks',
+    description: 'lower bound of the random delay before a pre-vote when the link to the leader breaks',
   },
   linkDownElectionMsMax: {
     default: 60,
     min: 1,
     max: timeMsMax,
     unit: 'ms',
-    words: 'upper bound of the random delay before a pre-vote when the link to the leader breaks',
+    description: 'upper bound of the random delay before a pre-vote when the link to the leader breaks',
   },
   startElectionMsMin: {
     default: 200,
     min: 1,
     max: timeMsMax,
     unit: 'ms',
-    words: 'replaces `electionTimeoutMsMin`, if lower, for the first election timeout after a node starts',
+    description: 'replaces `electionTimeoutMsMin`, if lower, for the first election timeout after a node starts',
   },
   diskHungMs: {
     default: 5_000,
     min: 1,
     max: timeMsMax,
     unit: 'ms',
-    words: 'a leader transfers leadership if one WAL write takes longer than this',
+    description: 'a leader transfers leadership if one WAL write takes longer than this',
   },
   /** The default keeps a frame under 256 KiB; the maximum fits into one message. */
   appendBytesMax: {
@@ -70,7 +70,7 @@ export const raftSettings = {
     min: 1,
     max: 2 * mebibyte,
     unit: 'bytes',
-    words: 'size of one AppendEntries message; a single entry may exceed it',
+    description: 'size of one AppendEntries message; a single entry may exceed it',
   },
   /** The maximum is the most entries that a peer accepts in one message. */
   appendEntriesMax: {
@@ -78,49 +78,49 @@ export const raftSettings = {
     min: 1,
     max: 10_000,
     unit: 'count',
-    words: 'entries in one AppendEntries message',
+    description: 'entries in one AppendEntries message',
   },
   inFlightBytesMax: {
     default: 8 * mebibyte,
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'size of the unacknowledged entries in flight to one follower',
+    description: 'size of the unacknowledged entries in flight to one follower',
   },
   inFlightMessagesMax: {
     default: 256,
     min: 1,
     max: 65_536,
     unit: 'count',
-    words: 'unacknowledged AppendEntries messages in flight to one follower',
+    description: 'unacknowledged AppendEntries messages in flight to one follower',
   },
   uncommittedBytesMax: {
     default: 64 * mebibyte,
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'size of a leader’s uncommitted entries; further writes are rejected',
+    description: 'size of a leader’s uncommitted entries; further writes are rejected',
   },
   applyBytesMax: {
     default: 4 * mebibyte,
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'size of the entries handed to the state machine and not yet applied',
+    description: 'size of the entries handed to the state machine and not yet applied',
   },
   entryCacheBytesMax: {
     default: 32 * mebibyte,
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'size of the cache of durable entries that are not yet applied or replicated to all followers',
+    description: 'size of the cache of durable entries that are not yet applied or replicated to all followers',
   },
   readsMax: {
     default: 10_000,
     min: 1,
     max: 1_000_000,
     unit: 'count',
-    words:
+    description:
       'pending ReadIndex requests on one node, including those from followers; further ones are rejected',
   },
 } as const satisfies Settings;
@@ -128,7 +128,7 @@ export const raftSettings = {
 /** Integers within the bounds of `raftSettings`. */
 export type RaftConfig = ValuesOf<typeof raftSettings>;
 
-export const defaultRaftConfig: RaftConfig = defaultsOf(raftSettings);
+export const defaultRaftConfig: RaftConfig = defaultValues(raftSettings);
 
 /** Throws `CONFIG` naming the first field that is out of its bounds. */
 export function validateRaftConfig(config: RaftConfig): void {

@@ -13,7 +13,7 @@
 // The member with the conflicting committed entry stops. It cannot be one of those that elected the leader
 // after the entry was lost, so the majority's history continues.
 
-import type { AppendEntries, HeartbeatResult, HistoryDiffers } from './messages.js';
+import type { AppendEntries, HeartbeatResult, DivergenceNotice } from './messages.js';
 import { leaderIdOf } from './roles.js';
 import type { RaftState } from './state.js';
 import type { LogIndex, NodeId, Term } from './types.js';
@@ -22,16 +22,16 @@ import type { LogIndex, NodeId, Term } from './types.js';
  * On a follower: whether an AppendEntries of currentTerm conflicts with a locally committed entry. Entries
  * below the log's base cannot be compared and never conflict.
  */
-export function contradictsAppend(state: RaftState, message: AppendEntries): boolean {
+export function appendDiverges(state: RaftState, message: AppendEntries): boolean {
   const { prevLogIndex, prevLogTerm, entries, from } = message;
   const index = Math.min(prevLogIndex + entries.length, state.commitIndex);
   if (index < prevLogIndex) return false;
   const entry = entries[index - prevLogIndex - 1];
-  return contradictsCommitted(state, from, index, entry === undefined ? prevLogTerm : entry.term);
+  return divergesFromCommitted(state, from, index, entry === undefined ? prevLogTerm : entry.term);
 }
 
 /** On a follower: whether the committed entry at `index` has a different term than the leader's. */
-export function contradictsCommitted(
+export function divergesFromCommitted(
   state: RaftState,
   leaderId: NodeId,
   index: LogIndex,
@@ -41,12 +41,12 @@ export function contradictsCommitted(
   if (index > state.commitIndex) return false;
   const memberTerm = log.termAt(index);
   if (memberTerm === undefined || memberTerm === leaderTerm) return false;
-  state.output.contradiction = { term, leaderId, memberId, index, memberTerm, leaderTerm };
+  state.output.divergence = { term, leaderId, memberId, index, memberTerm, leaderTerm };
   return true;
 }
 
 /** On the leader: whether the follower reports a committed entry that this log lacks. */
-export function contradictsResult(state: RaftState, message: HeartbeatResult): boolean {
+export function resultDiverges(state: RaftState, message: HeartbeatResult): boolean {
   const { commitIndex, commitTerm, from } = message;
   const { log } = state;
   const localTerm = log.termAt(commitIndex);
@@ -64,7 +64,7 @@ export function reportDivergence(
 ): void {
   const { log, currentTerm: term, nodeId: leaderId } = state;
   const leaderTerm = log.termAt(index);
-  state.output.contradiction = { term, leaderId, memberId, index, memberTerm, leaderTerm };
+  state.output.divergence = { term, leaderId, memberId, index, memberTerm, leaderTerm };
   state.output.send({
     kind: 'historyDiffers',
     from: leaderId,
@@ -79,12 +79,12 @@ export function reportDivergence(
  * On the member: handles the leader's report of a divergence. Precondition: the message's term is
  * currentTerm.
  */
-export function handleHistoryDiffers(state: RaftState, message: HistoryDiffers): void {
+export function handleDivergenceNotice(state: RaftState, message: DivergenceNotice): void {
   const { index, leaderTerm, from } = message;
   if (leaderIdOf(state) !== from || index > state.commitIndex) return;
   const memberTerm = state.log.termAt(index);
   if (memberTerm === leaderTerm) return;
-  state.output.contradiction = {
+  state.output.divergence = {
     term: state.currentTerm,
     leaderId: from,
     memberId: state.nodeId,

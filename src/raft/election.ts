@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.js';
 import type { PreVote, PreVoteResult, RequestVote, RequestVoteResult, VoteRejection } from './messages.js';
-import { isPromised } from './lease.js';
+import { isBoundByLease } from './lease.js';
 import { sendResult } from './output.js';
 import { isMember, isVoter, peersOf, voteResult } from './quorum.js';
 import { appendAsLeader } from './replication.js';
@@ -43,7 +43,7 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
     }
     return;
   }
-  if (yieldsToOthers(state)) {
+  if (defersCampaign(state)) {
     const follower = becomeFollower(state, state.currentTerm, undefined);
     follower.electionDeadlineMs = state.now + state.config.heartbeatIntervalMs;
     return;
@@ -56,13 +56,13 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
  * its log, so a member whose apply backlog exceeds `applyBytesMax` holds back. It does so for only one
  * election timeout, because it may be the only member that can win.
  */
-function yieldsToOthers(state: RaftState): boolean {
+function defersCampaign(state: RaftState): boolean {
   const { apply, log, configuration, config } = state;
   const isApplying = apply.pending.count > 0 || apply.isReading;
-  const hasBacklog = isApplying && apply.handedOutIndex < Math.min(state.commitIndex, log.durableIndex);
+  const hasBacklog = isApplying && apply.applyingIndex < Math.min(state.commitIndex, log.durableIndex);
   if (!hasBacklog || configuration.voters.every((voter) => voter === state.nodeId)) return false;
-  state.yieldsUntilMs ??= state.now + config.electionTimeoutMsMax;
-  return state.now < state.yieldsUntilMs;
+  state.deferCampaignUntilMs ??= state.now + config.electionTimeoutMsMax;
+  return state.now < state.deferCampaignUntilMs;
 }
 
 /** Asks all voters whether they would vote for this member in the next term. */
@@ -104,8 +104,8 @@ export function countOwnVote(state: RaftState, candidate: Candidate, sequence: n
  * Restarts the election timer once a granted vote is durable, because the candidate receives it only then.
  */
 export function noteGrantDurable(state: RaftState, follower: Follower, sequence: number): void {
-  if (follower.grantSequence === undefined || sequence < follower.grantSequence) return;
-  follower.grantSequence = undefined;
+  if (follower.voteWriteSequence === undefined || sequence < follower.voteWriteSequence) return;
+  follower.voteWriteSequence = undefined;
   if (follower.leaderId !== undefined) return;
   follower.electionDeadlineMs = newElectionDeadlineMs(state) + diskAllowanceMs(state);
 }
@@ -165,7 +165,7 @@ export function isDisruptive(state: RaftState, message: RequestVote): boolean {
 export function handleRequestVote(state: RaftState, message: RequestVote): void {
   // The leader of an earlier term may still rely on this member's lease promise, even though the term has
   // advanced.
-  const isBound = isPromised(state) && !message.leadershipTransfer;
+  const isBound = isBoundByLease(state) && !message.leadershipTransfer;
   // "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
   // grant vote".
   const isFree = !isBound && (state.votedFor === undefined || state.votedFor === message.from);
@@ -196,7 +196,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
   // Followers).
   if (state.role.name === 'follower') {
     state.role.electionDeadlineMs = newElectionDeadlineMs(state);
-    state.role.grantSequence = state.hardStateChanged
+    state.role.voteWriteSequence = state.hardStateChanged
       ? state.persistQueue.nextSequence
       : state.persistQueue.lastSequence;
   }
@@ -319,7 +319,7 @@ function countVotes(state: RaftState, candidate: Candidate): void {
 /** Whether this member leads, has a live leader, or is bound by a lease promise. */
 function isLeaderAlive(state: RaftState): boolean {
   const { role } = state;
-  if (isPromised(state)) return true;
+  if (isBoundByLease(state)) return true;
   if (role.name === 'leader') return true;
   if (role.name !== 'follower' || role.leaderId === undefined || role.isLeaderLinkDown) return false;
   return state.now - role.leaderContactMs < state.config.electionTimeoutMsMin;

@@ -5,7 +5,7 @@
 
 import { assert } from '../base/assert.js';
 import { commitThrough, followLeader } from './append-entries.js';
-import { contradictsResult } from './divergence.js';
+import { resultDiverges } from './divergence.js';
 import { makeLeasePromise } from './lease.js';
 import { dropRemovedPeer } from './membership.js';
 import { hasLostVote } from './membership-change.js';
@@ -61,7 +61,7 @@ function beginRound(state: RaftState, leader: Leader, peers: Iterable<Progress>)
   leader.round++;
   // "If the leader has not yet marked an entry from its current term committed, it waits until it has done
   // so" (§6.4).
-  if (hasCommittedInTerm(state)) leader.reads.joinRound(leader.round, state.commitIndex);
+  if (hasCommittedInTerm(state)) leader.reads.addToNextRound(leader.round, state.commitIndex);
   for (const progress of peers) sendHeartbeat(state, leader, progress);
   confirmRounds(state, leader);
 }
@@ -74,7 +74,7 @@ export function openReadRound(state: RaftState, leader: Leader): void {
   const { reads } = leader;
   // A round that is confirmed immediately (this is the only voter) is followed by another only if new reads
   // arrive.
-  if (!reads.hasJoining || reads.isRoundOpen || !hasCommittedInTerm(state)) return;
+  if (!reads.hasNextRoundReads || reads.isRoundOpen || !hasCommittedInTerm(state)) return;
   const peers = fastestQuorum(state, leader);
   beginRound(state, leader, peers);
   if (peers.length === 0) return;
@@ -123,11 +123,11 @@ export function handleHeartbeatResult(
   message: HeartbeatResult,
 ): void {
   // A diverged follower's response acknowledges nothing.
-  if (contradictsResult(state, message)) return;
+  if (resultDiverges(state, message)) return;
   progress.roundTrip.responded(message.round, state.now);
   progress.acknowledgedRound = Math.max(progress.acknowledgedRound, message.round);
   const { promisedMs = 0 } = message;
-  if (promisedMs >= state.config.electionTimeoutMsMin) progress.promises.promised(message.round);
+  if (promisedMs >= state.config.electionTimeoutMsMin) progress.leaseAcks.recordPromise(message.round);
   // The peer is alive, so unacknowledged entries are either being written or lost. Probing is cheap, and
   // without it a lost window would stay full forever (etcd-io/raft#31).
   if (progress.mode === 'probe') progress.resumeProbe();
@@ -221,7 +221,7 @@ function sendHeartbeat(state: RaftState, leader: Leader, progress: Progress): vo
   const leaderCommit = Math.min(state.commitIndex, progress.matchIndex);
   progress.commitIndexSent = Math.max(progress.commitIndexSent, leaderCommit);
   progress.roundTrip.sent(leader.round, state.now);
-  progress.promises.sent(leader.round, state.now);
+  progress.leaseAcks.sent(leader.round, state.now);
   state.output.send({
     kind: 'heartbeat',
     from: state.nodeId,

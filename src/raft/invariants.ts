@@ -22,14 +22,14 @@ export interface RaftSnapshot {
   readonly durableIndex: LogIndex;
   readonly commitIndex: LogIndex;
   readonly commitTerm: Term | undefined;
-  readonly handedOutIndex: LogIndex;
+  readonly applyingIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   readonly appliedTerm: Term | undefined;
   readonly progress: readonly PeerProgress[];
 }
 
 /** Captures the state that `checkInvariants` compares. */
-export function snapshotOf(raft: Raft): RaftSnapshot {
+export function captureState(raft: Raft): RaftSnapshot {
   return {
     raft,
     role: raft.role,
@@ -44,7 +44,7 @@ export function snapshotOf(raft: Raft): RaftSnapshot {
     durableIndex: raft.durableIndex,
     commitIndex: raft.commitIndex,
     commitTerm: raft.termAt(raft.commitIndex),
-    handedOutIndex: raft.handedOutIndex,
+    applyingIndex: raft.applyingIndex,
     appliedIndex: raft.appliedIndex,
     appliedTerm: raft.termAt(raft.appliedIndex),
     progress: raft.progress(),
@@ -65,11 +65,11 @@ export function checkInvariants(before: RaftSnapshot, after: RaftSnapshot): void
 }
 
 function checkState(now: RaftSnapshot): void {
-  check(now, now.appliedIndex <= now.handedOutIndex, 'appliedIndex must not exceed handedOutIndex');
-  check(now, now.handedOutIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
+  check(now, now.appliedIndex <= now.applyingIndex, 'appliedIndex must not exceed applyingIndex');
+  check(now, now.applyingIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
   check(
     now,
-    now.handedOutIndex <= now.durableIndex,
+    now.applyingIndex <= now.durableIndex,
     'entries handed to the state machine must be durable on this node',
   );
   check(now, now.commitIndex <= now.lastIndex, 'commitIndex must not exceed the last log index');
@@ -146,7 +146,7 @@ function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
   check(after, after.commitIndex >= before.commitIndex, 'commitIndex must not decrease');
   check(
     after,
-    after.handedOutIndex >= before.handedOutIndex,
+    after.applyingIndex >= before.applyingIndex,
     'no entry may be handed to the state machine twice',
   );
   check(after, after.appliedIndex >= before.appliedIndex, 'appliedIndex must not decrease');

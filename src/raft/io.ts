@@ -15,11 +15,11 @@ import type { Message } from './messages.js';
 import type { EntryKind, HardState, LogEntry, LogIndex, NodeId, Term } from './types.js';
 
 /** Every input carries the current monotonic time, which must not decrease. */
-interface Timed {
+interface Timestamped {
   readonly now: number;
 }
 
-export type Input = Timed &
+export type Input = Timestamped &
   (
     | { readonly kind: 'message'; readonly message: Message }
     /**
@@ -39,7 +39,7 @@ export type Input = Timed &
      * The WAL finished an internal write that delayed a write requested by the Raft core, so the requested
      * write starts only now. This input distinguishes a slow disk from a hung one.
      */
-    | { readonly kind: 'unitHeldUp' }
+    | { readonly kind: 'walWriteDelayed' }
     /** Everything up to `index` has been applied. */
     | { readonly kind: 'applied'; readonly index: LogIndex }
     /** The result of a `readEntries` request; empty if the entries could no longer be read. */
@@ -111,10 +111,10 @@ export interface Persist {
 export type ProposalResult =
   | { readonly accepted: true; readonly term: Term; readonly firstIndex: LogIndex }
   /**
-   * Nothing was appended. `tooMuch`: uncommitted bytes would exceed `uncommittedBytesMax`. `changing`: a
+   * Nothing was appended. `uncommittedLimit`: uncommitted bytes would exceed `uncommittedBytesMax`. `changeInProgress`: a
    * configuration was proposed during another change, or before this leader committed an entry in its term.
    */
-  | { readonly accepted: false; readonly reason: 'notLeader' | 'transferring' | 'tooMuch' | 'changing' };
+  | { readonly accepted: false; readonly reason: 'notLeader' | 'transferring' | 'uncommittedLimit' | 'changeInProgress' };
 
 export interface ConfirmedRead {
   readonly requestId: number;
@@ -146,7 +146,7 @@ export interface Output {
    * On the diverged member this is fatal: the rest of the output must be discarded and no more requests
    * served. On the leader it is only reported, and repeats while the member keeps responding.
    */
-  readonly contradiction?: LogDivergence;
+  readonly divergence?: LogDivergence;
   /** Present if step 1 has anything to persist. */
   readonly persist?: Persist;
   readonly hardState?: HardState;

@@ -15,19 +15,19 @@ export class LeaseAcks {
    */
   private round = 0;
   private sentMs = 0;
-  private isAwaited = false;
+  private isAckAwaited = false;
 
   sent(round: number, nowMs: number): void {
-    if (this.isAwaited || round <= this.round) return;
+    if (this.isAckAwaited || round <= this.round) return;
     this.round = round;
     this.sentMs = nowMs;
-    this.isAwaited = true;
+    this.isAckAwaited = true;
   }
 
   /** Records a response to `round` that carries a long enough promise. */
-  promised(round: number): void {
-    if (!this.isAwaited || round < this.round) return;
+  recordPromise(round: number): void {
+    if (!this.isAckAwaited || round < this.round) return;
     this.fromMs = this.sentMs;
-    this.isAwaited = false;
+    this.isAckAwaited = false;
   }
 }

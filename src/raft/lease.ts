@@ -8,14 +8,14 @@ import type { RaftState } from './state.js';
 
 /**
  * The fraction of a promise that the leader relies on. The remainder covers clock drift of up to 2% and twice
- * the longest undetected clock pause (`undetectedPauseShare`).
+ * the longest undetected clock pause (`undetectedPauseFraction`).
  */
-const leaseShare = 7 / 8;
+const leaseSafetyFraction = 7 / 8;
 /**
  * The longest undetected clock pause, as a fraction of the minimum election timeout. A node whose clock may
  * have paused for longer must not use its lease.
  */
-export const undetectedPauseShare = 1 / 25;
+export const undetectedPauseFraction = 1 / 25;
 
 /**
  * Makes a follower's lease promise: for the returned number of milliseconds it helps no other node become
@@ -29,7 +29,7 @@ export function makeLeasePromise(state: RaftState): number | undefined {
 }
 
 /** Whether this member is bound by a promise, including one it may have made before it restarted. */
-export function isPromised(state: RaftState): boolean {
+export function isBoundByLease(state: RaftState): boolean {
   return state.now < state.promisedUntilMs;
 }
 
@@ -43,7 +43,7 @@ export function holdsLease(state: RaftState, nowMs: number): boolean {
   if (!state.leaderLease || role.name !== 'leader' || role.hasStartedTransfer) return false;
   if (!hasCommittedInTerm(state)) return false;
   const fromMs = quorumValue(configuration, (node) =>
-    node === nodeId ? Infinity : (role.progress.get(node)?.promises.fromMs ?? -Infinity),
+    node === nodeId ? Infinity : (role.progress.get(node)?.leaseAcks.fromMs ?? -Infinity),
   );
-  return nowMs < fromMs + config.electionTimeoutMsMin * leaseShare;
+  return nowMs < fromMs + config.electionTimeoutMsMin * leaseSafetyFraction;
 }

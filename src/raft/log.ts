@@ -10,7 +10,7 @@ import type { LogEntry, LogIndex, RecoveredLog, Term, TermRun } from './types.js
  * How many evicted entries may leave a gap at the front of the cache array before the array is compacted.
  * This slack makes eviction amortized O(1).
  */
-const slackMax = 1_024;
+const compactAfterSlots = 1_024;
 
 export class Log {
   /** The entry just before the first one kept. It never moves back, and base.index <= durable. */
@@ -75,7 +75,7 @@ export class Log {
   termAt(index: LogIndex): Term | undefined {
     if (index > this.last || index < this.baseIndex) return undefined;
     if (index === this.baseIndex) return this.baseTerm;
-    return this.runs[this.runOf(index)]?.term;
+    return this.runs[this.findRun(index)]?.term;
   }
 
   /** The entry at `index` if its payload is in memory. */
@@ -158,7 +158,7 @@ export class Log {
       () => `cannot compact the log through ${index}: it is durable only through ${this.durable}`,
     );
     const term = this.termAt(index) as Term;
-    const kept = index === this.last ? [] : this.runs.slice(this.runOf(index + 1));
+    const kept = index === this.last ? [] : this.runs.slice(this.findRun(index + 1));
     const first = kept[0];
     if (first !== undefined) kept[0] = { firstIndex: index + 1, term: first.term };
     this.runs = kept;
@@ -186,7 +186,7 @@ export class Log {
   lastIndexAtOrBelow(index: LogIndex, term: Term): LogIndex {
     let candidate = Math.min(index, this.last);
     if (candidate > this.baseIndex) {
-      for (let run = this.runOf(candidate); run >= 0; run--) {
+      for (let run = this.findRun(candidate); run >= 0; run--) {
         const { firstIndex, term: runTerm } = this.runs[run] as TermRun;
         if (runTerm <= term) return candidate;
         candidate = firstIndex - 1;
@@ -213,13 +213,13 @@ export class Log {
   }
 
   private compactCache(): void {
-    if (this.head <= slackMax || this.head * 2 <= this.cache.length) return;
+    if (this.head <= compactAfterSlots || this.head * 2 <= this.cache.length) return;
     this.cache = this.cache.slice(this.head);
     this.head = 0;
   }
 
   /** The position in `runs` of the run that holds `index`, which is in baseIndex+1 .. lastIndex. */
-  private runOf(index: LogIndex): number {
+  private findRun(index: LogIndex): number {
     let low = 0;
     let high = this.runs.length - 1;
     // Nearly all lookups are for the latest term.

@@ -17,7 +17,7 @@ const removedPeerGraceMs = 10_000;
  * Whether a leader may start a change: the previous one is complete, and the leader has committed an entry in
  * its term.
  */
-export function mayChange(state: RaftState): boolean {
+export function canChangeMembership(state: RaftState): boolean {
   const { configurations, configuration, commitIndex } = state;
   const isSettled = configuration.outgoingVoters === undefined && configurations.latestIndex <= commitIndex;
   return isSettled && hasCommittedInTerm(state);
@@ -31,13 +31,13 @@ export function noteAppended(state: RaftState, entries: readonly LogEntry[]): vo
     state.configurations.append(index, state.readConfiguration(payload));
     isNew = true;
   }
-  if (isNew) adoptLatest(state);
+  if (isNew) adoptLatestConfiguration(state);
 }
 
 /** Reverts the configurations at or after `firstIndex`, whose entries were truncated. */
 export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
   state.configurations.truncateSuffix(firstIndex);
-  adoptLatest(state);
+  adoptLatestConfiguration(state);
 }
 
 /**
@@ -56,7 +56,7 @@ export function dropRemovedPeer(
   leader.progress.delete(peer);
 }
 
-function adoptLatest(state: RaftState): void {
+function adoptLatestConfiguration(state: RaftState): void {
   const { latest } = state.configurations;
   if (latest === state.configuration) return;
   state.configuration = latest;

@@ -104,7 +104,7 @@ export interface HeartbeatResult extends Envelope {
  * Notifies a member that the leader lacks an entry which the member reported as committed
  * (divergence.ts).
  */
-export interface HistoryDiffers extends Envelope {
+export interface DivergenceNotice extends Envelope {
   readonly kind: 'historyDiffers';
   readonly index: LogIndex;
   /** The term of the leader's entry at `index`; 0 if its log is shorter. */
@@ -138,7 +138,7 @@ export type Message =
   | AppendEntriesResult
   | Heartbeat
   | HeartbeatResult
-  | HistoryDiffers
+  | DivergenceNotice
   | ReadIndexRequest
   | ReadIndexResult
   | TimeoutNow;

@@ -21,7 +21,7 @@ type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 export class OutputCollector {
   truncateSuffix: LogIndex | undefined;
   proposal: ProposalResult | undefined;
-  contradiction: LogDivergence | undefined;
+  divergence: LogDivergence | undefined;
   private entries: readonly LogEntry[] = empty;
   private messages: Message[] | undefined;
   private messagesAfterPersist: Message[] | undefined;
@@ -89,7 +89,7 @@ export class OutputCollector {
     if (hardState !== undefined) output.hardState = hardState;
     if (this.truncateSuffix !== undefined) output.truncateSuffix = this.truncateSuffix;
     if (this.proposal !== undefined) output.proposal = this.proposal;
-    if (this.contradiction !== undefined) output.contradiction = this.contradiction;
+    if (this.divergence !== undefined) output.divergence = this.divergence;
     this.reset();
     return output;
   }
@@ -97,7 +97,7 @@ export class OutputCollector {
   private reset(): void {
     this.truncateSuffix = undefined;
     this.proposal = undefined;
-    this.contradiction = undefined;
+    this.divergence = undefined;
     this.entries = empty;
     this.messages = undefined;
     this.messagesAfterPersist = undefined;

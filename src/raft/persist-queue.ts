@@ -26,7 +26,7 @@ export class PersistQueue {
   lastSequence = 0;
   private durable: Term;
   /** When the disk last finished a WAL write. */
-  private freeMs = -Infinity;
+  private idleSinceMs = -Infinity;
 
   /** `durableTerm`: the currentTerm that recovery found. */
   constructor(durableTerm: Term) {
@@ -53,7 +53,7 @@ export class PersistQueue {
    */
   get busySinceMs(): number {
     const oldest = this.pending[0];
-    return oldest === undefined ? Infinity : Math.max(oldest.issuedMs, this.freeMs);
+    return oldest === undefined ? Infinity : Math.max(oldest.issuedMs, this.idleSinceMs);
   }
 
   /** Queues a write that ends at `index`. Returns what the loop feeds back when it is durable. */
@@ -65,7 +65,7 @@ export class PersistQueue {
 
   /** Records that the WAL finished an internal write. */
   noteInternalWrite(nowMs: number): void {
-    this.freeMs = nowMs;
+    this.idleSinceMs = nowMs;
   }
 
   /** Caps the pending writes at `lastIndex`. Call it after a truncation, before the log grows again. */
@@ -79,7 +79,7 @@ export class PersistQueue {
    */
   complete(persisted: Persist, nowMs: number): LogIndex {
     assert(persisted.sequence <= this.lastSequence, () => `WAL write ${persisted.sequence} was never issued`);
-    if (this.isPending(persisted)) this.slowestSync.note(nowMs, nowMs - this.busySinceMs);
+    if (this.isPending(persisted)) this.slowestSync.record(nowMs, nowMs - this.busySinceMs);
     let coveredIndex = 0;
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (first.sequence > persisted.sequence) break;
@@ -94,7 +94,7 @@ export class PersistQueue {
         );
       }
       this.durable = first.term;
-      this.freeMs = nowMs;
+      this.idleSinceMs = nowMs;
       coveredIndex = first.coveredIndex;
       this.pending.shift();
     }

@@ -39,7 +39,7 @@ export class Progress {
   appliedIndex: LogIndex = 0;
   readonly roundTrip = new RoundTrip();
   /** The start of the peer's latest lease promise. */
-  readonly promises = new LeaseAcks();
+  readonly leaseAcks = new LeaseAcks();
   /** The highest heartbeat round of this leader that the peer has acknowledged. */
   acknowledgedRound = 0;
   /** The highest commit index sent to the peer. Used only to skip redundant commit notices. */

@@ -57,7 +57,7 @@ function majorityResult(voters: readonly NodeId[], votes: Votes): VoteResult {
     if (vote === true) granted++;
     else if (vote === false) rejected++;
   }
-  const majority = majorityOf(voters);
+  const majority = majoritySize(voters);
   if (granted >= majority) return 'won';
   return voters.length - rejected < majority ? 'lost' : 'pending';
 }
@@ -72,9 +72,9 @@ function majorityValue(voters: readonly NodeId[], valueOf: (node: NodeId) => num
     for (; at > 0 && (values[at - 1] as number) < value; at--) values[at] = values[at - 1] as number;
     values[at] = value;
   }
-  return values[majorityOf(voters) - 1] as number;
+  return values[majoritySize(voters) - 1] as number;
 }
 
-function majorityOf(voters: readonly NodeId[]): number {
+function majoritySize(voters: readonly NodeId[]): number {
   return Math.floor(voters.length / 2) + 1;
 }

@@ -5,7 +5,7 @@
 import { assert, assertNever } from '../base/assert.js';
 import { Prng } from '../base/prng.js';
 import { ApplyQueue } from './apply-queue.js';
-import { handOutCommitted, noteApplied, receiveEntriesToApply } from './apply.js';
+import { emitCommitted, noteApplied, receiveEntriesToApply } from './apply.js';
 import type { RaftConfig } from './config.js';
 import { Configurations } from './configurations.js';
 import {
@@ -31,7 +31,7 @@ import { advanceCommitIndex, propose, receiveEntriesToSend, sendAppends } from '
 import { canCampaign, leaderIdOf, firstElectionDeadlineMs } from './roles.js';
 import { resetPeer, snapshotEnded, truncatePrefix } from './snapshot.js';
 import type { RaftState, Role } from './state.js';
-import { notePeerApplied, resumeTakeOver, startTransfer } from './transfer.js';
+import { notePeerApplied, resumeTimeoutNow, startTransfer } from './transfer.js';
 import type { Configuration, LogEntry, LogIndex, NodeId, RecoveredState, Term } from './types.js';
 import { PersistQueue } from './persist-queue.js';
 
@@ -97,7 +97,7 @@ const consumedBytesMax = 2 * 1_048_576;
  * followers.
  */
 function consumedThrough({ apply, role }: RaftState): LogIndex {
-  let through = apply.handedOutIndex;
+  let through = apply.applyingIndex;
   if (role.name !== 'leader') return through;
   for (const { matchIndex } of role.progress.values()) through = Math.min(through, matchIndex);
   return through;
@@ -130,8 +130,8 @@ export class Raft {
       isLeaderLinkDown: false,
       verifiedIndex: 0,
       electionDeadlineMs: now,
-      grantSequence: undefined,
-      takeOverUntilMs: -Infinity,
+      voteWriteSequence: undefined,
+      timeoutNowUntilMs: -Infinity,
       waitingReads: [],
     };
     // Applied entries and the log's base are committed. The persisted commit index is a lower bound, but may
@@ -158,7 +158,7 @@ export class Raft {
       leaderLease: options.leaderLease ?? false,
       // Assume that the previous process made a lease promise just before it stopped.
       promisedUntilMs: options.leaderLease === true ? now + config.electionTimeoutMsMin : -Infinity,
-      yieldsUntilMs: undefined,
+      deferCampaignUntilMs: undefined,
       hardStateChanged: false,
       commitIndex,
       lastOutputCommitIndex: Math.min(commitIndex, recovered.hardState.commitIndex),
@@ -195,14 +195,14 @@ export class Raft {
         state.output.proposal = propose(state, input.proposals);
         break;
       case 'persisted':
-        this.persisted({ term: input.term, index: input.index, sequence: input.sequence });
+        this.onPersisted({ term: input.term, index: input.index, sequence: input.sequence });
         break;
-      case 'unitHeldUp':
+      case 'walWriteDelayed':
         state.persistQueue.noteInternalWrite(state.now);
         break;
       case 'applied':
         noteApplied(state, input.index);
-        resumeTakeOver(state);
+        resumeTimeoutNow(state);
         break;
       case 'peerApplied':
         notePeerApplied(state, input.peer, input.index);
@@ -274,14 +274,14 @@ export class Raft {
     return this.state.commitIndex;
   }
 
-  /** appliedIndex <= handedOutIndex <= commitIndex. */
+  /** appliedIndex <= applyingIndex <= commitIndex. */
   get appliedIndex(): LogIndex {
     return this.state.apply.appliedIndex;
   }
 
   /** The index of the last entry returned in `committed`. */
-  get handedOutIndex(): LogIndex {
-    return this.state.apply.handedOutIndex;
+  get applyingIndex(): LogIndex {
+    return this.state.apply.applyingIndex;
   }
 
   /** Entries through this index have been truncated. The store holds their effects. */
@@ -319,7 +319,7 @@ export class Raft {
   }
 
   /** The voter's response to the latest vote request since the last known leader. For diagnostics. */
-  voteResponseOf(peer: NodeId): VoterResponse | undefined {
+  lastVoteResponse(peer: NodeId): VoterResponse | undefined {
     return this.state.voteRejections.of(peer);
   }
 
@@ -401,7 +401,7 @@ export class Raft {
     else if (!isLate) electionTimeout(state, state.role);
   }
 
-  private persisted(persist: Persist): void {
+  private onPersisted(persist: Persist): void {
     const { state } = this;
     const coveredIndex = state.persistQueue.complete(persist, state.now);
     state.log.markDurable(coveredIndex);
@@ -448,7 +448,7 @@ export class Raft {
       openReadRound(state, state.role);
       sendAwaitedCommits(state, state.role);
     }
-    handOutCommitted(state);
+    emitCommitted(state);
     state.log.evict(state.config.entryCacheBytesMax);
     state.log.evict(consumedBytesMax, consumedThrough(state));
     return this.takeOutput();

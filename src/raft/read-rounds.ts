@@ -18,7 +18,7 @@ interface ReadBatch {
 }
 
 export class ReadRounds {
-  private joining: ReadRequest[] = [];
+  private nextRoundReads: ReadRequest[] = [];
   /**
    * Ascending by round and readIndex. Holds at most one batch per round since the last quorum contact, plus
    * one.
@@ -31,8 +31,8 @@ export class ReadRounds {
     return this.waiting;
   }
 
-  get hasJoining(): boolean {
-    return this.joining.length > 0;
+  get hasNextRoundReads(): boolean {
+    return this.nextRoundReads.length > 0;
   }
 
   /** Whether any reads wait for a round in flight. */
@@ -41,17 +41,17 @@ export class ReadRounds {
   }
 
   add(request: ReadRequest): void {
-    this.joining.push(request);
+    this.nextRoundReads.push(request);
     this.waiting++;
   }
 
   /**
    * Assigns the queued requests to the round about to be sent. They get `readIndex` once it is acknowledged.
    */
-  joinRound(round: number, readIndex: LogIndex): void {
-    if (this.joining.length === 0) return;
-    this.batches.push({ round, readIndex, requests: this.joining });
-    this.joining = [];
+  addToNextRound(round: number, readIndex: LogIndex): void {
+    if (this.nextRoundReads.length === 0) return;
+    this.batches.push({ round, readIndex, requests: this.nextRoundReads });
+    this.nextRoundReads = [];
   }
 
   /**
@@ -81,8 +81,8 @@ export class ReadRounds {
   }
 
   /** The ids of the waiting requests from `from`. */
-  requestsOf(from: NodeId): number[] {
-    const requests = [...this.batches.flatMap((batch) => batch.requests), ...this.joining];
+  requestIdsFrom(from: NodeId): number[] {
+    const requests = [...this.batches.flatMap((batch) => batch.requests), ...this.nextRoundReads];
     return requests.filter((request) => request.from === from).map((request) => request.requestId);
   }
 }

@@ -4,7 +4,7 @@
 // dissertation §6.4.
 
 import { commitThrough } from './append-entries.js';
-import { contradictsCommitted } from './divergence.js';
+import { divergesFromCommitted } from './divergence.js';
 import { holdsLease } from './lease.js';
 import type { ReadIndexRequest, ReadIndexResult } from './messages.js';
 import { sendResult } from './output.js';
@@ -58,7 +58,7 @@ export function handleReadIndexResult(state: RaftState, message: ReadIndexResult
   const { role } = state;
   if (role.name !== 'follower' || role.leaderId !== message.from) return;
   // A leader responds only after committing in its own term, so the entry at readIndex has that term.
-  if (contradictsCommitted(state, message.from, message.readIndex, message.term)) return;
+  if (divergesFromCommitted(state, message.from, message.readIndex, message.term)) return;
   const { waitingReads } = role;
   // Ignore an unknown id. It is a duplicate or belongs to an earlier process, so its index may be older than
   // the waiting reads.

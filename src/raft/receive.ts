@@ -5,7 +5,7 @@ import { assertNever } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
 import { termMax } from '../base/term-limit.js';
 import { handleAppendEntries, rejectStaleAppend } from './append-entries.js';
-import { handleHistoryDiffers } from './divergence.js';
+import { handleDivergenceNotice } from './divergence.js';
 import {
   handlePreVote,
   handlePreVoteResult,
@@ -103,7 +103,7 @@ function receiveCurrent(state: RaftState, message: Message): void {
       handleHeartbeat(state, message);
       return;
     case 'historyDiffers':
-      handleHistoryDiffers(state, message);
+      handleDivergenceNotice(state, message);
       return;
     case 'readIndexResult':
       handleReadIndexResult(state, message);

@@ -8,7 +8,7 @@ import { reportDivergence } from './divergence.js';
 import type { Proposal, ProposalResult } from './io.js';
 import type { AppendEntriesResult } from './messages.js';
 import type { Progress } from './progress.js';
-import { mayChange, noteAppended } from './membership.js';
+import { canChangeMembership, noteAppended } from './membership.js';
 import { quorumValue } from './quorum.js';
 import { requestSnapshot } from './snapshot.js';
 import type { Leader, RaftState } from './state.js';
@@ -24,14 +24,14 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): Propo
   const { role, config } = state;
   if (role.name !== 'leader') return { accepted: false, reason: 'notLeader' };
   if (role.transfer !== undefined) return { accepted: false, reason: 'transferring' };
-  if (proposals.some(({ kind }) => kind === 'configuration') && !mayChange(state)) {
-    return { accepted: false, reason: 'changing' };
+  if (proposals.some(({ kind }) => kind === 'configuration') && !canChangeMembership(state)) {
+    return { accepted: false, reason: 'changeInProgress' };
   }
   let bytes = 0;
   for (const proposal of proposals) bytes += proposal.payload.length;
   // With nothing uncommitted, one batch may exceed the limit. Otherwise a large entry could never be written.
   if (role.uncommitted.bytes > 0 && role.uncommitted.bytes + bytes > config.uncommittedBytesMax) {
-    return { accepted: false, reason: 'tooMuch' };
+    return { accepted: false, reason: 'uncommittedLimit' };
   }
   return { accepted: true, term: state.currentTerm, firstIndex: appendAsLeader(state, role, proposals) };
 }

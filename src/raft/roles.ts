@@ -21,7 +21,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
   const keepsDeadline = role.name !== 'leader' && leaderId === undefined;
   leaveRole(state);
   if (leaderId !== undefined) state.voteRejections.forget();
-  if (leaderId !== undefined) state.yieldsUntilMs = undefined;
+  if (leaderId !== undefined) state.deferCampaignUntilMs = undefined;
   if (term > state.currentTerm) {
     state.currentTerm = term;
     state.votedFor = undefined;
@@ -34,8 +34,8 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
     isLeaderLinkDown: false,
     verifiedIndex: state.commitIndex,
     electionDeadlineMs: keepsDeadline ? role.electionDeadlineMs : newElectionDeadlineMs(state),
-    grantSequence: undefined,
-    takeOverUntilMs: -Infinity,
+    voteWriteSequence: undefined,
+    timeoutNowUntilMs: -Infinity,
     waitingReads: [],
   };
   state.role = follower;
@@ -169,14 +169,14 @@ export function splitVoteDelayMs(state: RaftState): number {
 }
 
 function leaveRole(state: RaftState): void {
-  for (const requestId of readsOf(state)) state.output.failRead(requestId);
+  for (const requestId of pendingReadIds(state)) state.output.failRead(requestId);
 }
 
 /** This node's pending ReadIndex requests, which fail when it leaves its role. */
-function readsOf({ role, nodeId }: RaftState): readonly number[] {
+function pendingReadIds({ role, nodeId }: RaftState): readonly number[] {
   switch (role.name) {
     case 'leader':
-      return role.reads.requestsOf(nodeId);
+      return role.reads.requestIdsFrom(nodeId);
     case 'follower':
       return role.waitingReads;
     case 'precandidate':

@@ -2,7 +2,7 @@
 // a time, and a lost one is abandoned when a later one gets a response.
 
 /** The weight of a new measurement. */
-const weight = 0.2;
+const sampleWeight = 0.2;
 
 export class RoundTrip {
   /** `undefined` before the first response. */
@@ -25,7 +25,7 @@ export class RoundTrip {
     if (round === this.round) {
       const tookMs = nowMs - this.sentMs;
       this.smoothedMs =
-        this.smoothedMs === undefined ? tookMs : this.smoothedMs + weight * (tookMs - this.smoothedMs);
+        this.smoothedMs === undefined ? tookMs : this.smoothedMs + sampleWeight * (tookMs - this.smoothedMs);
     }
     this.round = 0;
   }

@@ -8,13 +8,13 @@ export class SlowestSync {
   private current = 0;
   private previous = 0;
   private lastMs = 0;
-  private beforeLastMs = 0;
+  private previousMs = 0;
 
   /** Records a write that took `tookMs` and became durable at `nowMs`. */
-  note(nowMs: number, tookMs: number): void {
+  record(nowMs: number, tookMs: number): void {
     this.rotate(nowMs);
     this.current = Math.max(this.current, tookMs);
-    this.beforeLastMs = this.lastMs;
+    this.previousMs = this.lastMs;
     this.lastMs = tookMs;
   }
 
@@ -24,7 +24,7 @@ export class SlowestSync {
    * disk.
    */
   get sustainedMs(): number {
-    return Math.min(this.lastMs, this.beforeLastMs);
+    return Math.min(this.lastMs, this.previousMs);
   }
 
   /** The slowest write of the last 5 to 10 s; 0 if there was none. */

@@ -58,7 +58,7 @@ export interface RaftState {
    * The time until which this member lets others campaign first because it has an apply backlog. It is
    * cleared when the member learns of a leader.
    */
-  yieldsUntilMs: number | undefined;
+  deferCampaignUntilMs: number | undefined;
   /** Whether currentTerm or votedFor changed in this step. */
   hardStateChanged: boolean;
   /** "index of highest log entry known to be committed (…increases monotonically)". At most lastIndex. */
@@ -90,12 +90,12 @@ export interface Follower {
   /** The time at which this follower starts a pre-vote. */
   electionDeadlineMs: number;
   /** The WAL write that holds a granted vote; `undefined` if there is none or it is durable. */
-  grantSequence: number | undefined;
+  voteWriteSequence: number | undefined;
   /**
    * The time at which the last TimeoutNow request expires. Until then, this member campaigns as soon as its
    * state machine reaches the commit index.
    */
-  takeOverUntilMs: number;
+  timeoutNowUntilMs: number;
   /** This node's pending ReadIndex requests, in the order sent. At most `readsMax`. */
   readonly waitingReads: number[];
 }
@@ -127,7 +127,7 @@ export interface Leader {
   /** One entry for each other voter and learner, and for each recently removed peer. */
   readonly progress: Map<NodeId, Progress>;
   /** The removed peers in `progress`, which may not know of their removal yet. */
-  readonly removed: Map<NodeId, Removed>;
+  readonly removed: Map<NodeId, RemovedPeer>;
   /** The last heartbeat round that was sent; grows by one with each broadcast of this leader. */
   round: number;
   /** When the next periodic heartbeat and step-down check are due. */
@@ -145,7 +145,7 @@ export interface Leader {
   hasStartedTransfer: boolean;
 }
 
-export interface Removed {
+export interface RemovedPeer {
   /** The log index of the configuration that removed the peer. */
   readonly index: LogIndex;
   readonly sinceMs: number;

@@ -63,14 +63,14 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
   const { role } = state;
   if (role.name !== 'follower' || (role.leaderId !== undefined && role.leaderId !== message.from)) return;
   // The leader repeats the request with each heartbeat, for as long as it wants the transfer.
-  role.takeOverUntilMs = state.now + state.config.heartbeatIntervalMs;
-  resumeTakeOver(state);
+  role.timeoutNowUntilMs = state.now + state.config.heartbeatIntervalMs;
+  resumeTimeoutNow(state);
 }
 
 /** Campaigns if a recent TimeoutNow asks for it and everything committed is applied. */
-export function resumeTakeOver(state: RaftState): void {
+export function resumeTimeoutNow(state: RaftState): void {
   const { role } = state;
-  if (role.name !== 'follower' || state.now >= role.takeOverUntilMs) return;
+  if (role.name !== 'follower' || state.now >= role.timeoutNowUntilMs) return;
   if (state.apply.appliedIndex < state.commitIndex) return;
   // If a WAL write is pending, the next TimeoutNow retries one heartbeat later.
   if (!canCampaign(state) || !isDiskIdle(state)) return;

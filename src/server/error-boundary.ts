@@ -6,61 +6,61 @@ import type { Disk, DiskFile, Done, NetworkHandler, NodeTimers } from '../base/e
 import type { OpenStore, Stores } from '../kv/store.js';
 
 /** Runs `run` unless the node has stopped, and stops the node if it throws. */
-export type Contain = (run: () => void) => void;
+export type ErrorBoundary = (run: () => void) => void;
 
-export function containTimers(timers: NodeTimers, contain: Contain): NodeTimers {
+export function guardTimers(timers: NodeTimers, runGuarded: ErrorBoundary): NodeTimers {
   return {
-    set: (delayMs, callback) => timers.set(delayMs, () => contain(callback)),
+    set: (delayMs, callback) => timers.set(delayMs, () => runGuarded(callback)),
     clear: (handle) => timers.clear(handle),
-    defer: (callback) => timers.defer(() => contain(callback)),
-    atTickEnd: (callback) => timers.atTickEnd(() => contain(callback)),
+    defer: (callback) => timers.defer(() => runGuarded(callback)),
+    atTickEnd: (callback) => timers.atTickEnd(() => runGuarded(callback)),
   };
 }
 
-export function containNetwork(handler: NetworkHandler, contain: Contain): NetworkHandler {
+export function guardNetwork(handler: NetworkHandler, runGuarded: ErrorBoundary): NetworkHandler {
   return {
-    onPeerDialed: contained(contain, (link, peer) => handler.onPeerDialed(link, peer)),
-    onPeerUnreachable: contained(contain, (peer) => handler.onPeerUnreachable(peer)),
-    onPeerAccepted: contained(contain, (link) => handler.onPeerAccepted(link)),
-    onClientAccepted: contained(contain, (link) => handler.onClientAccepted(link)),
-    onClientDrained: contained(contain, (link) => handler.onClientDrained(link)),
-    onMessage: contained(contain, (link, message) => handler.onMessage(link, message)),
-    onClosed: contained(contain, (link) => handler.onClosed(link)),
+    onPeerDialed: guarded(runGuarded, (link, peer) => handler.onPeerDialed(link, peer)),
+    onPeerUnreachable: guarded(runGuarded, (peer) => handler.onPeerUnreachable(peer)),
+    onPeerAccepted: guarded(runGuarded, (link) => handler.onPeerAccepted(link)),
+    onClientAccepted: guarded(runGuarded, (link) => handler.onClientAccepted(link)),
+    onClientDrained: guarded(runGuarded, (link) => handler.onClientDrained(link)),
+    onMessage: guarded(runGuarded, (link, message) => handler.onMessage(link, message)),
+    onClosed: guarded(runGuarded, (link) => handler.onClosed(link)),
   };
 }
 
-export function containStores(stores: Stores, contain: Contain): Stores {
+export function guardStores(stores: Stores, runGuarded: ErrorBoundary): Stores {
   return {
     open: (name, done) => {
       stores.open(name, (error, store) => {
-        contain(() => done(error, store === undefined ? undefined : containStore(store, contain)));
+        runGuarded(() => done(error, store === undefined ? undefined : guardStore(store, runGuarded)));
       });
     },
-    list: (done) => stores.list(contained(contain, done)),
-    remove: (name, done) => stores.remove(name, contained(contain, done)),
+    list: (done) => stores.list(guarded(runGuarded, done)),
+    remove: (name, done) => stores.remove(name, guarded(runGuarded, done)),
   };
 }
 
-function containStore(store: OpenStore, contain: Contain): OpenStore {
+function guardStore(store: OpenStore, runGuarded: ErrorBoundary): OpenStore {
   return {
     getSync: (key) => store.getSync(key),
-    fetchRange: (range, done) => store.fetchRange(range, contained(contain, done)),
-    fetchMany: (keys, done) => store.fetchMany(keys, contained(contain, done)),
+    fetchRange: (range, done) => store.fetchRange(range, guarded(runGuarded, done)),
+    fetchMany: (keys, done) => store.fetchMany(keys, guarded(runGuarded, done)),
     writeBatch: (operations, done, isAwaited) =>
-      store.writeBatch(operations, contained(contain, done), isAwaited),
+      store.writeBatch(operations, guarded(runGuarded, done), isAwaited),
     needsRebuild: store.needsRebuild === true,
     reclaimSpace: (freeBytes) => store.reclaimSpace?.(freeBytes),
     bytesOnDisk: () => store.bytesOnDisk(),
-    close: (done) => store.close(contained(contain, done)),
+    close: (done) => store.close(guarded(runGuarded, done)),
   };
 }
 
-export function containDisk(disk: Disk, contain: Contain): Disk {
+export function guardDisk(disk: Disk, runGuarded: ErrorBoundary): Disk {
   return {
-    openSync: (path, options) => containFile(disk.openSync(path, options), contain),
+    openSync: (path, options) => guardFile(disk.openSync(path, options), runGuarded),
     createZeroed: (path, bytes, done) => {
       disk.createZeroed(path, bytes, (error, file) => {
-        contain(() => done(error, file === undefined ? undefined : containFile(file, contain)));
+        runGuarded(() => done(error, file === undefined ? undefined : guardFile(file, runGuarded)));
       });
     },
     existsSync: (path) => disk.existsSync(path),
@@ -69,28 +69,28 @@ export function containDisk(disk: Disk, contain: Contain): Disk {
     renameSync: (from, to) => disk.renameSync(from, to),
     removeSync: (path, options) => disk.removeSync(path, options),
     syncDirectorySync: (directory) => disk.syncDirectorySync(directory),
-    syncDirectory: (directory, done) => disk.syncDirectory(directory, contained(contain, done)),
-    freeBytes: (done) => disk.freeBytes(contained(contain, done)),
+    syncDirectory: (directory, done) => disk.syncDirectory(directory, guarded(runGuarded, done)),
+    freeBytes: (done) => disk.freeBytes(guarded(runGuarded, done)),
   };
 }
 
-function containFile(file: DiskFile, contain: Contain): DiskFile {
+function guardFile(file: DiskFile, runGuarded: ErrorBoundary): DiskFile {
   return {
     path: file.path,
     sizeSync: () => file.sizeSync(),
     readSync: (offset, length) => file.readSync(offset, length),
-    read: (offset, length, done) => file.read(offset, length, contained(contain, done)),
-    write: (offset, parts, done: Done) => file.write(offset, parts, contained(contain, done)),
+    read: (offset, length, done) => file.read(offset, length, guarded(runGuarded, done)),
+    write: (offset, parts, done: Done) => file.write(offset, parts, guarded(runGuarded, done)),
     writeSync: (offset, bytes) => file.writeSync(offset, bytes),
-    sync: (done: Done) => file.sync(contained(contain, done)),
+    sync: (done: Done) => file.sync(guarded(runGuarded, done)),
     syncSync: () => file.syncSync(),
     closeSync: () => file.closeSync(),
   };
 }
 
-function contained<A extends unknown[]>(
-  contain: Contain,
+function guarded<A extends unknown[]>(
+  runGuarded: ErrorBoundary,
   done: (...values: A) => void,
 ): (...values: A) => void {
-  return (...values) => contain(() => done(...values));
+  return (...values) => runGuarded(() => done(...values));
 }

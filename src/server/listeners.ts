@@ -3,14 +3,14 @@
 // status and metrics then report.
 
 import type { Report } from '../base/env.js';
-import { startupEarlyMs } from '../certificates/credentials.js';
+import { startupClockSkewMs } from '../certificates/credentials.js';
 import type { HttpRoutes } from '../transport/http.js';
 import { HealthListener } from '../transport/health.js';
 import { defaultTransportLimits, type TransportLimits } from '../transport/limits.js';
 import type { TlsPolicy } from '../transport/tls-policy.js';
 import { WebSocketNetwork } from '../transport/websocket-network.js';
 import { splitAddress } from './config/address.js';
-import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from './config/tls.js';
+import { loadDenied, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from './config/tls.js';
 import type { NodeEvent } from './events.js';
 import { checkExposure, isLoopback, listenWhenResolvable } from './listen-address.js';
 import { CertificateReloader } from './tls/cert-reloader.js';
@@ -23,7 +23,7 @@ export interface ListenerOptions {
   /** The host:port of a separate health check listener, if any. */
   readonly health: string | undefined;
   /** A second host:port for the main endpoint, if any. */
-  readonly alsoListen?: string | undefined;
+  readonly extraListenAddress?: string | undefined;
   readonly tls: TlsConfig | undefined;
   readonly passphrase: string | undefined;
   readonly isInsecure: boolean;
@@ -34,7 +34,7 @@ export interface ListenerParts {
   readonly report: Report<NodeEvent>;
   readonly routes: () => HttpRoutes;
   /** Whether access control is on. */
-  readonly isGuarded?: () => boolean;
+  readonly isAccessEnabled?: () => boolean;
 }
 
 /** A TLS policy, and the version of its files taken before they were read. */
@@ -52,7 +52,7 @@ export class Listeners {
   private readonly options: ListenerOptions;
   private readonly parts: ListenerParts;
   /** The non-loopback listen address, if there is one and clients need no certificate to connect to it. */
-  private readonly openAddress: string | undefined;
+  private readonly exposedAddress: string | undefined;
   private health: HealthListener | undefined;
 
   /** `loaded` is the result of `loadTls` for these options. */
@@ -61,8 +61,8 @@ export class Listeners {
     const { limits, report, routes } = parts;
     this.options = options;
     this.parts = parts;
-    const exposed = [listen, options.alsoListen ?? listen].find((address) => !isLoopback(address));
-    this.openAddress = tls?.clients === 'required' ? undefined : exposed;
+    const exposed = [listen, options.extraListenAddress ?? listen].find((address) => !isLoopback(address));
+    this.exposedAddress = tls?.clients === 'required' ? undefined : exposed;
     this.network = new WebSocketNetwork({
       ...splitAddress(listen),
       report,
@@ -77,34 +77,34 @@ export class Listeners {
       report,
       load: () => readTlsPolicy(options, tls),
       loadDenied: () => loadDenied(tls, options.nodeId),
-      version: () => versionOf(tls, options.nodeId),
-      use: (renewed: TlsPolicy) => this.network.renew(renewed),
+      version: () => tlsFilesVersion(tls, options.nodeId),
+      applyPolicy: (renewed: TlsPolicy) => this.network.applyTlsPolicy(renewed),
     };
     this.certificates = new CertificateReloader(parameters, loaded.policy, loaded.version);
   }
 
   /** The address is not loopback, and neither certificates nor access control authenticate clients. */
-  get isOpen(): boolean {
-    return this.openAddress !== undefined && this.parts.isGuarded?.() !== true;
+  get isExposed(): boolean {
+    return this.exposedAddress !== undefined && this.parts.isAccessEnabled?.() !== true;
   }
 
   /** Warnings for the status; empty if there are none. */
-  get trouble(): string {
-    const own = this.certificates?.trouble ?? '';
-    if (own !== '' || !this.isOpen) return own;
-    return `client authentication is off: anyone who can reach ${this.openAddress} has full access`;
+  get warnings(): string {
+    const own = this.certificates?.warnings ?? '';
+    if (own !== '' || !this.isExposed) return own;
+    return `client authentication is off: anyone who can reach ${this.exposedAddress} has full access`;
   }
 
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */
   async listen(): Promise<void> {
-    const { listen, alsoListen, health } = this.options;
+    const { listen, extraListenAddress, health } = this.options;
     const { report, limits, routes } = this.parts;
     await listenWhenResolvable(() => this.network.listen(), listen, report);
-    if (alsoListen !== undefined) {
-      const { host, port } = splitAddress(alsoListen);
-      await listenWhenResolvable(() => this.network.listenAlso(host, port), alsoListen, report);
+    if (extraListenAddress !== undefined) {
+      const { host, port } = splitAddress(extraListenAddress);
+      await listenWhenResolvable(() => this.network.addListenAddress(host, port), extraListenAddress, report);
     }
-    if (this.openAddress !== undefined) report({ kind: 'listensInTheOpen', listen: this.openAddress });
+    if (this.exposedAddress !== undefined) report({ kind: 'listensInTheOpen', listen: this.exposedAddress });
     if (health === undefined) return;
     const all = routes();
     const pages = Object.fromEntries(healthPaths.map((path) => [path, all[path] ?? {}]));
@@ -130,10 +130,10 @@ export class Listeners {
 export function loadTls(options: ListenerOptions): LoadedTls | undefined {
   const { nodeId, listen, tls, isInsecure } = options;
   checkExposure(listen, tls !== undefined, isInsecure);
-  if (options.alsoListen !== undefined) checkExposure(options.alsoListen, tls !== undefined, isInsecure);
+  if (options.extraListenAddress !== undefined) checkExposure(options.extraListenAddress, tls !== undefined, isInsecure);
   if (tls === undefined) return undefined;
-  const version = versionOf(tls, nodeId);
-  return { policy: readTlsPolicy(options, tls, startupEarlyMs), version };
+  const version = tlsFilesVersion(tls, nodeId);
+  return { policy: readTlsPolicy(options, tls, startupClockSkewMs), version };
 }
 
 function readTlsPolicy({ nodeId, passphrase }: ListenerOptions, tls: TlsConfig, earlyMs = 0): TlsPolicy {

@@ -1,7 +1,7 @@
 // Read-only access to a local node's data directory for CLI commands. The node may be running.
 
 import { KvorumError } from '../base/errors.js';
-import { refuseLegacyDirectory } from '../legacy/directory.js';
+import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
 import { checkNoMember } from './backup/restore-node.js';
@@ -12,13 +12,13 @@ import { makeToken, tokenTtl } from './members/token.js';
 
 /** Calls `readLocalMember` on the directory at this path. */
 export function localMemberAt(dataDirectory: string): LocalMember | undefined {
-  refuseLegacyDirectory(dataDirectory);
+  rejectLegacyDirectory(dataDirectory);
   return readLocalMember(new NodeDisk(dataDirectory));
 }
 
 /** Calls `checkNoMember` on the directory at this path. */
 export function checkNoMemberAt(dataDirectory: string): void {
-  refuseLegacyDirectory(dataDirectory);
+  rejectLegacyDirectory(dataDirectory);
   checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));
 }
 

@@ -22,12 +22,12 @@ import type { UserSlots } from './access/user-limits.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { ServerEnv } from './events.js';
 import { errorResponse, type Caller, type Principal } from './api/caller.js';
-import { Clients, type ClientLinks } from './api/client-connections.js';
-import { Dispatcher, type RequestFrame } from './api/dispatcher.js';
+import { ClientConnections, type ClientLinks } from './api/client-connections.js';
+import { RequestDispatcher, type RequestFrame } from './api/dispatcher.js';
 import { InProcessLinks, type InProcessClient, type InProcessLink } from './api/in-process-links.js';
 import { LocalCallers } from './api/local-callers.js';
 import type { StreamTopics } from './api/streams.js';
-import { containDisk, containNetwork, containStores, containTimers } from './error-boundary.js';
+import { guardDisk, guardNetwork, guardStores, guardTimers } from './error-boundary.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
@@ -40,7 +40,7 @@ import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { Services, type ServicesOptions } from './services.js';
-import { snapshotStatsOf, type SnapshotStats } from './snapshots/stats.js';
+import { collectSnapshotStats, type SnapshotStats } from './snapshots/stats.js';
 
 export interface NodeOptions extends ServicesOptions {
   readonly env: ServerEnv;
@@ -56,7 +56,7 @@ export interface NodeOptions extends ServicesOptions {
   /** Stream topics in addition to the built-in ones. */
   readonly topics?: StreamTopics;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
-  readonly trouble?: () => string;
+  readonly warnings?: () => string;
   /** The formats that this build supports. */
   readonly software: Software;
   readonly version: string;
@@ -100,12 +100,12 @@ export class ServerNode {
   private readonly env: ServerEnv;
   private readonly peers: Peers;
   private readonly dialing: Dialing;
-  private readonly dispatcher: Dispatcher;
-  private readonly clients: Clients;
+  private readonly dispatcher: RequestDispatcher;
+  private readonly clients: ClientConnections;
   /**
    * The connections of the client engines that the gateway (the HTTP and etcd APIs) runs inside this process.
    */
-  private readonly inProcessClients: Clients;
+  private readonly inProcessClients: ClientConnections;
   private readonly inProcessLinks: InProcessLinks;
   private readonly relay: Relay;
   private readonly localCallers: LocalCallers;
@@ -118,13 +118,13 @@ export class ServerNode {
 
   constructor(options: NodeOptions) {
     this.options = options;
-    const contain = (run: () => void): void => this.contain(run);
+    const runGuarded = (run: () => void): void => this.runGuarded(run);
     const { env, nodeId, view, config } = options;
     this.events = options.events ?? new EventCounts();
     this.env = {
       ...env,
-      timers: containTimers(env.timers, contain),
-      disk: containDisk(env.disk, contain),
+      timers: guardTimers(env.timers, runGuarded),
+      disk: guardDisk(env.disk, runGuarded),
       report: (event) => {
         this.events.count(event);
         env.report(event);
@@ -132,7 +132,7 @@ export class ServerNode {
     };
     const { network, report, timers } = this.env;
     const wake = (): void => this.wake();
-    this.dispatcher = new Dispatcher({
+    this.dispatcher = new RequestDispatcher({
       topics: options.topics ?? {},
       services: () => this.services,
       clock: env.clock,
@@ -144,22 +144,22 @@ export class ServerNode {
     });
     const marker = new AccessMarker(this.env.disk);
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
-    this.access = new AccessService(gate, marker, contain, env.clock);
+    this.access = new AccessService(gate, marker, runGuarded, env.clock);
     this.clients = this.createClients(network, wake, this.access.connections);
-    this.inProcessLinks = new InProcessLinks(env.timers, contain, () => this.inProcessClients);
+    this.inProcessLinks = new InProcessLinks(env.timers, runGuarded, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, wake);
     this.localCallers = new LocalCallers({
       dispatcher: this.dispatcher,
       isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false,
       drained: () => this.services?.api.reads.drained(),
-      contain,
+      runGuarded,
     });
     this.peers = this.createPeers(wake);
     this.relay = this.createRelay(wake);
     this.dialing = new Dialing(network, timers, view, this.peers);
     this.lifecycle = new Lifecycle({
       env: this.env,
-      stores: containStores(options.stores, contain),
+      stores: guardStores(options.stores, runGuarded),
       nodeId,
       name: options.name,
       view,
@@ -167,7 +167,7 @@ export class ServerNode {
       software: options.software,
       version: options.version,
       pid: options.pid,
-      trouble: options.trouble ?? ((): string => ''),
+      warnings: options.warnings ?? ((): string => ''),
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) => (this.services = new Services(replica, options, marker)),
@@ -175,9 +175,9 @@ export class ServerNode {
       fail: (error) => this.fail(error),
       wake,
       membersChanged: () => this.membersChanged(),
-      contain,
+      runGuarded,
     });
-    this.handler = containNetwork(this.createHandler(), contain);
+    this.handler = guardNetwork(this.createHandler(), runGuarded);
   }
 
   /**
@@ -271,7 +271,7 @@ export class ServerNode {
   }
 
   get snapshotStats(): SnapshotStats {
-    return snapshotStatsOf(this.lifecycle.running);
+    return collectSnapshotStats(this.lifecycle.running);
   }
 
   private get replica(): Replica | undefined {
@@ -297,13 +297,13 @@ export class ServerNode {
   }
 
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
-  get versionObstacle(): string | undefined {
-    return this.relay.versionObstacle;
+  get versionMismatch(): string | undefined {
+    return this.relay.versionMismatch;
   }
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
   abort(error: Error): void {
-    this.contain(() => this.dispatcher.streams.serveReaders());
+    this.runGuarded(() => this.dispatcher.streams.serveReaders());
     this.fail(error);
   }
 
@@ -418,7 +418,7 @@ export class ServerNode {
       : 'this node is starting and cannot serve requests yet';
   }
 
-  private allClients(): Pick<Clients, 'notifyLeader' | 'resendHello' | 'closeAll'> {
+  private allClients(): Pick<ClientConnections, 'notifyLeader' | 'resendHello' | 'closeAll'> {
     return {
       notifyLeader: (notice) => {
         this.clients.notifyLeader(notice);
@@ -451,11 +451,11 @@ export class ServerNode {
     });
   }
 
-  private createClients(network: ClientLinks, wake: () => void, connections?: UserSlots): Clients {
+  private createClients(network: ClientLinks, wake: () => void, connections?: UserSlots): ClientConnections {
     const { report, timers } = this.env;
     const { limits } = this.options.config;
     const { dispatcher } = this;
-    return new Clients({
+    return new ClientConnections({
       network,
       report,
       timers,
@@ -486,12 +486,12 @@ export class ServerNode {
       checkHello: (hello) => this.lifecycle.checkHello(hello),
       checkPeer: (peer) => this.lifecycle.checkPeer(peer),
       authenticated: (peer, hasLost) => this.lifecycle.peerAuthenticated(peer, hasLost),
-      empty: (hello) => this.lifecycle.peerEmpty(hello),
-      emptyGone: (peer) => this.lifecycle.peerEmptyGone(peer),
-      rejected: (refusal) => this.lifecycle.rejected(refusal),
+      empty: (hello) => this.lifecycle.onEmptyPeer(hello),
+      emptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
+      rejected: (rejection) => this.lifecycle.rejected(rejection),
       removed: () => this.fail(removedError(this.options.nodeId)),
-      formation: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
-      formationFrame: (peer, instanceId, echoes) =>
+      bootstrapReceived: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
+      bootstrapFrameFor: (peer, instanceId, echoes) =>
         this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
       currentTerm: () => this.raft?.currentTerm ?? 0,
       up: (peer) => this.replica?.peerUp(peer),
@@ -555,7 +555,7 @@ export class ServerNode {
     this.dispatcher.streams.flush();
   }
 
-  private contain(run: () => void): void {
+  private runGuarded(run: () => void): void {
     if (this.phase === 'stopped') return;
     try {
       run();

@@ -5,14 +5,14 @@ import { resolve as resolvePath } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Disk, Entropy, Report, Timers } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { thisSoftware } from '../kv/format-level.js';
-import { refuseLegacyDirectory } from '../legacy/directory.js';
+import { currentSoftware } from '../kv/format-level.js';
+import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { lockDataDirectory, type DirectoryLock } from '../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../storage/data-dir/permissions.js';
 import { LevelStores } from '../storage/leveldb/stores.js';
 import { Descriptors, spareDescriptors } from '../storage/disk/descriptors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
-import { withSyncNotes } from '../storage/disk/sync-notes.js';
+import { withSyncTracking } from '../storage/disk/sync-notes.js';
 import type { TransportLimits } from '../transport/limits.js';
 import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';
@@ -21,16 +21,16 @@ import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { createBurstHasher } from './access/low-priority-hasher.js';
 import { addressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
-import { backupScheduleOf, type BackupConfig } from './config/backup.js';
+import { resolveBackupSchedule, type BackupConfig } from './config/backup.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
-import { etcdListenOf } from './config/etcd.js';
+import { etcdListenAddress } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { nodeBackupScheduler } from './backup/node-scheduler.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
-import { containTimers } from './error-boundary.js';
+import { guardTimers } from './error-boundary.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './observability/event-counts.js';
 import { ClusterView } from './cluster/cluster-view.js';
@@ -164,21 +164,21 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
   // Check this first, because taking the lock writes to the directory.
-  refuseLegacyDirectory(options.dataDirectory);
+  rejectLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   // Reject invalid settings before anything is opened.
-  backupScheduleOf(options.backup, cluster.backup);
-  const listen = listenOf(options, address);
+  resolveBackupSchedule(options.backup, cluster.backup);
+  const listen = resolveListenAddress(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
-  const alsoListen = etcdListenOf(cluster.etcd, listen);
-  const reached = { nodeId, listen, alsoListen, health, tls: cluster.tls, passphrase, isInsecure };
+  const extraListenAddress = etcdListenAddress(cluster.etcd, listen);
+  const reached = { nodeId, listen, extraListenAddress, health, tls: cluster.tls, passphrase, isInsecure };
   const tls = loadTls(reached);
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
   let audit: AuditLog | undefined;
   try {
-    const plan = planOf(options.cluster, log.report);
+    const plan = allocateDescriptors(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
-    audit = auditLogOf(options);
+    audit = openAuditLog(options);
     return await startInDirectory(options, { address, reached, tls, mount }, plan, { log, audit });
   } catch (error) {
     await audit?.stop();
@@ -188,7 +188,7 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
 }
 
 /** Opens the audit log, unless it is off. Throws `CONFIG` if the audit file cannot be opened. */
-function auditLogOf({
+function openAuditLog({
   audit,
   cluster,
   logLevel,
@@ -202,23 +202,23 @@ function auditLogOf({
   return new AuditLog({ ...systemEnv, level: level ?? 'denied', nodeId, output });
 }
 
-interface Logs {
+interface NodeLogs {
   readonly log: NodeLog;
   readonly audit: AuditLog | undefined;
 }
 
 /** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
-function planOf({ members, node }: ClusterConfig, report: Report<NodeEvent>): DescriptorPlan {
+function allocateDescriptors({ members, node }: ClusterConfig, report: Report<NodeEvent>): DescriptorPlan {
   const openFiles = openFilesOfProcess();
   const plan = planDescriptors({
     openFiles,
     otherMembers: members.length - 1,
     clientsMax: node.limits.clientsMax,
   });
-  const { clientsMax, strangersMax, reserved } = plan;
+  const { clientsMax, unauthenticatedMax, reserved } = plan;
   const { limit, source: limitFrom } = openFiles;
   const isWhole = clientsMax === node.limits.clientsMax;
-  report({ kind: 'descriptorsPlanned', clientsMax, isWhole, strangersMax, reserved, limit, limitFrom });
+  report({ kind: 'descriptorsPlanned', clientsMax, isWhole, strangersMax: unauthenticatedMax, reserved, limit, limitFrom });
   return plan;
 }
 
@@ -235,22 +235,22 @@ async function startInDirectory(
   options: ResolvedOptions,
   { address, reached, tls, mount }: Endpoint,
   plan: DescriptorPlan,
-  logs: Logs,
+  logs: NodeLogs,
 ): Promise<RunningServer> {
   const { log, audit } = logs;
   const { nodeId, dataDirectory } = options;
   const { members, node: config } = options.cluster;
   const events = new EventCounts();
-  const report = countedReport(events, log);
+  const report = countAndLog(events, log);
   let shed = (): void => undefined;
   const directory = await openDataDir(dataDirectory, plan, report, () => shed());
-  const memberId = await memberIdIn(directory, options, address, report);
+  const memberId = await prepareMember(directory, options, address, report);
   const limits = transportLimits(plan, config);
-  const isGuarded = (): boolean => node.access.isEnabled === true;
-  const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes, isGuarded });
+  const isAccessEnabled = (): boolean => node.access.isEnabled === true;
+  const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes, isAccessEnabled });
   const { network } = listeners;
   const { listen } = reached;
-  shed = () => network.shed();
+  shed = () => network.freeDescriptors();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
   const scrubber = nodeScrubber(() => node, dataDirectory, config, report);
@@ -259,10 +259,10 @@ async function startInDirectory(
     events,
     clusterName: options.cluster.name,
     certifiedCluster: options.cluster.tls?.cluster,
-    trouble: () => [listeners.trouble, backups?.stats.failure].filter(Boolean).join('; '),
+    warnings: () => [listeners.warnings, backups?.stats.failure].filter(Boolean).join('; '),
     observeAccess: audit?.observe,
     hashPassword: createBurstHasher(report),
-    software: thisSoftware,
+    software: currentSoftware,
     nodeId: memberId,
     name: nodeId,
     view: new ClusterView(memberId, members, nodeId),
@@ -274,9 +274,9 @@ async function startInDirectory(
     onStopped: (error) => resolveStopped(error),
   });
   const backups = nodeBackupScheduler(node, options, report);
-  const metrics = metricsOf(node, listeners, logs, { scrubber, backups }, config);
+  const metrics = createMetrics(node, listeners, logs, { scrubber, backups }, config);
   const routes = createRoutes(node, metrics);
-  const leases = anonymousLeasesOf(reached, directory, node, report);
+  const leases = createAnonymousLeases(reached, directory, node, report);
   const env = { ...systemEnv, timers: serviceTimers(node) };
   const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
@@ -293,7 +293,7 @@ async function startInDirectory(
     listen,
     stopped,
     stop: () => stopNode(node, stopped),
-    ...statsOf(node),
+    ...statsAccessors(node),
     reload: (read) => {
       listeners.certificates?.read();
       const cluster = reload({ ...options, listen }, node, read, report);
@@ -307,7 +307,7 @@ async function startInDirectory(
  * process. Unlike the node's own timers they still fire after it has stopped, while the services close.
  */
 function serviceTimers(node: ServerNode): Timers {
-  return containTimers(systemTimers, (run) => {
+  return guardTimers(systemTimers, (run) => {
     try {
       run();
     } catch (error) {
@@ -316,7 +316,7 @@ function serviceTimers(node: ServerNode): Timers {
   });
 }
 
-function statsOf(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes'> {
+function statsAccessors(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes'> {
   return {
     status: () => node.status(),
     snapshotBytes: () => node.snapshotStats.bytesReceived,
@@ -329,11 +329,11 @@ async function stopNode(node: ServerNode, stopped: Promise<unknown>): Promise<vo
 }
 
 function wrappedDisk(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {
-  return wrapDisk(chaosFolder === undefined ? disk : withSyncNotes(disk, chaosFolder));
+  return wrapDisk(chaosFolder === undefined ? disk : withSyncTracking(disk, chaosFolder));
 }
 
 /** Counts and logs events from outside the `ServerNode`, which counts its own. */
-function countedReport(events: EventCounts, log: NodeLog): Report<NodeEvent> {
+function countAndLog(events: EventCounts, log: NodeLog): Report<NodeEvent> {
   return (event) => {
     events.count(event);
     log.report(event);
@@ -351,10 +351,10 @@ async function abortStart(
   throw error;
 }
 
-function metricsOf(
+function createMetrics(
   node: ServerNode,
   listeners: Listeners,
-  { log, audit }: Logs,
+  { log, audit }: NodeLogs,
   jobs: Pick<MetricSource, 'scrubber' | 'backups'>,
   { raft }: NodeConfig,
 ): Metrics {
@@ -371,20 +371,20 @@ function metricsOf(
   });
 }
 
-function anonymousLeasesOf(
+function createAnonymousLeases(
   { tls }: ListenerOptions,
   { disk }: DataDir,
   node: ServerNode,
   report: Report<NodeEvent>,
 ): AnonymousLeases {
-  const areLetIn = tls?.clients !== 'required';
+  const allowsAnonymous = tls?.clients !== 'required';
   return new AnonymousLeases({
     timers: serviceTimers(node),
     entropy: systemEntropy,
     report,
     disk,
     node,
-    areLetIn,
+    allowsAnonymous,
   });
 }
 
@@ -392,7 +392,7 @@ function anonymousLeasesOf(
 async function afterClose(
   error: Error | undefined,
   close: () => Promise<Error | undefined>,
-  { log, audit }: Logs,
+  { log, audit }: NodeLogs,
 ): Promise<Error | undefined> {
   const closeError = await close();
   await audit?.stop();
@@ -418,10 +418,10 @@ async function closeAll(
 }
 
 function transportLimits(plan: DescriptorPlan, { limits }: NodeConfig): Partial<TransportLimits> {
-  const { clientsMax, membersMax, strangersMax } = plan;
+  const { clientsMax, membersMax, unauthenticatedMax } = plan;
   const addressClientsMax = Math.max(1, Math.floor((clientsMax * limits.addressClientsPercent) / 100));
   const { bufferedBytesMax } = limits;
-  return { clientsMax, addressClientsMax, membersMax, strangersMax, bufferedBytesMax };
+  return { clientsMax, addressClientsMax, membersMax, unauthenticatedMax, bufferedBytesMax };
 }
 
 interface DataDir {
@@ -435,9 +435,9 @@ async function openDataDir(
   dataDirectory: string,
   plan: DescriptorPlan,
   report: Report<NodeEvent>,
-  shed: () => void,
+  freeDescriptors: () => void,
 ): Promise<DataDir> {
-  const descriptors = new Descriptors({ report, spares: spareDescriptors, shed });
+  const descriptors = new Descriptors({ report, spares: spareDescriptors, freeDescriptors });
   try {
     const lock = await lockDataDirectory(dataDirectory, descriptors);
     const disk = new NodeDisk(dataDirectory, undefined, descriptors);
@@ -453,7 +453,7 @@ async function openDataDir(
  * Restores or joins if requested, and returns the member id of the data directory. Closes the directory on
  * failure.
  */
-async function memberIdIn(
+async function prepareMember(
   directory: DataDir,
   { nodeId: name, join, restore: backup, acceptDataLoss, cluster }: ServerOptions,
   address: string,
@@ -476,7 +476,7 @@ async function memberIdIn(
     }
     checkNoUnfinishedRestore(disk);
     if (join !== undefined && readLocalMember(disk) === undefined) {
-      const own = { address, formatLevelMax: thisSoftware.formatLevelMax };
+      const own = { address, formatLevelMax: currentSoftware.formatLevelMax };
       await joinCluster({ disk, entropy: systemEntropy, name }, own, join);
     }
     return readLocalMember(disk)?.nodeId ?? name;
@@ -511,7 +511,7 @@ function findMember({ nodeId, cluster }: ServerOptions): Member {
   throw new KvorumError('CONFIG', `node ${nodeId} is not in the cluster file, which lists ${known}`);
 }
 
-function listenOf({ listen, nodeId, cluster }: ResolvedOptions, address: string): string {
+function resolveListenAddress({ listen, nodeId, cluster }: ResolvedOptions, address: string): string {
   const fault = listen === undefined ? undefined : addressProblem(listen);
   if (fault !== undefined) throw new KvorumError('CONFIG', `listen ${fault}, not ${JSON.stringify(listen)}`);
   return listen ?? cluster.listenOf.get(nodeId) ?? address;

@@ -17,7 +17,7 @@ import type { Proposals } from './api/proposals.js';
 import { RequestService } from './api/request-service.js';
 import type { Requests } from './api/requests.js';
 import { MemberChanges } from './members/member-changes.js';
-import { healthOf } from './observability/health.js';
+import { computeHealth } from './observability/health.js';
 import { randomUint32 } from '../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
 import { WatchHub } from './watch/hub.js';
@@ -40,7 +40,7 @@ export class Services implements ReplicaServices {
   readonly access: AccessGate;
   readonly api: RequestService;
   readonly requests: Requests;
-  readonly ownEntries: Proposals;
+  readonly proposedEntries: Proposals;
   readonly watches: WatchHub;
   readonly backups: Backups;
   readonly members: MemberChanges;
@@ -62,16 +62,16 @@ export class Services implements ReplicaServices {
       health: () => this.health,
     });
     this.requests = this.api.requests;
-    this.ownEntries = this.api.proposals;
+    this.proposedEntries = this.api.proposals;
     this.watches = createWatches(replica);
     this.backups = new Backups(replica.context, replica.readBarrier, replica.writer, clusterName);
   }
 
   get health(): NodeHealth {
-    return healthOf(
+    return computeHealth(
       this.replica.context,
       this.replica.freeSpace,
-      this.requests.refusedWrites,
+      this.requests.rejectedWrites,
       this.replica.quota,
     );
   }
@@ -92,7 +92,7 @@ export class Services implements ReplicaServices {
     this.watches.applied();
   }
 
-  coreAdvanced(): void {
+  raftAdvanced(): void {
     this.members.applied();
   }
 

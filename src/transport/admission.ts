@@ -9,7 +9,7 @@ import type { Origin } from '../base/env.js';
 export type SlotKind = 'client' | 'member';
 
 export interface AdmissionLimits {
-  readonly strangersMax: number;
+  readonly unauthenticatedMax: number;
   readonly clientsMax: number;
   /** The client limit for each non-loopback address. */
   readonly addressClientsMax: number;
@@ -22,7 +22,7 @@ export type NoSlotReason = 'full' | 'address';
 
 interface Slot {
   readonly origin: Origin;
-  kind: 'stranger' | SlotKind;
+  kind: 'unauthenticated' | SlotKind;
 }
 
 export class Admission<Connection> {
@@ -53,8 +53,8 @@ export class Admission<Connection> {
   }
 
   /** Adds a new connection as unauthenticated. Returns the connection evicted for it, if any. */
-  arrive(connection: Connection, origin: Origin): Connection | undefined {
-    const slot: Slot = { origin, kind: 'stranger' };
+  accept(connection: Connection, origin: Origin): Connection | undefined {
+    const slot: Slot = { origin, kind: 'unauthenticated' };
     this.slots.set(connection, slot);
     return this.addUnauthenticated(connection, slot);
   }
@@ -90,18 +90,18 @@ export class Admission<Connection> {
 
   /**
    * Frees the slot of a closing connection, which counts as unauthenticated until the close completes. Like
-   * `arrive`, returns the evicted connection.
+   * `accept`, returns the evicted connection.
    */
   release(connection: Connection): Connection | undefined {
     const slot = this.slots.get(connection);
-    if (slot === undefined || slot.kind === 'stranger') return undefined;
+    if (slot === undefined || slot.kind === 'unauthenticated') return undefined;
     this.freeSlot(connection, slot);
-    slot.kind = 'stranger';
+    slot.kind = 'unauthenticated';
     return this.addUnauthenticated(connection, slot);
   }
 
   /** Removes a closed connection. */
-  leave(connection: Connection): void {
+  remove(connection: Connection): void {
     const slot = this.slots.get(connection);
     if (slot === undefined) return;
     this.slots.delete(connection);
@@ -113,7 +113,7 @@ export class Admission<Connection> {
     const most = Math.max(0, ...this.unauthenticatedByAddress.values());
     for (const [connection, { origin }] of this.unauthenticated) {
       if (this.unauthenticatedByAddress.get(origin.address) !== most) continue;
-      this.leave(connection);
+      this.remove(connection);
       return connection;
     }
     return undefined;
@@ -122,7 +122,7 @@ export class Admission<Connection> {
   private addUnauthenticated(connection: Connection, slot: Slot): Connection | undefined {
     this.unauthenticated.set(connection, slot);
     add(this.unauthenticatedByAddress, slot.origin.address, 1);
-    return this.unauthenticated.size > this.limits.strangersMax ? this.evict() : undefined;
+    return this.unauthenticated.size > this.limits.unauthenticatedMax ? this.evict() : undefined;
   }
 
   private removeUnauthenticated(connection: Connection, { origin }: Slot): void {
@@ -130,7 +130,7 @@ export class Admission<Connection> {
   }
 
   private freeSlot(connection: Connection, slot: Slot): void {
-    if (slot.kind === 'stranger') {
+    if (slot.kind === 'unauthenticated') {
       this.removeUnauthenticated(connection, slot);
       return;
     }
@@ -149,13 +149,13 @@ function add(counts: Map<string, number>, name: string, change: number): void {
  * The origin of a remote address. IPv6 addresses are grouped by their /64 prefix, because one host usually
  * controls all of it.
  */
-export function originOf(remoteAddress: string | undefined): Origin {
+export function toOrigin(remoteAddress: string | undefined): Origin {
   const address = (remoteAddress ?? '').replace(/^::ffff:(?=\d+\.)/, '');
   if (!address.includes(':')) return { address, isLocal: address.startsWith('127.') };
-  return { address: networkOf(address), isLocal: address === '::1' };
+  return { address: ipv6Network(address), isLocal: address === '::1' };
 }
 
-function networkOf(address: string): string {
+function ipv6Network(address: string): string {
   const [head = '', tail] = address.replace(/%.*$/, '').split('::');
   const before = head === '' ? [] : head.split(':');
   const after = tail === undefined || tail === '' ? [] : tail.split(':');

@@ -93,7 +93,7 @@ export class ApiExchange implements ApiRequest {
   body(bytesMax: number): Promise<Uint8Array> {
     if (!this.hasBody) return Promise.resolve(noBytes);
     if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(tooLarge(bytesMax));
-    if (this.request.destroyed) return Promise.reject(disconnected());
+    if (this.request.destroyed) return Promise.reject(disconnectedError());
     if (this.headers['expect'] !== undefined && this.request.httpVersion === '1.1')
       this.response.writeContinue();
     return new Promise((resolve, reject) => this.readBody(bytesMax, resolve, reject));
@@ -124,7 +124,7 @@ export class ApiExchange implements ApiRequest {
       response.writeHead(status, [...fields, 'content-length', String(byteLength(body))]);
       return this.pump([body]);
     }
-    const payload = isList(body) ? Buffer.concat(body) : sendable(body);
+    const payload = isList(body) ? Buffer.concat(body) : toWritable(body);
     if (status !== 204 && status !== 304) fields.push('content-length', String(Buffer.byteLength(payload)));
     response.writeHead(status, fields);
     if (isUnread) this.endAfterBody(payload);
@@ -157,7 +157,7 @@ export class ApiExchange implements ApiRequest {
     // Parts are copied into one buffer, because a list of one-byte chunks would take a hundred times their size.
     const onData = (part: Buffer): void => {
       if (bytes + part.length > bytesMax) return fail(tooLarge(bytesMax));
-      buffer = buffer === undefined ? part : appended(buffer, bytes, part, bytesMax);
+      buffer = buffer === undefined ? part : appendPart(buffer, bytes, part, bytesMax);
       bytes += part.length;
       this.bodyBytes = buffer.length;
     };
@@ -166,7 +166,7 @@ export class ApiExchange implements ApiRequest {
       resolve(buffer?.length === bytes ? buffer : (buffer ?? Buffer.alloc(0)).subarray(0, bytes));
     };
     request.on('data', onData).on('end', onEnd);
-    request.on('error', () => fail(disconnected()));
+    request.on('error', () => fail(disconnectedError()));
   }
 
   private end(payload?: string | Uint8Array): void {
@@ -189,7 +189,7 @@ export class ApiExchange implements ApiRequest {
     const { socket } = this.request;
     for await (const part of stream) {
       if (!socket.destroyed) this.write(part);
-      while (this.isBacklogged) await this.drained();
+      while (this.isBacklogged) await this.waitForDrain();
       if (socket.destroyed) return;
     }
     if (this.isAborted) this.response.once('finish', () => socket.destroySoon());
@@ -204,7 +204,7 @@ export class ApiExchange implements ApiRequest {
 
   private write(part: ApiContent): void {
     const { request, response } = this;
-    if (!isList(part)) return void response.write(sendable(part));
+    if (!isList(part)) return void response.write(toWritable(part));
     const bytes = byteLength(part);
     // An empty chunk would end the response.
     if (bytes === 0) return;
@@ -223,7 +223,7 @@ export class ApiExchange implements ApiRequest {
   }
 
   /** Resolves when the connection has made progress, or has closed. */
-  private drained(): Promise<void> {
+  private waitForDrain(): Promise<void> {
     const { response } = this;
     const { socket } = this.request;
     socket.setTimeout(this.limits.apiStallTimeoutMs);
@@ -249,12 +249,12 @@ function byteLength(parts: readonly Uint8Array[]): number {
   return parts.reduce((sum, { length }) => sum + length, 0);
 }
 
-function sendable(part: string | Uint8Array): string | Uint8Array {
+function toWritable(part: string | Uint8Array): string | Uint8Array {
   return typeof part === 'string' && part.length > textLengthMax ? Buffer.from(part) : part;
 }
 
 /** Appends `part` to the first `used` bytes of `buffer`, which is replaced by a larger one if it is full. */
-function appended(buffer: Buffer, used: number, part: Buffer, bytesMax: number): Buffer {
+function appendPart(buffer: Buffer, used: number, part: Buffer, bytesMax: number): Buffer {
   let target = buffer;
   if (used + part.length > buffer.length) {
     target = Buffer.allocUnsafe(Math.min(2 * (used + part.length), bytesMax));
@@ -274,6 +274,6 @@ function tooSlow(timeoutMs: number): KvorumError {
   return new KvorumError('TIMEOUT', message, { details: { timeoutMs, part: 'body' } });
 }
 
-function disconnected(): KvorumError {
+function disconnectedError(): KvorumError {
   return new KvorumError('ABORTED', 'the caller disconnected before the request body was complete');
 }

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import type { Identity, Origin, Report } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
-import { originOf } from './admission.js';
+import { toOrigin } from './admission.js';
 import { ApiExchange, type ApiCaller } from './api-exchange.js';
 import type { BufferHolder, SharedPart } from './buffer-budget.js';
 import type { TransportEvent } from './events.js';
@@ -40,7 +40,7 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   constructor(socket: Socket, options: ApiMountsOptions) {
     this.isSecure = options.isSecure;
     this.identity = options.identityOf(socket);
-    this.remote = originOf(socket.remoteAddress);
+    this.remote = toOrigin(socket.remoteAddress);
     this.socket = socket;
     this.options = options;
   }
@@ -97,7 +97,7 @@ export class ApiMounts {
     return this.options.identityOf(socket);
   }
 
-  handlerOf(path: string): ApiHandler | undefined {
+  findHandler(path: string): ApiHandler | undefined {
     for (const { prefix, handler } of this.mounts) {
       if (path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === '/'))
         return handler;
@@ -112,7 +112,7 @@ export class ApiMounts {
     response: ServerResponse,
     path: string,
   ): Promise<void> {
-    const connection = this.connectionOf(request.socket);
+    const connection = this.connectionFor(request.socket);
     const exchange = new ApiExchange(request, response, path, connection, this.options.limits);
     connection.exchange = exchange;
     try {
@@ -141,7 +141,7 @@ export class ApiMounts {
     for (const { exchange } of this.open.values()) exchange?.abort();
   }
 
-  private connectionOf(socket: Socket): ApiConnection {
+  private connectionFor(socket: Socket): ApiConnection {
     const known = this.open.get(socket);
     if (known !== undefined) return known;
     const connection = new ApiConnection(socket, this.options);

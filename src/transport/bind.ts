@@ -26,11 +26,11 @@ export function listenOn(server: Server, { host, port, report }: Binding): Promi
 }
 
 function cannotListen(host: string, port: number, error: NodeJS.ErrnoException): KvorumError {
-  const message = `cannot listen on ${host}:${port}: ${reasonOf(error)}`;
+  const message = `cannot listen on ${host}:${port}: ${describeBindError(error)}`;
   return new KvorumError('CONFIG', message, { cause: error, details: { host, port, errno: error.code } });
 }
 
-function reasonOf(error: NodeJS.ErrnoException): string {
+function describeBindError(error: NodeJS.ErrnoException): string {
   switch (error.code) {
     case 'EADDRINUSE':
       return 'the address is in use; stop the process that uses it or give the node another port';

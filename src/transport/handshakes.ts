@@ -8,7 +8,7 @@
 // handshakes would be wasted.
 
 import type { Socket } from 'node:net';
-import { originOf } from './admission.js';
+import { toOrigin } from './admission.js';
 
 export interface HandshakeQueueOptions {
   readonly begin: (socket: Socket) => void;
@@ -24,7 +24,7 @@ const pauseMs = 3;
  * event-loop tick. With a handshake in every tick, a flood would wait in the kernel's FIFO accept queue until
  * every client had timed out.
  */
-const arrivalsMsMax = 20;
+const pauseExtensionMsMax = 20;
 /**
  * A handshake that takes longer than this is waiting for the remote side. Waiting costs no CPU time, so the
  * handshake stops counting as running.
@@ -35,14 +35,14 @@ export class HandshakeQueue {
   private readonly options: HandshakeQueueOptions;
   /** The two wait queues, split by whether a member was connected from the same address on arrival. */
   private readonly members = new Set<Socket>();
-  private readonly others = new Set<Socket>();
+  private readonly nonMembers = new Set<Socket>();
   /** The address of each connection with an unfinished handshake. A stalled one counts until it closes. */
   private readonly unfinished = new Map<Socket, string>();
   private readonly unfinishedByAddress = new Map<string, number>();
   private readonly running = new Set<Socket>();
   private isPausing = false;
-  private hasArrived = false;
-  private wasMemberLast = false;
+  private hasNewConnection = false;
+  private servedMemberLast = false;
 
   constructor(options: HandshakeQueueOptions) {
     this.options = options;
@@ -50,15 +50,15 @@ export class HandshakeQueue {
 
   /** Notes that a connection was accepted, so more may be in the accept queue. */
   accepted(): void {
-    this.hasArrived = true;
+    this.hasNewConnection = true;
   }
 
   /** Queues a connection for its handshake. The caller must call `end` when it closes. */
-  arrive(socket: Socket): void {
-    const { address } = originOf(socket.remoteAddress);
+  accept(socket: Socket): void {
+    const { address } = toOrigin(socket.remoteAddress);
     this.unfinished.set(socket, address);
-    this.unfinishedByAddress.set(address, this.countOf(socket) + 1);
-    const waiting = this.options.isFromMember(socket) ? this.members : this.others;
+    this.unfinishedByAddress.set(address, this.unfinishedFromAddress(socket) + 1);
+    const waiting = this.options.isFromMember(socket) ? this.members : this.nonMembers;
     waiting.add(socket);
     this.schedule();
   }
@@ -66,7 +66,7 @@ export class HandshakeQueue {
   /** Removes a connection whose handshake has finished or that has closed. */
   end(socket: Socket): void {
     this.forget(socket);
-    const count = this.countOf(socket) - 1;
+    const count = this.unfinishedFromAddress(socket) - 1;
     const address = this.unfinished.get(socket);
     if (address !== undefined) {
       if (count > 0) this.unfinishedByAddress.set(address, count);
@@ -77,7 +77,7 @@ export class HandshakeQueue {
   }
 
   /** The unfinished handshakes from the socket's address, including its own. */
-  private countOf(socket: Socket): number {
+  private unfinishedFromAddress(socket: Socket): number {
     return this.unfinishedByAddress.get(this.unfinished.get(socket) ?? '') ?? 0;
   }
 
@@ -89,18 +89,18 @@ export class HandshakeQueue {
     if (this.isPausing) return;
     const next = this.running.size < this.options.runningMax ? this.next() : undefined;
     if (next === undefined) return;
-    this.wasMemberLast = this.members.has(next);
+    this.servedMemberLast = this.members.has(next);
     this.forget(next);
     this.running.add(next);
     setTimeout(() => this.releaseSlot(next), busyMsMax);
     this.isPausing = true;
-    setTimeout(() => this.endPause(performance.now() + arrivalsMsMax), pauseMs);
+    setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), pauseMs);
     this.options.begin(next);
   }
 
   private endPause(latestMs: number): void {
-    if (this.hasArrived && performance.now() < latestMs) {
-      this.hasArrived = false;
+    if (this.hasNewConnection && performance.now() < latestMs) {
+      this.hasNewConnection = false;
       setImmediate(() => this.endPause(latestMs));
       return;
     }
@@ -110,11 +110,11 @@ export class HandshakeQueue {
 
   private next(): Socket | undefined {
     const [member] = this.members;
-    if (member !== undefined && !this.wasMemberLast) return member;
+    if (member !== undefined && !this.servedMemberLast) return member;
     let next: Socket | undefined;
     let fewest = Infinity;
-    for (const socket of this.others) {
-      const count = this.countOf(socket);
+    for (const socket of this.nonMembers) {
+      const count = this.unfinishedFromAddress(socket);
       if (count > fewest) continue;
       fewest = count;
       next = socket;
@@ -124,6 +124,6 @@ export class HandshakeQueue {
 
   private forget(socket: Socket): void {
     this.members.delete(socket);
-    this.others.delete(socket);
+    this.nonMembers.delete(socket);
   }
 }

@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream';
 import type { Identity, Origin, Report } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
 import { codeHeader } from '../base/http.js';
-import { originOf } from './admission.js';
+import { toOrigin } from './admission.js';
 import type { ApiMounts } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 
@@ -62,9 +62,9 @@ const shownLengthMax = 100;
 export class HttpDispatcher {
   private readonly options: HttpOptions;
   /** The latest response of each connection. */
-  private readonly latest = new WeakMap<Socket, ServerResponse>();
+  private readonly latestResponses = new WeakMap<Socket, ServerResponse>();
   /** Connections that pipelined. They close after the pending response, and further requests are ignored. */
-  private readonly ending = new WeakSet<Socket>();
+  private readonly closingSockets = new WeakSet<Socket>();
 
   constructor(options: HttpOptions) {
     this.options = options;
@@ -72,20 +72,20 @@ export class HttpDispatcher {
 
   take(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
-    if (this.ending.has(socket)) return;
-    const earlier = this.latest.get(socket);
+    if (this.closingSockets.has(socket)) return;
+    const earlier = this.latestResponses.get(socket);
     if (earlier !== undefined && !isSent(earlier)) {
       // Stop reading, because every queued request would cost memory.
       socket.pause();
-      this.ending.add(socket);
+      this.closingSockets.add(socket);
       earlier.shouldKeepAlive = false;
       earlier.once('finish', () => socket.destroySoon());
       return;
     }
-    this.latest.set(socket, response);
+    this.latestResponses.set(socket, response);
     const { apis } = this.options;
     const path = pathOf(request);
-    const handler = apis?.handlerOf(path);
+    const handler = apis?.findHandler(path);
     if (handler === undefined) void serveRequest(this.options, request, response);
     else void apis?.serve(handler, request, response, path);
   }
@@ -111,15 +111,15 @@ async function serveRequest(
     respond(response, found, headers);
   };
   try {
-    const { handler, method } = routeOf(options.routes, path, request.method ?? '');
+    const { handler, method } = findRoute(options.routes, path, request.method ?? '');
     // Without a listener for `checkContinue`, Node has sent this already.
     if (options.apis !== undefined && request.headers.expect !== undefined) response.writeContinue();
-    const body = await bodyOf(request, options);
+    const body = await readBody(request, options);
     // The client aborted the request, so there is no response.
     if (body === undefined) return;
     const query = (request.url ?? '').slice(path.length + 1);
     const { headers, socket } = request;
-    const [identity, remote] = [options.apis?.identityOf(socket), originOf(socket.remoteAddress)];
+    const [identity, remote] = [options.apis?.identityOf(socket), toOrigin(socket.remoteAddress)];
     reply(await handler({ method, path, query, headers, body, identity, remote }));
   } catch (error) {
     if (error instanceof HttpRejection) {
@@ -177,7 +177,7 @@ interface Route {
   readonly handler: HttpHandler;
 }
 
-function routeOf(routes: HttpRoutes, path: string, method: string): Route {
+function findRoute(routes: HttpRoutes, path: string, method: string): Route {
   const methods = routes[path];
   if (methods === undefined) {
     const paths = Object.keys(routes).join(', ');
@@ -195,7 +195,7 @@ function routeOf(routes: HttpRoutes, path: string, method: string): Route {
 }
 
 /** Reads the whole body; `undefined` if the client aborts. */
-function bodyOf(request: IncomingMessage, options: HttpOptions): Promise<Uint8Array | undefined> {
+function readBody(request: IncomingMessage, options: HttpOptions): Promise<Uint8Array | undefined> {
   const { bodyBytesMax: bytesMax, timeoutMs } = options;
   const tooLarge = (): HttpRejection =>
     new HttpRejection(413, `the body is over the limit of ${bytesMax} bytes; send less`);

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { Identity, Origin } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
-import { originOf } from './admission.js';
+import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedPart } from './buffer-budget.js';
 import { Http2Output, type OutputScheduler } from './http2-output.js';
 
@@ -49,7 +49,7 @@ export class Http2Connection implements BufferHolder {
     this.socket = socket;
     this.output = new Http2Output(socket, outputScheduler);
     this.identity = identity;
-    this.remote = originOf(socket.remoteAddress);
+    this.remote = toOrigin(socket.remoteAddress);
     this.admit = admit;
     const drop = (): void => this.drop();
     const wake = (): void => inputScheduler.wake(this);

@@ -11,7 +11,7 @@ export interface TransportLimits {
    * Unauthenticated and closing connections, and HTTP connections that no API has admitted. Above this limit
    * the longest-idle one is evicted.
    */
-  readonly strangersMax: number;
+  readonly unauthenticatedMax: number;
   /** Unsent bytes per link. A message that would exceed the limit is dropped. */
   readonly peerBufferedBytesMax: number;
   readonly clientBufferedBytesMax: number;
@@ -65,7 +65,7 @@ export const defaultTransportLimits: TransportLimits = {
   clientsMax: 10_000,
   addressClientsMax: 2_500,
   membersMax: 256,
-  strangersMax: 1_024,
+  unauthenticatedMax: 1_024,
   peerBufferedBytesMax: 16 * 1_048_576,
   clientBufferedBytesMax: 16 * 1_048_576,
   bufferedBytesMax: 256 * 1_048_576,

@@ -61,7 +61,7 @@ export class Link {
   /** Once true, nothing is sent and no event is passed on. Never becomes false again. */
   private ended = false;
   /** `bytesRead` at the last liveness check, and the number of consecutive checks without input. */
-  private seenBytes = 0;
+  private lastBytesRead = 0;
   private silentChecks = 0;
   /** `bytesWritten` at the last liveness check that saw input. */
   private sentBytes = 0;
@@ -160,8 +160,8 @@ export class Link {
     // A paused link reads nothing, so its silence means nothing.
     if (this.ended || this.waitingBytes > 0) return;
     const received = this.socket.bytesRead;
-    if (received !== this.seenBytes) {
-      this.seenBytes = received;
+    if (received !== this.lastBytesRead) {
+      this.lastBytesRead = received;
       this.silentChecks = 0;
       const { bytesWritten } = this.socket;
       if (bytesWritten === this.sentBytes && this.webSocket.readyState === this.webSocket.OPEN) {

@@ -15,11 +15,11 @@ import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
 import type { Identity, Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { bearerTokenOf } from '../base/http.js';
+import { parseBearerToken } from '../base/http.js';
 import { wireLimits } from '../wire/limits.js';
-import { connectionHeader, connectionHeaderOf } from '../wire/masking.js';
+import { connectionHeader, connectionHeaderValue } from '../wire/masking.js';
 import type { TransportEvent } from './events.js';
-import { Admission, originOf, type NoSlotReason, type SlotKind } from './admission.js';
+import { Admission, toOrigin, type NoSlotReason, type SlotKind } from './admission.js';
 import { ApiMounts } from './api-mounts.js';
 import { HttpDispatcher, pathOf, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
@@ -96,7 +96,7 @@ export class Listener {
         security,
         limits,
         report,
-        isFromMember: (socket) => this.admission.hasMemberAt(originOf(socket.remoteAddress)),
+        isFromMember: (socket) => this.admission.hasMemberAt(toOrigin(socket.remoteAddress)),
         onHandshake: (socket) => this.admission.touch(socket),
         onVerified: (socket, serve) => this.protocols.route(socket, serve),
       });
@@ -104,7 +104,7 @@ export class Listener {
     this.server = this.secure?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
     this.apis = new ApiMounts({ limits, report, isSecure: security !== undefined, identityOf, admit });
-    this.server.on('connection', (socket: Socket) => this.arrive(socket));
+    this.server.on('connection', (socket: Socket) => this.accept(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
       noServer: true,
@@ -115,7 +115,7 @@ export class Listener {
     };
     this.upgrades = new WebSocketServer(upgradeOptions);
     this.upgrades.on('headers', (headers, { socket }) => {
-      const connection = connectionHeaderOf(socket);
+      const connection = connectionHeaderValue(socket);
       if (connection !== undefined) headers.push(`${connectionHeader}: ${connection}`);
     });
     this.server.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
@@ -138,7 +138,7 @@ export class Listener {
   }
 
   /** Accepts connections at another address too, under the same rules and limits. Rejects like `listen`. */
-  async listenAlso(host: string, port: number): Promise<{ port: number }> {
+  async addListenAddress(host: string, port: number): Promise<{ port: number }> {
     const options = { allowHalfOpen: this.secure === undefined, noDelay: true };
     const server = createTcpServer(options, (socket) => this.server.emit('connection', socket));
     const bound = await listenOn(server, { host, port, report: this.options.report });
@@ -154,7 +154,7 @@ export class Listener {
     let reason = this.admission.admit(this.tcpSocketOf(socket), kind);
     const idle = reason === 'full' ? this.apis.evictIdle() : undefined;
     if (idle !== undefined) {
-      this.admission.leave(this.tcpSocketOf(idle));
+      this.admission.remove(this.tcpSocketOf(idle));
       reason = this.admission.admit(this.tcpSocketOf(socket), kind);
     }
     return reason === undefined ? undefined : clientLimitError(reason, this.options.limits, socket);
@@ -166,7 +166,7 @@ export class Listener {
   }
 
   /** Closes a few of the longest-idle unauthenticated connections to free file descriptors. */
-  shed(): void {
+  freeDescriptors(): void {
     for (let count = 0; count < evictionBatch; count++) this.admission.evict()?.destroy();
   }
 
@@ -192,8 +192,8 @@ export class Listener {
   }
 
   /** Call this after the TLS policy in `security` has changed. */
-  renew(): void {
-    this.secure?.renew();
+  applyTlsPolicy(): void {
+    this.secure?.applyTlsPolicy();
   }
 
   private createPlainServer(options: ServerOptions): Server {
@@ -217,14 +217,14 @@ export class Listener {
         403,
         'web pages may not connect to a node (the request has an Origin header)',
       );
-    const kind = kindOf(pathOf(request));
+    const kind = slotKindForPath(pathOf(request));
     if (kind === undefined) return rejectConnection(duplex, 404, 'connect to /client or /raft');
     const verified = this.secure?.verifiedPeerOf(duplex);
-    if (this.secure !== undefined && verified?.as !== kind) {
+    if (this.secure !== undefined && verified?.kind !== kind) {
       return rejectConnection(
         duplex,
         403,
-        `this path is only for a ${kind} connection, but the TLS handshake identified ${verified === undefined ? 'no role' : `a ${verified.as}`}`,
+        `this path is only for a ${kind} connection, but the TLS handshake identified ${verified === undefined ? 'no role' : `a ${verified.kind}`}`,
       );
     }
     this.upgrades.handleUpgrade(request, duplex, head, (webSocket) => {
@@ -233,18 +233,18 @@ export class Listener {
         webSocket,
         socket,
         identity: verified?.identity,
-        token: bearerTokenOf(request.headers),
+        token: parseBearerToken(request.headers),
       });
     });
   }
 
-  private arrive(socket: Socket): void {
-    socket.once('close', () => this.admission.leave(socket));
-    this.admission.arrive(socket, originOf(socket.remoteAddress))?.destroy();
+  private accept(socket: Socket): void {
+    socket.once('close', () => this.admission.remove(socket));
+    this.admission.accept(socket, toOrigin(socket.remoteAddress))?.destroy();
   }
 }
 
-function kindOf(path: string): SlotKind | undefined {
+function slotKindForPath(path: string): SlotKind | undefined {
   if (path === '/raft') return 'member';
   return path === '/client' ? 'client' : undefined;
 }
@@ -259,7 +259,7 @@ function clientLimitError(
   const message =
     reason === 'full'
       ? `the node is at its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`
-      : `${originOf(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
+      : `${toOrigin(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
   const details = { clientsMax, addressClientsMax, isFull: reason === 'full' };
   return new KvorumError('OVERLOADED', message, { details });
 }

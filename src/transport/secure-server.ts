@@ -50,7 +50,7 @@ export class SecureServer {
   /** The underlying TCP socket and the verified identity of each TLS socket. */
   private readonly verifiedSockets = new WeakMap<
     object,
-    { readonly below: Socket; readonly proven: VerifiedPeer }
+    { readonly tcpSocket: Socket; readonly peer: VerifiedPeer }
   >();
   /** All open, verified sockets, whether HTTP or WebSocket. */
   private readonly openSockets = new Set<TLSSocket>();
@@ -68,21 +68,21 @@ export class SecureServer {
     };
     const serve = detachListener(this.server, 'secureConnection');
     this.handshakes = new HandshakeQueue({ begin, runningMax: limits.handshakesMax, isFromMember });
-    this.server.on('connection', (socket: Socket) => this.arrive(socket));
-    this.server.on('secureConnection', (socket) => this.secured(socket, serve));
+    this.server.on('connection', (socket: Socket) => this.accept(socket));
+    this.server.on('secureConnection', (socket) => this.onSecureConnection(socket, serve));
   }
 
   /** The TCP socket under a TLS socket. Any other socket is returned unchanged. */
   tcpSocket(socket: Socket): Socket {
-    return this.verifiedSockets.get(socket)?.below ?? socket;
+    return this.verifiedSockets.get(socket)?.tcpSocket ?? socket;
   }
 
   verifiedPeerOf(socket: object): VerifiedPeer | undefined {
-    return this.verifiedSockets.get(socket)?.proven;
+    return this.verifiedSockets.get(socket)?.peer;
   }
 
   /** Applies a changed TLS policy, and closes the connections that are no longer trusted. */
-  renew(): void {
+  applyTlsPolicy(): void {
     const { security, limits } = this.options;
     this.server.setSecureContext(security.serverOptions(limits.httpTimeoutMs));
     this.closeUntrusted([...this.openSockets], 0, 0);
@@ -99,8 +99,8 @@ export class SecureServer {
     else if (sum > 0) report({ kind: 'trustLost', closed: sum });
   }
 
-  private arrive(socket: Socket): void {
-    const name = nameOf(socket);
+  private accept(socket: Socket): void {
+    const name = connectionKey(socket);
     this.accepted.set(name, socket);
     this.handshakes.accepted();
     socket.on('error', () => socket.destroy());
@@ -116,22 +116,22 @@ export class SecureServer {
       if (bytes[0] !== handshakeByte)
         return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
       this.firstBytes.set(socket, bytes);
-      this.handshakes.arrive(socket.once('end', destroyOnEnd));
+      this.handshakes.accept(socket.once('end', destroyOnEnd));
     });
   }
 
-  private secured(socket: TLSSocket, serve: (socket: Socket) => void): void {
-    const tcpSocket = this.accepted.get(nameOf(socket));
+  private onSecureConnection(socket: TLSSocket, serve: (socket: Socket) => void): void {
+    const tcpSocket = this.accepted.get(connectionKey(socket));
     if (tcpSocket === undefined) {
       // The TCP socket was closed during the handshake.
       socket.destroy();
       return;
     }
-    this.accepted.delete(nameOf(socket));
+    this.accepted.delete(connectionKey(socket));
     this.handshakes.end(tcpSocket);
     try {
       const verified = this.options.security.verifyInbound(socket);
-      this.verifiedSockets.set(socket, { below: tcpSocket, proven: verified });
+      this.verifiedSockets.set(socket, { tcpSocket, peer: verified });
     } catch (error) {
       const { message, code } = error as KvorumError;
       this.options.report({
@@ -175,6 +175,6 @@ export function detachListener(server: NetServer, event: string): (socket: Socke
  * A unique key for an open connection. It includes the local address, because one remote port can connect to
  * several of them.
  */
-function nameOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+function connectionKey({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

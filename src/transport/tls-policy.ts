@@ -8,9 +8,9 @@ import { connect, createSecureContext, type SecureContext, type TLSSocket } from
 import type { Identity, NodeId } from '../base/env.js';
 import { buildPeerChain, type Chain } from '../certificates/chain.js';
 import type { Credentials } from '../certificates/credentials.js';
-import { isNameOf, uriOf } from '../certificates/identity.js';
+import { matchesMemberId, identityUri } from '../certificates/identity.js';
 import {
-  chainFaultOf,
+  describeChainError,
   verifyCertificate,
   certificateRejection,
   type IdentityRules,
@@ -27,7 +27,7 @@ export interface TlsPolicy {
 
 /** The role and identity that a TLS handshake established. */
 export interface VerifiedPeer {
-  readonly as: SlotKind;
+  readonly kind: SlotKind;
   /** `undefined` for a client without a certificate. */
   readonly identity: Identity | undefined;
 }
@@ -59,7 +59,7 @@ export class TlsAuthenticator {
 
   serverOptions(handshakeTimeoutMs: number): ServerOptions {
     return {
-      ...this.policy.credentials.forTls(),
+      ...this.policy.credentials.toTlsMaterial(),
       // `verifyInbound` verifies the certificate instead, so that a rejected client can be given the reason.
       requestCert: true,
       rejectUnauthorized: false,
@@ -76,26 +76,26 @@ export class TlsAuthenticator {
    * Verifies an inbound connection. Throws `IDENTITY` or `DENIED`, in which case nothing may be read from it.
    */
   verifyInbound(socket: TLSSocket): VerifiedPeer {
-    const as = socket.alpnProtocol === protocols.member ? 'member' : 'client';
+    const kind = socket.alpnProtocol === protocols.member ? 'member' : 'client';
     const leaf = this.certificateOf(socket);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     if (leaf === undefined) {
-      if (as === 'client' && this.policy.clients === 'none') return { as, identity: undefined };
+      if (kind === 'client' && this.policy.clients === 'none') return { kind, identity: undefined };
       throw certificateRejection(
         leaf,
-        `a ${as === 'member' ? 'node' : 'client'} of this cluster must present a certificate`,
+        `a ${kind === 'member' ? 'node' : 'client'} of this cluster must present a certificate`,
       );
     }
     const identity = this.verifyClientCertificate(socket, leaf);
-    if (as === 'member') checkMember(socket, leaf, identity);
+    if (kind === 'member') checkMember(socket, leaf, identity);
     else if (identity.kind !== 'user')
       throw certificateRejection(leaf, 'clients must present a user certificate');
-    return { as, identity };
+    return { kind, identity };
   }
 
   /** Connects to a member. Nothing is sent before its certificate is verified. */
   connect(peerId: NodeId, host: string, port: number): TLSSocket {
-    this.dialing ??= createSecureContext({ ...this.policy.credentials.forTls(), minVersion: memberVersion });
+    this.dialing ??= createSecureContext({ ...this.policy.credentials.toTlsMaterial(), minVersion: memberVersion });
     const socket: TLSSocket = connect({
       host,
       port,
@@ -125,10 +125,10 @@ export class TlsAuthenticator {
     const leaf = this.certificateOf(socket);
     if (leaf === undefined) throw certificateRejection(leaf, `node ${peerId} must present a certificate`);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
-    const identity = verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf));
+    const identity = verifyCertificate(leaf, this.policy.rules, this.verifyChain(leaf));
     checkMember(socket, leaf, identity);
-    if (isNameOf(identity.name, peerId)) return identity;
-    throw certificateRejection(leaf, `it identifies ${uriOf(identity)}, but node ${peerId} was dialed`);
+    if (matchesMemberId(identity.name, peerId)) return identity;
+    throw certificateRejection(leaf, `it identifies ${identityUri(identity)}, but node ${peerId} was dialed`);
   }
 
   /**
@@ -140,7 +140,7 @@ export class TlsAuthenticator {
     const leaf = this.certificateOf(socket);
     if (leaf === undefined) return clients === 'none';
     try {
-      const chain = this.chainOf(leaf);
+      const chain = this.chainFor(leaf);
       verifyCertificate(leaf, rules, chain);
       return chain.isTrusted;
     } catch {
@@ -160,12 +160,12 @@ export class TlsAuthenticator {
 
   private verifyClientCertificate(socket: TLSSocket, leaf: X509Certificate): Identity {
     if (!socket.authorized) throw certificateRejection(leaf, describeVerifyError(socket));
-    return verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf));
+    return verifyCertificate(leaf, this.policy.rules, this.verifyChain(leaf));
   }
 
   /** Throws `IDENTITY` unless the chain ends at a CA that is trusted and valid at this moment. */
-  private validChainOf(leaf: X509Certificate): Chain {
-    const chain = this.chainOf(leaf);
+  private verifyChain(leaf: X509Certificate): Chain {
+    const chain = this.chainFor(leaf);
     // The trusted CAs may have changed since the handshake started.
     if (!chain.isTrusted) throw certificateRejection(leaf, notTrusted);
     if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
@@ -176,7 +176,7 @@ export class TlsAuthenticator {
    * Builds the peer's certificate chain, using the CAs of the local CA file too. Otherwise a peer could
    * escape the deny list by omitting a denied CA from the chain that it presents.
    */
-  private chainOf(leaf: X509Certificate): Chain {
+  private chainFor(leaf: X509Certificate): Chain {
     return buildPeerChain(leaf, this.policy.credentials.cas);
   }
 }
@@ -196,5 +196,5 @@ function checkMember(socket: TLSSocket, leaf: X509Certificate, { kind }: Identit
  */
 function describeVerifyError({ authorizationError: found }: TLSSocket): string {
   const code = found instanceof Error ? found.message : String(found);
-  return chainFaultOf(code);
+  return describeChainError(code);
 }

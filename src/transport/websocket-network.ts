@@ -9,7 +9,7 @@ import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report 
 import { Dialer, type DialerEvents } from './dialer.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
-import { originOf, type SlotKind } from './admission.js';
+import { toOrigin, type SlotKind } from './admission.js';
 import type { ApiConnection } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
@@ -77,15 +77,15 @@ export class WebSocketNetwork implements Network {
       routes: options.routes,
       limits: this.limits,
       security: this.security,
-      onAccepted: (kind, connection) => this.accepted(kind, connection),
+      onAccepted: (kind, connection) => this.onAccepted(kind, connection),
     });
     this.linkEvents = {
       onMessage: (link, message) => this.currentHandler().onMessage(link.id, message),
       onDrained: (link) => this.drained(link),
-      onGone: (link, reason) => this.gone(link, reason),
+      onGone: (link, reason) => this.onLinkGone(link, reason),
     };
     this.dialerEvents = {
-      onOpen: (dialer, connection) => this.dialed(dialer, connection),
+      onOpen: (dialer, connection) => this.onDialed(dialer, connection),
       onFailed: (dialer, reason, isRejected) => this.dialFailed(dialer, reason, isRejected),
     };
     this.reservations = new Reservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
@@ -110,8 +110,8 @@ export class WebSocketNetwork implements Network {
   }
 
   /** Accepts connections at another address too. Rejects like `listen`. */
-  listenAlso(host: string, port: number): Promise<{ port: number }> {
-    return this.listener.listenAlso(host, port);
+  addListenAddress(host: string, port: number): Promise<{ port: number }> {
+    return this.listener.addListenAddress(host, port);
   }
 
   /**
@@ -201,7 +201,7 @@ export class WebSocketNetwork implements Network {
 
   originOf(link: LinkId): Origin | undefined {
     const remoteAddress = this.links.get(link)?.socket.remoteAddress;
-    return remoteAddress === undefined ? undefined : originOf(remoteAddress);
+    return remoteAddress === undefined ? undefined : toOrigin(remoteAddress);
   }
 
   identityOf(link: LinkId): Identity | undefined {
@@ -219,10 +219,10 @@ export class WebSocketNetwork implements Network {
    * Replaces the TLS policy, and closes the inbound connections that it rejects. If the credentials changed,
    * outbound links are replaced one at a time. Requires a network with TLS.
    */
-  renew(policy: TlsPolicy): void {
+  applyTlsPolicy(policy: TlsPolicy): void {
     const security = defined(this.security, 'the TLS policy to renew');
     const isSame = security.replace(policy);
-    this.listener.renew();
+    this.listener.applyTlsPolicy();
     let delayMs = 0;
     for (const dialer of isSame ? [] : this.dialers.values()) {
       setTimeout(() => dialer.replace(), (delayMs += replacePauseMs)).unref();
@@ -242,8 +242,8 @@ export class WebSocketNetwork implements Network {
   }
 
   /** Closes some unauthenticated connections when file descriptors run low. */
-  shed(): void {
-    this.listener.shed();
+  freeDescriptors(): void {
+    this.listener.freeDescriptors();
   }
 
   /** The number of unauthenticated connections, including plain HTTP. */
@@ -260,7 +260,7 @@ export class WebSocketNetwork implements Network {
     }
   }
 
-  private accepted(kind: SlotKind, connection: Connection): void {
+  private onAccepted(kind: SlotKind, connection: Connection): void {
     const { webSocket, socket } = connection;
     if (this.stopping !== undefined || (this.isIsolated && kind === 'member')) return discard(webSocket);
     const { clientBufferedBytesMax, peerBufferedBytesMax } = this.limits;
@@ -278,7 +278,7 @@ export class WebSocketNetwork implements Network {
     if (this.links.has(link.id)) this.currentHandler().onClientDrained(link.id);
   }
 
-  private dialed(dialer: Dialer, connection: Connection): void {
+  private onDialed(dialer: Dialer, connection: Connection): void {
     if (this.isIsolated) {
       discard(connection.webSocket);
       return dialer.linkGone();
@@ -288,11 +288,11 @@ export class WebSocketNetwork implements Network {
     const older = [...this.dialedBy].find(([, owner]) => owner === dialer)?.[0];
     this.dialedBy.set(link.id, dialer);
     this.currentHandler().onPeerDialed(link.id, dialer.peerId);
-    if (older !== undefined) this.replaced(older);
+    if (older !== undefined) this.closeReplaced(older);
   }
 
   /** Closes a link that a newer one to the same peer has replaced. */
-  private replaced(id: LinkId): void {
+  private closeReplaced(id: LinkId): void {
     const link = this.links.get(id);
     if (link === undefined) return;
     this.forget(link);
@@ -317,7 +317,7 @@ export class WebSocketNetwork implements Network {
     return link;
   }
 
-  private gone(link: Link, reason: string): void {
+  private onLinkGone(link: Link, reason: string): void {
     const dialer = this.forget(link);
     this.report({ kind: 'linkGone', link: link.id, reason });
     this.currentHandler().onClosed(link.id);

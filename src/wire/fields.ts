@@ -31,11 +31,11 @@ export type ValueOf<F> = F extends Field<infer T> ? T : never;
 /** The object type described by the fields. */
 export type ValuesOf<F extends Fields> = { readonly [N in keyof F]: ValueOf<F[N]> };
 
-const asIs = <T extends WireValue>(value: T): WireValue => value;
+const passThrough = <T extends WireValue>(value: T): WireValue => value;
 
 /** An integer `min` .. `max`; without bounds 0 .. 2^53-1. */
 export function uint(max: number = Number.MAX_SAFE_INTEGER, min = 0): Field<number> {
-  return { write: asIs, read: (frame, position, name) => uintAt(frame, position, name, max, min) };
+  return { write: passThrough, read: (frame, position, name) => uintAt(frame, position, name, max, min) };
 }
 
 /** As `uint` without bounds. */
@@ -43,11 +43,11 @@ export const count: Field<number> = uint();
 /** An integer of at least 1. */
 export const positive: Field<number> = uint(Number.MAX_SAFE_INTEGER, 1);
 
-export const boolean: Field<boolean> = { write: asIs, read: booleanAt };
+export const boolean: Field<boolean> = { write: passThrough, read: booleanAt };
 
 /** `min` .. `max` bytes; what is read is a view into the message. */
 export function bytes(max: number, min = 0): Field<Uint8Array> {
-  return { write: asIs, read: (frame, position, name) => bytesAt(frame, position, name, max, min) };
+  return { write: passThrough, read: (frame, position, name) => bytesAt(frame, position, name, max, min) };
 }
 
 export function byteString(max: number, min = 0): Field<ByteString> {
@@ -72,15 +72,15 @@ export function text(max: number): Field<string> {
 }
 
 export function ascii(max: number): Field<string> {
-  return { write: asIs, read: (frame, position, name) => asciiAt(frame, position, name, max) };
+  return { write: passThrough, read: (frame, position, name) => asciiAt(frame, position, name, max) };
 }
 
 /** A hash or an id in lower-case hexadecimal. */
 export function hex(digits: number): Field<string> {
-  return { write: asIs, read: (frame, position, name) => hexAt(frame, position, name, digits) };
+  return { write: passThrough, read: (frame, position, name) => hexAt(frame, position, name, digits) };
 }
 
-export const nodeId: Field<NodeId> = { write: asIs, read: nodeIdAt };
+export const nodeId: Field<NodeId> = { write: passThrough, read: nodeIdAt };
 export const clusterId: Field<string> = ascii(fieldLimits.clusterIdLengthMax);
 export const message: Field<string> = text(fieldLimits.messageLengthMax);
 
@@ -100,7 +100,7 @@ export const clusterIdOrEmpty: Field<string> = {
 };
 
 /** A string enum, sent as its numeric code. The codes must be consecutive from 0. */
-export function enumOf<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
+export function enumField<W extends string>(numbers: Readonly<Record<W, number>>): Field<W> {
   const names = namesByCode(numbers);
   const isDense = names.length === Object.keys(numbers).length && !names.includes(undefined as never);
   assert(isDense, `the codes of an enum must be 0, 1, 2 and so on: ${Object.keys(numbers).join(', ')}`);
@@ -112,7 +112,7 @@ export function enumOf<W extends string>(numbers: Readonly<Record<W, number>>): 
 
 /** Consecutive fields. A non-empty `label` prefixes their names in errors. */
 export function row<F extends Fields>(label: string, fields: F): Row<ValuesOf<F>> {
-  const read = readerOf(label, fields);
+  const read = createRowReader(label, fields);
   const entries = Object.entries(fields);
   return {
     width: entries.length,
@@ -124,7 +124,7 @@ export function row<F extends Fields>(label: string, fields: F): Row<ValuesOf<F>
 }
 
 /** Reads the fields into an object. */
-export function readerOf(
+export function createRowReader(
   label: string,
   fields: Fields,
 ): (into: Record<string, unknown>, list: WireArray, first: number) => Record<string, unknown> {
@@ -157,7 +157,7 @@ export function nested<T>(item: Row<T>): Field<T> {
 }
 
 /** At most `max` rows, all in one array. */
-export function listOf<T>(item: Row<T>, max: number): Field<readonly T[]> {
+export function rowList<T>(item: Row<T>, max: number): Field<readonly T[]> {
   return {
     write: (items) => {
       const positions: WireValue[] = [];
@@ -174,7 +174,7 @@ export function listOf<T>(item: Row<T>, max: number): Field<readonly T[]> {
 }
 
 /** At most `max` values of one field, in one array. */
-export function arrayOf<T>(field: Field<T>, max: number): Field<readonly T[]> {
+export function arrayField<T>(field: Field<T>, max: number): Field<readonly T[]> {
   return {
     write: (items) => items.map((item) => field.write(item)),
     read: (frame, position, name) => {

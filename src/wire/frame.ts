@@ -6,7 +6,7 @@
 
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';
-import { count, optional, readerOf, row } from './fields.js';
+import { count, optional, createRowReader, row } from './fields.js';
 import type { Field, Fields, ValueOf, ValuesOf } from './fields.js';
 import { readHello, type Versions } from './versions.js';
 import type { MessageReader } from './message-reader.js';
@@ -26,7 +26,7 @@ export interface FastPath<T> {
   readonly supports: ((frame: T) => boolean) | undefined;
 }
 
-export interface Frame<T extends Kinded> {
+export interface Frame<T extends HasKind> {
   /** Position 0. */
   readonly number: number;
   readonly kind: string;
@@ -40,13 +40,13 @@ export interface Frame<T extends Kinded> {
   readonly fastPath?: FastPath<T>;
 }
 
-export interface Kinded {
+export interface HasKind {
   readonly kind: string;
 }
 
 /** Flattens an intersection into one object type, keeping the fields' doc comments. */
-type Flat<T> = { readonly [N in keyof T]: T[N] };
-type Declared<K extends string, F extends Fields> = Flat<{ readonly kind: K } & ValuesOf<F>>;
+type Flatten<T> = { readonly [N in keyof T]: T[N] };
+type DeclaredFrame<K extends string, F extends Fields> = Flatten<{ readonly kind: K } & ValuesOf<F>>;
 
 /** The type that a declaration stands for. */
 export type FrameOf<D> = D extends Frame<infer T> ? T : never;
@@ -55,9 +55,9 @@ export function frame<K extends string, F extends Fields>(
   number: number,
   kind: K,
   fields: F,
-): Frame<Declared<K, F>> {
+): Frame<DeclaredFrame<K, F>> {
   const { width, push } = row('', fields);
-  const read = readerOf('', fields);
+  const read = createRowReader('', fields);
   const arity = 1 + width;
   return {
     number,
@@ -70,25 +70,25 @@ export function frame<K extends string, F extends Fields>(
     },
     decode: (positions) => {
       checkArity(positions, arity, kind);
-      return read({ kind }, positions, 1) as Declared<K, F>;
+      return read({ kind }, positions, 1) as DeclaredFrame<K, F>;
     },
   };
 }
 
-type Extended<T, L extends Fields> = Flat<T & { readonly [N in keyof L]?: ValueOf<L[N]> | undefined }>;
+type Extended<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: ValueOf<L[N]> | undefined }>;
 
 /**
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
  * so older receivers can still read the frame without them.
  */
-export function extended<T extends Kinded, L extends Fields>(
+export function extended<T extends HasKind, L extends Fields>(
   declared: Frame<T>,
   later: L,
 ): Frame<Extended<T, L>> {
   const names = Object.keys(later);
   const fields = Object.fromEntries(names.map((name) => [name, optional(later[name] as Field<unknown>)]));
   const { width, push } = row('', fields);
-  const read = readerOf('', fields);
+  const read = createRowReader('', fields);
   const { number, kind, arity, encode, decode } = declared;
   const byDeclaration = declared.declared;
   return {
@@ -119,7 +119,7 @@ export function extended<T extends Kinded, L extends Fields>(
  * Like `extended`, with a second set of trailing fields for a still later version. A frame that sets none of
  * `latest` is encoded as `extended` encodes it.
  */
-export function extendedTwice<T extends Kinded, L extends Fields, M extends Fields>(
+export function extendedTwice<T extends HasKind, L extends Fields, M extends Fields>(
   declared: Frame<T>,
   later: L,
   latest: M,
@@ -151,10 +151,10 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
   number: number,
   fields: F,
   later?: L,
-): Frame<Flat<{ readonly kind: 'hello' } & Versions & ValuesOf<F> & Partial<ValuesOf<L>>>> {
-  type Hello = Flat<{ readonly kind: 'hello' } & Versions & ValuesOf<F> & Partial<ValuesOf<L>>>;
+): Frame<Flatten<{ readonly kind: 'hello' } & Versions & ValuesOf<F> & Partial<ValuesOf<L>>>> {
+  type Hello = Flatten<{ readonly kind: 'hello' } & Versions & ValuesOf<F> & Partial<ValuesOf<L>>>;
   const { arity, encode } = frame(number, 'hello', { ...versionFields, ...fields });
-  const read = readerOf('', fields);
+  const read = createRowReader('', fields);
   const first = arity - Object.keys(fields).length;
   const tail = Object.entries(later ?? {});
   return {
@@ -183,7 +183,7 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
 }
 
 /** Gives a hot frame a hand-written codec. `decode` is called with an array of the declared arity. */
-export function withCustomCodec<T extends Kinded>(
+export function withCustomCodec<T extends HasKind>(
   declared: Frame<T>,
   encode: (frame: NoInfer<T>) => WireFrame,
   decode: (positions: WireArray) => NoInfer<T>,
@@ -201,7 +201,7 @@ export function withCustomCodec<T extends Kinded>(
 }
 
 /** Gives a hot frame a fast path. Unusual input falls back to the declaration. */
-export function withFastPath<T extends Kinded>(
+export function withFastPath<T extends HasKind>(
   declared: Frame<T>,
   write: (into: MessageWriter, frame: NoInfer<T>) => void,
   read: (from: MessageReader) => NoInfer<T>,
@@ -211,26 +211,26 @@ export function withFastPath<T extends Kinded>(
 }
 
 /** One declaration for each kind of a union. */
-export type FrameTable<T extends Kinded> = {
+export type FrameTable<T extends HasKind> = {
   readonly [K in T['kind']]: Frame<Extract<T, { readonly kind: K }>>;
 };
 
 /** Encodes a union of frames, dispatching on `kind`. */
-export interface FrameEncoder<T extends Kinded> {
+export interface FrameEncoder<T extends HasKind> {
   readonly encode: (frame: T) => WireFrame;
   /** Returns false and writes nothing if the frame has no fast path. */
   readonly writeFast: (into: MessageWriter, frame: T) => boolean;
 }
 
 /** Adds the decoder, which dispatches on the frame number. */
-export interface FrameCodec<T extends Kinded> extends FrameEncoder<T> {
+export interface FrameCodec<T extends HasKind> extends FrameEncoder<T> {
   /** `undefined` when position 0 is not the number of a frame of the union. */
   readonly decode: (positions: WireArray) => T | undefined;
   /** Returns `undefined` if the frame needs the generic `decode`. */
   readonly readFast: (from: MessageReader) => T | undefined;
 }
 
-export function frameCodec<T extends Kinded>(table: FrameTable<T>): FrameCodec<T> {
+export function frameCodec<T extends HasKind>(table: FrameTable<T>): FrameCodec<T> {
   const byKind = table as unknown as Readonly<Record<string, Frame<T>>>;
   const byNumber: (Frame<T> | undefined)[] = [];
   for (const declared of Object.values(byKind)) {

@@ -92,5 +92,5 @@ export const entryLimits = {
   /** The largest payload: one command of maximum size with its principal tag. */
   payloadBytesMax:
     entryHeaderBytes + commandHeaderBytes + principalTagBytesMax + authorizationBytes + commandBytesMax,
-  formationBytesMax: 64 * 1_024,
+  bootstrapBytesMax: 64 * 1_024,
 } as const;

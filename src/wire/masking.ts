@@ -19,7 +19,7 @@ export interface SocketEnds {
  * Returns the value of `connectionHeader` for an accepted socket, or `undefined` if the socket is not a
  * loopback connection.
  */
-export function connectionHeaderOf(accepted: SocketEnds): string | undefined {
+export function connectionHeaderValue(accepted: SocketEnds): string | undefined {
   return isLoopback(accepted) ? `${accepted.remotePort} ${accepted.localPort}` : undefined;
 }
 

@@ -5,7 +5,7 @@ import { pooledBytes, pooledCopy, writeByteString, type ByteString } from '../ba
 
 /** The longest header of an array. */
 const headerBytesMax = 5;
-const firstBytes = 65_536;
+const initialBytes = 65_536;
 /** A buffer that has grown beyond this size is released before the next message. */
 const keptBytesMax = 3 * 1_048_576;
 /** A longer binary bypasses the scratch buffer and is copied only once, into its message. */
@@ -17,7 +17,7 @@ const shortBytesMax = 32;
 type Write<Source> = (into: Buffer, at: number, source: Source) => void;
 
 /** A binary that bypasses the scratch buffer, and the buffer offset at which it is inserted. */
-interface External {
+interface ExternalBinary {
   readonly at: number;
   readonly length: number;
   readonly source: unknown;
@@ -25,15 +25,15 @@ interface External {
 }
 
 export class MessageWriter {
-  private buffer = Buffer.allocUnsafeSlow(firstBytes);
+  private buffer = Buffer.allocUnsafeSlow(initialBytes);
   private start = headerBytesMax;
   private end = headerBytesMax;
   /** The external binaries of frames not yet taken, in order. */
-  private external: External[] = [];
+  private external: ExternalBinary[] = [];
   private externalBytes = 0;
 
   begin(): void {
-    if (this.buffer.length > keptBytesMax) this.buffer = Buffer.allocUnsafeSlow(firstBytes);
+    if (this.buffer.length > keptBytesMax) this.buffer = Buffer.allocUnsafeSlow(initialBytes);
     this.start = headerBytesMax;
     this.end = headerBytesMax;
     if (this.external.length > 0) this.external = [];
@@ -69,7 +69,7 @@ export class MessageWriter {
       buffer.writeUInt32BE(count, start + 1);
     }
     this.start = at;
-    return this.external.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joined(start, at);
+    return this.external.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joinRange(start, at);
   }
 
   /** Writes an array header. The values follow. */
@@ -122,7 +122,7 @@ export class MessageWriter {
   /** The caller must not modify `value` until its message is taken. */
   binary(value: Uint8Array): void {
     if (value.length > inlineBytesMax) {
-      this.binaryOf(value, value.length, writeBytes);
+      this.lazyBinary(value, value.length, writeBytes);
       return;
     }
     this.beginBinary(value.length);
@@ -135,7 +135,7 @@ export class MessageWriter {
    * Writes a binary of `length` bytes lazily: `write` encodes it into the message during `take`. The caller
    * must not modify `source` until then.
    */
-  binaryOf<Source>(source: Source, length: number, write: Write<Source>): void {
+  lazyBinary<Source>(source: Source, length: number, write: Write<Source>): void {
     this.beginBinary(length);
     this.external.push({ at: this.end, length, source, write });
     this.externalBytes += length;
@@ -148,7 +148,7 @@ export class MessageWriter {
   }
 
   /** Copies a range of the buffer, inserting the external binaries inside it or at its end. */
-  private joined(start: number, end: number): Uint8Array {
+  private joinRange(start: number, end: number): Uint8Array {
     const within = this.external.splice(0, this.external.findLastIndex(({ at }) => at <= end) + 1);
     const withinBytes = within.reduce((bytes, { length }) => bytes + length, 0);
     this.externalBytes -= withinBytes;

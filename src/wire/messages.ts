@@ -3,7 +3,7 @@
 // defines the limits and errors.
 
 import { decodeFrame, decodeFrames, packMessage, packMessages, unpackArray } from './codec.js';
-import type { FrameCodec, FrameEncoder, Kinded } from './frame.js';
+import type { FrameCodec, FrameEncoder, HasKind } from './frame.js';
 import { wireLimits } from './limits.js';
 import { MessageReader } from './message-reader.js';
 import { MessageWriter } from './message-writer.js';
@@ -16,7 +16,7 @@ const frameValuesMax = 16;
 const framesMax = Math.floor(wireLimits.elementsMax / frameValuesMax) - 1;
 
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
-export function encodeMessage<T extends Kinded>(frames: readonly T[], codec: FrameEncoder<T>): Uint8Array {
+export function encodeMessage<T extends HasKind>(frames: readonly T[], codec: FrameEncoder<T>): Uint8Array {
   const messages = writeMessages(frames, codec, wireLimits.messageBytesMax);
   const [message] = messages ?? [];
   return message !== undefined && messages?.length === 1 ? message : packMessage(frames.map(codec.encode));
@@ -26,14 +26,14 @@ export function encodeMessage<T extends Kinded>(frames: readonly T[], codec: Fra
  * Splits the frames into messages of about `messageBytesTarget`. Throws `TOO_LARGE` if a single frame is too
  * large.
  */
-export function encodeMessages<T extends Kinded>(frames: readonly T[], codec: FrameCodec<T>): Uint8Array[] {
+export function encodeMessages<T extends HasKind>(frames: readonly T[], codec: FrameCodec<T>): Uint8Array[] {
   return (
     writeMessages(frames, codec, wireLimits.messageBytesTarget) ?? packMessages(frames.map(codec.encode))
   );
 }
 
 /** The frames of a message; binaries in them are views into `bytes`. Throws `PROTOCOL` if it is malformed. */
-export function decodeMessage<T extends Kinded>(bytes: Uint8Array, name: string, codec: FrameCodec<T>): T[] {
+export function decodeMessage<T extends HasKind>(bytes: Uint8Array, name: string, codec: FrameCodec<T>): T[] {
   return readMessage(bytes, codec) ?? decodeFrames(bytes, name, codec.decode);
 }
 
@@ -45,7 +45,7 @@ export interface OpenMessage<T> {
 }
 
 /** Throws `PROTOCOL` if the message is not an array. */
-export function openMessage<T extends Kinded>(
+export function openMessage<T extends HasKind>(
   bytes: Uint8Array,
   name: string,
   codec: FrameCodec<T>,
@@ -57,7 +57,7 @@ export function openMessage<T extends Kinded>(
 }
 
 /** Returns `undefined` if a frame has no fast path or exceeds the receiver's limit. */
-function writeMessages<T extends Kinded>(
+function writeMessages<T extends HasKind>(
   frames: readonly T[],
   codec: FrameEncoder<T>,
   bytesMax: number,
@@ -77,7 +77,7 @@ function writeMessages<T extends Kinded>(
 }
 
 /** Returns `undefined` if any part of the message needs the generic decoder. */
-function readMessage<T extends Kinded>(bytes: Uint8Array, codec: FrameCodec<T>): T[] | undefined {
+function readMessage<T extends HasKind>(bytes: Uint8Array, codec: FrameCodec<T>): T[] | undefined {
   reader.begin(bytes);
   const count = reader.array();
   const frames: T[] = [];

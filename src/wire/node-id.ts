@@ -27,7 +27,7 @@ export function suffixedId(name: string, instanceId: string): string {
 }
 
 /** Whether the member `nodeId` is a node called `name`: the first one, or a later one with a suffix. */
-export function isInstanceOf(nodeId: string, name: string): boolean {
+export function hasNodeName(nodeId: string, name: string): boolean {
   if (nodeId === name) return true;
   const digits = nodeId.slice(-digitsLength);
   return /^[0-9a-f]{8}$/.test(digits) && nodeId === suffixedId(name, digits);

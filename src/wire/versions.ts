@@ -32,11 +32,11 @@ export function agreedProtocol(
   own: ProtocolRange,
   theirs: ProtocolRange,
   ownName = 'this one',
-  theirName = 'the other side',
+  remoteName = 'the other side',
 ): number {
   const highest = Math.min(own.protocolMax, theirs.protocolMax);
   if (highest >= own.protocolMin && highest >= theirs.protocolMin) return highest;
-  throw protocolMismatch(own, theirs, ownName, theirName);
+  throw protocolMismatch(own, theirs, ownName, remoteName);
 }
 
 /** The error for two sides that have no version in common. */
@@ -44,13 +44,13 @@ export function protocolMismatch(
   own: ProtocolRange,
   theirs: ProtocolRange,
   ownName: string,
-  theirName: string,
+  remoteName: string,
 ): KvorumError {
-  const older = own.protocolMax < theirs.protocolMax ? ownName : theirName;
+  const older = own.protocolMax < theirs.protocolMax ? ownName : remoteName;
   const message =
-    `${theirName} speaks protocol versions ${theirs.protocolMin} .. ${theirs.protocolMax}, ` +
+    `${remoteName} speaks protocol versions ${theirs.protocolMin} .. ${theirs.protocolMax}, ` +
     `${ownName} ${own.protocolMin} .. ${own.protocolMax}; upgrade ${older}`;
-  return new KvorumError('PROTOCOL', message, { details: { own: rangeOf(own), theirs: rangeOf(theirs) } });
+  return new KvorumError('PROTOCOL', message, { details: { own: toVersionPair(own), theirs: toVersionPair(theirs) } });
 }
 
 export function isProtocolMismatch(error: KvorumError): boolean {
@@ -73,7 +73,7 @@ export function mismatchInCloseReason(reason: string): KvorumError | undefined {
   );
 }
 
-function rangeOf({ protocolMin, protocolMax }: ProtocolRange): readonly [number, number] {
+function toVersionPair({ protocolMin, protocolMax }: ProtocolRange): readonly [number, number] {
   return [protocolMin, protocolMax];
 }
 
@@ -82,7 +82,7 @@ function rangeOf({ protocolMin, protocolMax }: ProtocolRange): readonly [number,
  * unsupported, it reports the version mismatch instead.
  */
 export function readHello<T>(frame: WireArray, length: number, read: (versions: Versions) => T): T {
-  const versions = versionsAt(frame);
+  const versions = readVersions(frame);
   try {
     if (frame.length < length) {
       const message = `hello must have at least ${length} fields, not ${frame.length}`;
@@ -95,7 +95,7 @@ export function readHello<T>(frame: WireArray, length: number, read: (versions: 
   }
 }
 
-function versionsAt(frame: WireArray): Versions {
+function readVersions(frame: WireArray): Versions {
   const protocolMin = uintAt(frame, 1, 'protocolMin');
   // Protocol 2 and earlier had one version number, followed by the sender's name.
   if (typeof frame[2] !== 'number') agreedProtocol(ownVersions, { protocolMin, protocolMax: protocolMin });

@@ -5,7 +5,7 @@ import type { AccessChange } from '../../src/kv/access/model.js';
 import type { AccessDecision } from '../../src/server/access/authorizer.js';
 import { AccessGate } from '../../src/server/access/gate.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
-import type { Reached } from '../../src/server/replica/read-barrier.js';
+import type { BarrierCallback } from '../../src/server/replica/read-barrier.js';
 import { watchTopic, encodeWatchRequest } from '../../src/wire/clients/watches.js';
 import { FakeCaller } from '../server/websocket-world.js';
 import { AccessBench, principalNamed, readRole, userWith } from './bench.js';
@@ -21,7 +21,7 @@ const staleGet = (key: string): RequestFrame => ({
 function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggingLeader = false) {
   const bench = new AccessBench();
   bench.change(...changes);
-  const waiting = new Set<Reached>();
+  const waiting = new Set<BarrierCallback>();
   const atEnd: (() => void)[] = [];
   const served: RequestFrame[] = [];
   const decisions: AccessDecision[] = [];
@@ -91,7 +91,7 @@ test('a right that was just granted elsewhere is not refused', () => {
   gate.request(caller, staleGet('a'));
   bench.change(readRole('r', 'a'), userWith('ada', 'r'));
   confirm();
-  expect([served.length, caller.answers]).toEqual([1, []]);
+  expect([served.length, caller.responses]).toEqual([1, []]);
 });
 
 test('a node without a recent confirmation serves no stale reads and ends its watches', () => {
@@ -107,7 +107,7 @@ test('a node without a recent confirmation serves no stale reads and ends its wa
   const late = watch();
   expect(running).toEqual(['opened', 'UNAVAILABLE']);
   advance(1_000);
-  expect([served.length, late, caller.answers]).toMatchObject([
+  expect([served.length, late, caller.responses]).toMatchObject([
     1,
     ['UNAVAILABLE'],
     [{ code: 'UNAVAILABLE' }],
@@ -120,7 +120,7 @@ test('a node that is catching up serves no keys by a table that predates enable'
   const events = watch();
   bench.change({ kind: 'enable' });
   confirm();
-  expect([served, events, caller.answers]).toMatchObject([[], ['DENIED'], [{ code: 'DENIED' }]]);
+  expect([served, events, caller.responses]).toMatchObject([[], ['DENIED'], [{ code: 'DENIED' }]]);
 });
 
 test('a new leader changes the cluster only by a table that includes earlier terms', () => {
@@ -136,7 +136,7 @@ test('a new leader changes the cluster only by a table that includes earlier ter
     for (const frame of frames) gate.request(caller, frame);
     bench.change(unapplied);
     confirm();
-    return [...served, ...caller.answers].map((frame) => (frame.kind === 'error' ? frame.code : frame.kind));
+    return [...served, ...caller.responses].map((frame) => (frame.kind === 'error' ? frame.code : frame.kind));
   };
   expect(outcomesOf(operating, userWith('ada'))).toEqual(['DENIED', 'DENIED']);
   expect(outcomesOf([], { kind: 'enable' })).toEqual(['DENIED', 'DENIED']);
@@ -148,11 +148,11 @@ test('the probe key reads as absent without a grant, and decisions are observed'
   for (const key of ['\0', 'a', 'b']) gate.request(caller, staleGet(key));
   confirm();
   expect(served).toMatchObject([{ key: '' }, { key: 'a' }]);
-  expect(caller.answers).toMatchObject([
+  expect(caller.responses).toMatchObject([
     { message: 'the user "ada" lacks read access to the key "b"; a root user can grant it' },
   ]);
   expect(decisions).toMatchObject([
     { user: 'ada', outcome: 'allowed', rights: { operation: 'get', keys: [{ right: 'read', start: 'a' }] } },
-    { user: 'ada', outcome: 'denied', refusal: { reason: 'right' } },
+    { user: 'ada', outcome: 'denied', denial: { reason: 'right' } },
   ]);
 });

@@ -40,7 +40,7 @@ test('a follower logs in, and the leader authorizes forwarded writes by user and
 test('decisions about HTTP and etcd requests name the address of their client', async () => {
   const { cluster, user } = await accessWorld();
   const { token } = await user('ada', readWrite('a/'));
-  const decided = vi.spyOn(Authorizer.prototype, 'decided');
+  const decided = vi.spyOn(Authorizer.prototype, 'reportDecision');
   onTestFinished(() => decided.mockRestore());
   const [http, etcd] = [new HttpCaller(cluster), new EtcdNode(cluster, followerOf(cluster))];
   const addresses = ['192.0.2.1', '192.0.2.2'];

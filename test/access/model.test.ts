@@ -102,13 +102,13 @@ test('a range is allowed exactly if every key in it has a grant', () => {
         );
         for (const start of bounds) {
           for (const stop of [...bounds, `${start}\0`, undefined]) {
-            const refusal = missingRight(permissions, {
+            const rejection = missingRight(permissions, {
               operation: 'range',
               privilege: 'user',
               keys: [{ right, start, end: stop, isKey: stop === `${start}\0` }],
             });
             const isAllowed = !closed.some((key) => within(key, start, stop));
-            if (isAllowed !== (refusal === undefined))
+            if (isAllowed !== (rejection === undefined))
               expect.fail(JSON.stringify({ right, start, stop, isAllowed }));
           }
         }

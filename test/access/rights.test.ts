@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
-import { rightsOf } from '../../src/server/access/rights.js';
+import { requiredRights } from '../../src/server/access/rights.js';
 import { followerOf } from '../gateway/backends.js';
 import { rightsTable, roleOf, tableUsers, type Need } from './rights-table.js';
 import { accessWorld, codeOf, type World } from './world.js';
@@ -117,6 +117,6 @@ test('without a quorum a node serves nothing of the table, but still reports its
 
 test('a stream topic without a rule needs root, and a scrub needs operate', () => {
   const privilegeOf = (topic: string): string =>
-    rightsOf({ kind: 'openStream', topic, argument: new Uint8Array() }).privilege;
+    requiredRights({ kind: 'openStream', topic, argument: new Uint8Array() }).privilege;
   expect([privilegeOf('future'), privilegeOf('scrub')]).toEqual(['root', 'operate']);
 });

@@ -1,12 +1,12 @@
 // Access control in the state machine: stamps, leases, shares, logins, persistence and backups.
 
 import { describe, expect, test } from 'vitest';
-import { backupVersionOf } from '../../src/backup/header.js';
-import { tokenUriOf } from '../../src/certificates/identity.js';
+import { requiredFormatVersion } from '../../src/backup/header.js';
+import { tokenUri } from '../../src/certificates/identity.js';
 import { accessLimits, type AccessChange } from '../../src/kv/access/model.js';
 import { checkAccessName } from '../../src/kv/access/validation.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -34,7 +34,7 @@ function benchWithAda(): AccessBench {
 
 describe('a write', () => {
   test('that was authorized before a right was taken away is refused, and its refusal is not stored', () => {
-    const takings: AccessChange[][] = [
+    const acquisitions: AccessChange[][] = [
       [readRole('r', 'a')],
       [userWith('ada')],
       [{ kind: 'removeRole', name: 'r' }],
@@ -43,7 +43,7 @@ describe('a write', () => {
       [password('q'.repeat(hash.length))],
       [{ kind: 'disable' }, enable],
     ];
-    for (const changes of takings) {
+    for (const changes of acquisitions) {
       const bench = benchWithAda();
       bench.change(userWith('bob'), enable);
       const write = bench.commandOf('ada', put('a', '1'));
@@ -149,9 +149,9 @@ describe('with access control on', () => {
     bench.change(userWith('bob', 'r'), enable);
     const by = (principal: string, operation: ClientOperation, session = 'ada') =>
       bench.one({ ...bench.commandOf('ada', operation, session), principal } as Command);
-    expect(by(tokenUriOf(undefined, 'ada'), grant(1)).code).toBe('OK');
+    expect(by(tokenUri(undefined, 'ada'), grant(1)).code).toBe('OK');
     const keep: ClientOperation = { kind: 'keepLeases', leaseIds: [1] };
-    const [ada, bob] = [tokenUriOf('prod', 'ada'), tokenUriOf('prod', 'bob')];
+    const [ada, bob] = [tokenUri('prod', 'ada'), tokenUri('prod', 'bob')];
     expect([by(bob, keep, 'bob').count, by(bob, revoke(1), 'bob').code, by(bob, put('a', '')).code]).toEqual([
       0,
       'DENIED',
@@ -247,14 +247,14 @@ describe('the table', () => {
         [undefined],
         [{ accessRevision: 1, isRoot: false }],
       );
-    expect(() => checkEntryPayload(stamped(7), thisSoftware)).toThrow('unknown kind 2');
-    checkEntryPayload(stamped(8), thisSoftware);
+    expect(() => checkEntryPayload(stamped(7), currentSoftware)).toThrow('unknown kind 2');
+    checkEntryPayload(stamped(8), currentSoftware);
   });
 
   test('makes a backup version 2 only if it has users or roles', () => {
     const versionOf = (bench: Bench): number => {
       bench.write();
-      return backupVersionOf({ ...header, ...save(bench.store).state });
+      return requiredFormatVersion({ ...header, ...save(bench.store).state });
     };
     const bench = new AccessBench();
     expect(versionOf(bench)).toBe(2);

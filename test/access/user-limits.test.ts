@@ -57,7 +57,7 @@ test('limits apply only while access control is on, to connections that were ope
     .get('a/1', { timeoutMs: 1_000 })
     .catch((found: unknown) => found)) as KvorumError;
   expect(error).toMatchObject(overloaded('connections (1)'));
-  expect(connectError(error, 1_000, { words: '', endpoints: {} })).toMatchObject(
+  expect(connectError(error, 1_000, { description: '', endpoints: {} })).toMatchObject(
     overloaded('connections (1)'),
   );
   await kv.close();

@@ -43,7 +43,7 @@ const deletion = (revision: number, key: string): SavedVersion => ({
 const small: readonly SavedPart[] = [
   { kind: 'versions', versions: [put(1, 'a', '{"name":"Ada"}'.repeat(30)), put(2, 'b', '1')] },
   { kind: 'versions', versions: [deletion(3, 'b')] },
-  { kind: 'moments', moments: revisionTimes },
+  { kind: 'revisionTimes', revisionTimes },
 ];
 
 /** The code of what is thrown; `whole` when nothing is. */
@@ -67,12 +67,12 @@ describe('a backup', () => {
         const parts: SavedPart[] = [
           { kind: 'versions', versions: all.slice(0, cut) },
           { kind: 'versions', versions: all.slice(cut) },
-          { kind: 'moments', moments: revisionTimes },
+          { kind: 'revisionTimes', revisionTimes },
         ];
         const found = partsOf(backupOf(parts), slice);
         expect(found[0]).toEqual({ kind: 'header', header });
         expect(versionsIn(found)).toEqual(all.map((one) => ({ ...one, value: new Uint8Array(one.value) })));
-        expect(found.at(-2)).toEqual({ kind: 'moments', moments: revisionTimes });
+        expect(found.at(-2)).toEqual({ kind: 'revisionTimes', revisionTimes });
         const deletions = all.filter(({ deleted }) => deleted).length;
         expect(found.at(-1)).toMatchObject({ totals: { versions: all.length - deletions, deletions } });
       },
@@ -159,7 +159,7 @@ test('versions that no store can hold are rejected despite valid checksums', () 
     [{ kind: 'versions', versions: [put(1, 'k'.repeat(4_097), '')] }],
     [{ kind: 'versions', versions: [{ ...put(1, 'a', ''), value: new Uint8Array(1_048_577) }] }],
     [
-      { kind: 'moments', moments: revisionTimes },
+      { kind: 'revisionTimes', revisionTimes },
       { kind: 'versions', versions: [put(1, 'a', '')] },
     ],
   ];

@@ -10,7 +10,7 @@ import { hashSavedVersion } from '../../src/kv/backup/integrity.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { etcdLevel, thisSoftware } from '../../src/kv/format-level.js';
+import { etcdLevel, currentSoftware } from '../../src/kv/format-level.js';
 import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { leasedBench, save, type Saved } from '../kv/backup-source.js';
@@ -35,7 +35,7 @@ async function verdict({ state, parts }: Saved, options?: VerifierOptions): Prom
 
 function restore({ state, parts }: Saved): FakeStore {
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, 0, thisSoftware);
+  const writer = new RestoreWriter(store, state, 0, currentSoftware);
   for (const part of parts) writer.take(part);
   while (writer.endLeases()) writeTo(store, writer.takeBatch());
   writer.end();
@@ -116,11 +116,11 @@ test('backups verify after any mix of leases, skipped revisions, compactions and
         bench.one(command(operation(name, machine.revision), at + 1, session));
       }
       bench.write();
-      for (let left = collections; left > 0 && machine.removal.isDue; left--) {
-        machine.removal.gather((error) => expect(error).toBeUndefined());
+      for (let left = collections; left > 0 && machine.gc.isDue; left--) {
+        machine.gc.gather((error) => expect(error).toBeUndefined());
         store.drain();
-        writeTo(store, [...machine.removal.take()]);
-        machine.removal.written();
+        writeTo(store, [...machine.gc.take()]);
+        machine.gc.written();
       }
       const saved = save(store, currentOnly);
       expect(await verdict(saved)).toBe('valid');
@@ -139,7 +139,7 @@ test('a backup with correct checksums is rejected for each kind of missing or al
   const changed = (key: string, fields: Partial<SavedVersion>): SavedVersion[] =>
     versions.map((version) => (version.key === key ? { ...version, ...fields } : version));
   const moment = { revision: 1, clusterTimeMs: 0, wallTimeMs: 0, supersededBytes: 0 };
-  const twice: SavedPart = { kind: 'moments', moments: [moment, moment] };
+  const twice: SavedPart = { kind: 'revisionTimes', revisionTimes: [moment, moment] };
   const cases: [Saved, RegExp][] = [
     [withVersions(compacted, versions.slice(1)), /content hash/],
     [withVersions(saved, changed('c', { value: Buffer.from('2') })), /content hash/],

@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { buildChain } from '../../src/certificates/chain.js';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { bitString, elementsOf, objectId, sequence } from '../../src/certificates/der.js';
+import { bitString, parseElements, objectId, sequence } from '../../src/certificates/der.js';
 import type { Identity } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
-import { identityOfUri, isName, isNameOf, uriOf } from '../../src/certificates/identity.js';
+import { parseIdentityUri, isName, matchesMemberId, identityUri } from '../../src/certificates/identity.js';
 import { issue, createCa, generateKey, type SigningCa } from '../../src/certificates/issue.js';
 import {
   fingerprintOf,
@@ -20,7 +20,7 @@ import {
   keyFingerprintOf,
   type IdentityRules,
 } from '../../src/certificates/verify.js';
-import { subjectNamesOf } from '../../src/certificates/x509.js';
+import { parseSubjectNames } from '../../src/certificates/x509.js';
 import { caOf, early, expired, validity } from './helpers.js';
 
 const nowMs = Date.now();
@@ -65,7 +65,7 @@ describe('an issued certificate', () => {
 
   test('has the requested names', () => {
     const { certificate } = leafOf(node, { hosts: ['db1.shop', '10.0.0.1', '2001:db8::7:1', '::1'] });
-    expect(subjectNamesOf(certificate)).toEqual({
+    expect(parseSubjectNames(certificate)).toEqual({
       uris: ['kvorum://shop/node/n1'],
       hosts: ['db1.shop'],
       addresses: ['10.0.0.1', '2001:db8::7:1', '::1'],
@@ -81,8 +81,8 @@ describe('an issued certificate', () => {
 
 /** A certificate with only alternative names, as many CAs issue. */
 function withoutSubject({ certificate }: { readonly certificate: X509Certificate }): X509Certificate {
-  const [content, algorithm] = elementsOf(elementsOf(certificate.raw)[0]?.content ?? certificate.raw);
-  const fields = elementsOf(content?.content ?? certificate.raw).map(({ bytes }) => bytes);
+  const [content, algorithm] = parseElements(parseElements(certificate.raw)[0]?.content ?? certificate.raw);
+  const fields = parseElements(content?.content ?? certificate.raw).map(({ bytes }) => bytes);
   fields[5] = sequence();
   const signed = sequence(...fields);
   const signature = bitString(sign('sha256', signed, authority.key));
@@ -116,7 +116,7 @@ describe('the identity of a certificate', () => {
     ['n3', 'n3.5f9f4cc', false],
     ['n3.5f9f4ccc', 'n3', false],
   ])('a certificate for node %s is valid for member %s: %s', (nodeName, memberId, isIts) => {
-    expect(isNameOf(nodeName, memberId)).toBe(isIts);
+    expect(matchesMemberId(nodeName, memberId)).toBe(isIts);
   });
 
   test('is read from its one URI', () => {
@@ -168,7 +168,7 @@ describe('the identity of a certificate', () => {
     ],
     [
       'kvorum://shop/node/n1 is denied',
-      () => [leafOf(node).certificate, { ...rules, denied: new Set([uriOf(node)]) }],
+      () => [leafOf(node).certificate, { ...rules, denied: new Set([identityUri(node)]) }],
     ],
     [
       'a key of 1024 bits is below the minimum of 2048',
@@ -214,9 +214,9 @@ describe('the identity of a certificate', () => {
       'kvorum://shop/node/n1?x',
       'kvorum://shop/node/%6e1',
     ]) {
-      expect(identityOfUri(uri), uri).toBeUndefined();
+      expect(parseIdentityUri(uri), uri).toBeUndefined();
     }
-    expect(identityOfUri(uriOf(node))).toEqual(node);
+    expect(parseIdentityUri(identityUri(node))).toEqual(node);
   });
 });
 
@@ -228,9 +228,9 @@ describe('a set of credentials', () => {
 
   test('is accepted when consistent, and does not print its key', () => {
     const credentials = new Credentials({ ca, certificate, key }, nowMs);
-    expect(credentials.forTls().key).toBe(key.text);
+    expect(credentials.toTlsMaterial().key).toBe(key.text);
     expect(JSON.stringify(credentials)).not.toContain('PRIVATE');
-    expect(new Credentials({ ca }, nowMs).forTls()).toEqual({ ca: ca.text });
+    expect(new Credentials({ ca }, nowMs).toTlsMaterial()).toEqual({ ca: ca.text });
   });
 
   const encrypted = own.key.export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'x' });
@@ -238,7 +238,7 @@ describe('a set of credentials', () => {
   const other = { source: 'other.key', text: keyText(generateKey()) };
   const ended = leafOf(node, { key: own.key, during: expired });
   const future = leafOf(node, { key: own.key, during: early });
-  const strange = leafOf(node, { key: own.key, by: caOf() });
+  const foreign = leafOf(node, { key: own.key, by: caOf() });
 
   test.each([
     ['other.key does not belong to node.crt', { ca, certificate, key: other }],
@@ -255,7 +255,7 @@ describe('a set of credentials', () => {
     ['is not valid until', { ca, certificate: { ...certificate, text: future.pem }, key }],
     [
       'was not issued by a CA in ca.crt, but by O=kvorum shop, CN=authority, a different CA with the same',
-      { ca, certificate: { ...certificate, text: strange.pem }, key },
+      { ca, certificate: { ...certificate, text: foreign.pem }, key },
     ],
   ])('is refused: %s', (reason, texts) => {
     expect(() => new Credentials(texts, nowMs)).toThrow(reason);
@@ -270,7 +270,7 @@ describe('a set of credentials', () => {
 
   test('is accepted with the passphrase of its key', () => {
     const credentials = new Credentials({ ca, certificate, key: locked, passphrase: 'x' }, nowMs);
-    expect(credentials.forTls().key).toBe(key.text);
+    expect(credentials.toTlsMaterial().key).toBe(key.text);
   });
 });
 
@@ -278,9 +278,9 @@ test('the DER parser does not read past the end of malformed input', () => {
   const bytes = Buffer.from(leafOf(node).certificate.raw);
   for (let length = 0; length < bytes.length; length++) {
     const cut = bytes.subarray(0, length);
-    if (length > 0) expect(() => elementsOf(cut)).toThrow('a field is truncated');
+    if (length > 0) expect(() => parseElements(cut)).toThrow('a field is truncated');
   }
-  expect(() => elementsOf(Buffer.of(0x30, 0x80))).toThrow('a field is truncated');
+  expect(() => parseElements(Buffer.of(0x30, 0x80))).toThrow('a field is truncated');
   expect(Buffer.from(objectId('1.2.840.113549.1.1.11')).toString('hex')).toBe('06092a864886f70d01010b');
 });
 

@@ -43,14 +43,14 @@ function permutations<T>(items: readonly T[]): T[][] {
 describe('the local chain', () => {
   test('is presented in order, whatever the order of its file', () => {
     for (const order of permutations([node, lower, upper, root])) {
-      const { cert } = credentialsOf(root.pem, pemOf(...order), node.keyPem).forTls();
+      const { cert } = credentialsOf(root.pem, pemOf(...order), node.keyPem).toTlsMaterial();
       expect(cert).toBe(pemOf(node, lower, upper));
     }
   });
 
   test('is completed from the CA file, and drops duplicates and unrelated certificates', () => {
     const file = pemOf(makeCa('unrelated'), lower, node, lower);
-    expect(credentialsOf(pemOf(upper, root), file, node.keyPem).forTls().cert).toBe(
+    expect(credentialsOf(pemOf(upper, root), file, node.keyPem).toTlsMaterial().cert).toBe(
       pemOf(node, lower, upper),
     );
   });
@@ -59,13 +59,13 @@ describe('the local chain', () => {
     const stale = [expired, early].flatMap((during) => makeNode('n1', lower, { key: node.key, during }));
     const oldLower = makeCa('lower', { by: upper, key: lower.key, during: expired });
     const file = pemOf(...stale, oldLower, node, lower, upper);
-    expect(credentialsOf(root.pem, file, node.keyPem).forTls().cert).toBe(pemOf(node, lower, upper));
+    expect(credentialsOf(root.pem, file, node.keyPem).toTlsMaterial().cert).toBe(pemOf(node, lower, upper));
   });
 
   test('keeps a cross-signed CA for peers that trust the other root', async () => {
     const other = makeCa('other');
     const crossSigned = makeCa('root', { by: other, key: root.key });
-    const material = credentialsOf(root.pem, pemOf(node, crossSigned, lower, upper), node.keyPem).forTls();
+    const material = credentialsOf(root.pem, pemOf(node, crossSigned, lower, upper), node.keyPem).toTlsMaterial();
     expect(await handshakeSucceeds(material)).toBe(true);
     expect(await handshakeSucceeds({ ...material, ca: other.pem })).toBe(true);
   });
@@ -76,13 +76,13 @@ describe('the local chain', () => {
     ['both, while the file has the root', [lower, upper], [root, node]],
   ])('may end at %s', async (_name, trusted, file) => {
     const credentials = credentialsOf(pemOf(...trusted), pemOf(...file), node.keyPem);
-    expect(await handshakeSucceeds(credentials.forTls())).toBe(true);
+    expect(await handshakeSucceeds(credentials.toTlsMaterial())).toBe(true);
   });
 
   test('may end at a version 1 root', async () => {
     const old = certify('old');
     const { pem, keyPem } = makeNode('n1', old);
-    expect(await handshakeSucceeds(credentialsOf(old.pem, pem, keyPem).forTls())).toBe(true);
+    expect(await handshakeSucceeds(credentialsOf(old.pem, pem, keyPem).toTlsMaterial())).toBe(true);
   });
 
   const endedLower = makeCa('lower', { by: upper, key: lower.key, during: expired });
@@ -112,7 +112,7 @@ describe('an intermediate that is trusted without its root', () => {
     return { cert: pemOf(leaf, by, ...others), key: leaf.keyPem };
   };
   const trusting = (...more: pki.Issued[]): string =>
-    credentialsOf(pemOf(lower, ...more), node.pem, node.keyPem).forTls().ca;
+    credentialsOf(pemOf(lower, ...more), node.pem, node.keyPem).toTlsMaterial().ca;
 
   test('does not extend trust to its issuer or its siblings', async () => {
     const ca = trusting();
@@ -178,7 +178,7 @@ describe('constraints on the certificate of a node', () => {
   ])('allow %s', async (_name, make) => {
     const credentials = load(make);
     credentials.checkUsableAs(['server', 'client'], 'tls.crt');
-    expect(await handshakeSucceeds(credentials.forTls())).toBe(true);
+    expect(await handshakeSucceeds(credentials.toTlsMaterial())).toBe(true);
   });
 
   test.each([
@@ -198,6 +198,6 @@ describe('constraints on the certificate of a node', () => {
   ])('refuse what OpenSSL refuses: %s', async (cause, make) => {
     const credentials = load(make);
     expect(() => credentials.checkUsableAs(['server', 'client'], 'tls.crt')).toThrow(cause);
-    expect(await handshakeSucceeds(credentials.forTls())).toBe(false);
+    expect(await handshakeSucceeds(credentials.toTlsMaterial())).toBe(false);
   });
 });

@@ -2,9 +2,9 @@
 
 import { createPublicKey, sign, X509Certificate } from 'node:crypto';
 import type { Identity } from '../../src/base/env.js';
-import { bitString, element, elementsOf, objectId, sequence, tags } from '../../src/certificates/der.js';
+import { bitString, element, parseElements, objectId, sequence, tags } from '../../src/certificates/der.js';
 import { issue, createCa, generateKey, type SigningCa, type Validity } from '../../src/certificates/issue.js';
-import { extensionIds, fieldTags, nameTags, subjectBytesOf } from '../../src/certificates/x509.js';
+import { extensionIds, fieldTags, nameTags, rawSubject } from '../../src/certificates/x509.js';
 
 const dayMs = 86_400_000;
 const nowMs = Date.now();
@@ -50,8 +50,8 @@ export function issued(
 export function foreign(commonName: string, by?: TestCa, uri?: string): TestCa {
   const { key, certificate: model } = caOf();
   const inside = (bytes: Uint8Array | undefined): Uint8Array[] =>
-    elementsOf(bytes ?? new Uint8Array()).flatMap(({ content }) =>
-      elementsOf(content).map((one) => one.bytes),
+    parseElements(bytes ?? new Uint8Array()).flatMap(({ content }) =>
+      parseElements(content).map((one) => one.bytes),
     );
   const text = element(tags.utf8String, Buffer.from(commonName));
   const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
@@ -62,7 +62,7 @@ export function foreign(commonName: string, by?: TestCa, uri?: string): TestCa {
   const extension = sequence(objectId(id), element(tags.octetString, sequence(value)));
   // Version, serial number, algorithm, issuer, validity, subject, key, extensions.
   const fields = inside(inside(model.raw)[0]);
-  fields[3] = by === undefined ? subject : subjectBytesOf(by.certificate);
+  fields[3] = by === undefined ? subject : rawSubject(by.certificate);
   fields[5] = subject;
   fields[7] = element(fieldTags.extensions, sequence(extension));
   const content = sequence(...fields);

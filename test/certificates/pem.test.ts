@@ -2,7 +2,7 @@
 
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { deniedIn, parseDenyList } from '../../src/certificates/deny-list.js';
+import { checkDenyList, parseDenyList } from '../../src/certificates/deny-list.js';
 import { fingerprintOf } from '../../src/certificates/verify.js';
 import { decodeText, encodePem, readCertificates, readKey } from '../../src/certificates/pem.js';
 import { makeCa } from './pki.js';
@@ -87,21 +87,21 @@ describe('a deny list', () => {
     `sha256:${digits}`,
     fingerprint256.replaceAll(':', ' '),
   ])('takes a fingerprint as tools print it (%#)', (line) => {
-    expect(deniedIn(fileOf(line))).toEqual(new Set([digits]));
+    expect(checkDenyList(fileOf(line))).toEqual(new Set([digits]));
   });
 
   test('loses no entry to its encoding or line ends', () => {
     for (const end of ['\r\n', '\r', '\u2028']) {
       const text = ['\ufeff# left in May', `URI:${user}`, digits].join(end);
       for (const encoding of ['utf8', 'utf16le'] as const) {
-        expect(deniedIn(fileOf(Buffer.from(text, encoding)), 'shop')).toEqual(new Set([user, digits]));
+        expect(checkDenyList(fileOf(Buffer.from(text, encoding)), 'shop')).toEqual(new Set([user, digits]));
       }
     }
   });
 
   test('names a SHA-1 fingerprint, and still gives its valid lines', () => {
     const file = fileOf(`SHA1 Fingerprint=${fingerprint}\n${user}`);
-    expect(() => deniedIn(file)).toThrow('line 1 must be a SHA-256 fingerprint, not a SHA-1');
+    expect(() => checkDenyList(file)).toThrow('line 1 must be a SHA-256 fingerprint, not a SHA-1');
     expect(parseDenyList(file).entries).toEqual(new Set([user]));
   });
 });

@@ -3,9 +3,9 @@
 import { createPublicKey, randomBytes, sign, X509Certificate, type KeyObject } from 'node:crypto';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { bitString, element, objectId, sequence, tags } from '../../src/certificates/der.js';
-import { bytesOfAddress } from '../../src/certificates/hosts.js';
+import { parseIpAddress } from '../../src/certificates/hosts.js';
 import { generateKey, type Validity } from '../../src/certificates/issue.js';
-import { extensionIds, fieldTags, nameTags, purposes, subjectBytesOf } from '../../src/certificates/x509.js';
+import { extensionIds, fieldTags, nameTags, purposes, rawSubject } from '../../src/certificates/x509.js';
 import { validity, type TestCa } from './helpers.js';
 
 export interface Issued extends TestCa {
@@ -33,7 +33,7 @@ export const bits = (id: string, byte: number): Uint8Array => extension(id, bitS
 export const dns = (name: string): Uint8Array => element(nameTags.dns, Buffer.from(name));
 export const uri = (name: string): Uint8Array => element(nameTags.uri, Buffer.from(name));
 /** An address, or in a name constraint an address and its mask. */
-export const ip = (...parts: string[]): Uint8Array => element(nameTags.address, ...parts.map(bytesOfAddress));
+export const ip = (...parts: string[]): Uint8Array => element(nameTags.address, ...parts.map(parseIpAddress));
 export const altNames = (...names: Uint8Array[]): Uint8Array =>
   extension(extensionIds.subjectNames, sequence(...names));
 
@@ -54,7 +54,7 @@ export function certify(commonName: string, profile: Profile = {}): Issued {
     ...ifVersion3(element(fieldTags.version, element(tags.integer, Buffer.of(2)))),
     element(tags.integer, Buffer.of(1), randomBytes(8)),
     algorithm,
-    by === undefined ? subject : subjectBytesOf(by.certificate),
+    by === undefined ? subject : rawSubject(by.certificate),
     sequence(time(during.fromMs), time(during.toMs)),
     subject,
     createPublicKey(key).export({ type: 'spki', format: 'der' }),

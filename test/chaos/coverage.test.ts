@@ -6,16 +6,16 @@ import { analyzeLeadership } from '../../src/chaos/leadership.js';
 import { RunClock } from '../../src/chaos/clock.js';
 import { Observer, type NodePhase } from '../../src/chaos/observer.js';
 import type { ChaosEvidence } from '../../src/chaos/run.js';
-import { coverageOf } from '../../src/chaos/coverage.js';
+import { computeCoverage } from '../../src/chaos/coverage.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
-import { statsOf } from '../../src/chaos/report/stats.js';
+import { computeStats } from '../../src/chaos/report/stats.js';
 import { shortLabels } from '../../src/chaos/report/labels.js';
 import { busyEvidence, evidence, fault, loadFromNs, operation } from './evidence.js';
 
 const at = (seconds: number): number => loadFromNs + seconds * 1e9;
 
-function phase(node: string, condition: string, from: number, to: number): NodePhase {
-  return { node, condition, term: 2, fromNs: at(from), toNs: at(to) };
+function phase(node: string, state: string, from: number, to: number): NodePhase {
+  return { node, state, term: 2, fromNs: at(from), toNs: at(to) };
 }
 
 /** n1 leads until 4.0 s and n2 from 4.5 s. All three nodes respond throughout. */
@@ -91,8 +91,8 @@ describe('a leader change', () => {
       analyzeLeadership(changed(part)).changes[0]?.reason ?? '';
     const message = 'the disk is slow: a sync took 900 ms';
     const warnings = [
-      { node: 'n1', words: 'no leader: n2 has not answered', fromNs: at(-5), toNs: at(-1.5) },
-      { node: 'n1', words: message, fromNs: at(2), toNs: at(4) },
+      { node: 'n1', message: 'no leader: n2 has not answered', fromNs: at(-5), toNs: at(-1.5) },
+      { node: 'n1', message, fromNs: at(2), toNs: at(4) },
     ];
     expect(reason({ warnings })).toBe(`no fault was active on n1; n1 reported: ${message}`);
     const phases = [
@@ -139,8 +139,8 @@ describe('a period without a leader', () => {
     const message = 'no leader: n1 is not connected, n3 refuses, it hears from a leader';
     const killed = fault({ kind: 'kill', nodes: ['n1'], fromNs: at(1), toNs: at(1.5) });
     const warnings = [
-      { node: 'n3', words: 'the disk is slow', fromNs: at(1), toNs: at(1.2) },
-      { node: 'n2', words: message, fromNs: at(1.2), toNs: at(6) },
+      { node: 'n3', message: 'the disk is slow', fromNs: at(1), toNs: at(1.2) },
+      { node: 'n2', message, fromNs: at(1.2), toNs: at(6) },
     ];
     const part = { leaderships: lateLeader, faults: [killed], warnings };
     expect(analyzeLeadership(changed(part)).gaps.map(({ reason }) => reason)).toEqual([
@@ -151,29 +151,29 @@ describe('a period without a leader', () => {
 
 describe('coverage', () => {
   test('is compared with minimums derived from the duration and the plan', () => {
-    const enough = coverageOf(busyEvidence());
+    const enough = computeCoverage(busyEvidence());
     expect(enough.isEnough).toBe(true);
     expect(enough).toMatchObject({ unexplainedLeaderChanges: 0, leaderChanges: [{ from: 'n1', to: 'n2' }] });
-    const little = coverageOf(evidence());
+    const little = computeCoverage(evidence());
     expect(little.isEnough).toBe(false);
     expect(little.words).toMatch(
       /^Coverage is too low to rely on the result: 4 writes \(minimum 32\), 2 reads /,
     );
     const { plan } = evidence();
     const longer = busyEvidence({ plan: { ...plan, durationMs: 60_000 }, loadToNs: at(60) });
-    expect(coverageOf(longer).words).toMatch(
+    expect(computeCoverage(longer).words).toMatch(
       /44 writes \(minimum 240\).* There was no leader for 8\d % of the time/,
     );
     // An interrupted run is measured against its actual duration. A run that did nothing never has enough
     // coverage.
-    expect(coverageOf({ ...longer, loadToNs: at(8) }).isEnough).toBe(true);
-    expect(coverageOf(evidence({ operations: [], loadToNs: loadFromNs })).isEnough).toBe(false);
+    expect(computeCoverage({ ...longer, loadToNs: at(8) }).isEnough).toBe(true);
+    expect(computeCoverage(evidence({ operations: [], loadToNs: loadFromNs })).isEnough).toBe(false);
   });
 
   test('names nodes that no fault hit, and nodes that were unresponsive without a fault', () => {
     const phases = [phase('n1', 'leader', -1, 9), phase('n2', 'follower', -1, 9), phase('n3', 'down', 2, 5)];
     const faults = [fault({ kind: 'kill', nodes: ['n2'] })];
-    const message = coverageOf(evidence({ phases, faults })).nodes.map((node) => node.words);
+    const message = computeCoverage(evidence({ phases, faults })).nodes.map((node) => node.words);
     expect(message).toEqual([
       'none of 1 fault hit this node (targets are chosen at random)',
       '',
@@ -187,8 +187,8 @@ test('counts writes that succeeded across a leader change', () => {
     operation('c9', { op: 'put', k: 'k', v: `${atMs}` }, atMs, tookMs, { st: 'ok' });
   // The next leader starts at 4.5 s.
   const operations = [put(100, 50), put(4_000, 400), put(4_400, 300), put(4_499, 2), put(4_600, 900)];
-  expect(statsOf(changed({ operations })).carriedOver).toBe(2);
-  expect(statsOf(changed({ operations, leaderships: [] })).carriedOver).toBe(0);
+  expect(computeStats(changed({ operations })).carriedOver).toBe(2);
+  expect(computeStats(changed({ operations, leaderships: [] })).carriedOver).toBe(0);
 });
 
 test('node labels are short and distinct', () => {

@@ -17,7 +17,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
-import { heldSyncsMarker, syncNoteName, withSyncNotes } from '../../src/storage/disk/sync-notes.js';
+import { heldSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-notes.js';
 import {
   corruptLog,
   holdSyncs,
@@ -36,7 +36,7 @@ afterEach(() => {
 
 interface World {
   readonly dataDirectory: string;
-  readonly chaosFolder: string;
+  readonly syncLogDirectory: string;
   readonly disk: Disk;
 }
 
@@ -44,14 +44,14 @@ function makeWorld(): World {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-notes-'));
   directories.push(directory);
   const dataDirectory = join(directory, 'n1');
-  const chaosFolder = join(directory, 'n1-notes');
+  const syncLogDirectory = join(directory, 'n1-notes');
   mkdirSync(join(dataDirectory, 'wal'), { recursive: true });
-  return { dataDirectory, chaosFolder, disk: withSyncNotes(new NodeDisk(dataDirectory), chaosFolder) };
+  return { dataDirectory, syncLogDirectory, disk: withSyncTracking(new NodeDisk(dataDirectory), syncLogDirectory) };
 }
 
 /** The recorded synced and written offsets of a file. */
-function noteOf({ chaosFolder }: World, path: string): [synced: number, written: number] {
-  const note = readFileSync(join(chaosFolder, syncNoteName(path)));
+function noteOf({ syncLogDirectory }: World, path: string): [synced: number, written: number] {
+  const note = readFileSync(join(syncLogDirectory, syncOffsetsName(path)));
   return [Number(note.readBigUInt64LE(0)), Number(note.readBigUInt64LE(8))];
 }
 
@@ -93,7 +93,7 @@ describe('sync notes', () => {
     await write(file, 5_096, ones(500));
     file.closeSync();
     // The same file in another process.
-    const again = withSyncNotes(new NodeDisk(world.dataDirectory), world.chaosFolder);
+    const again = withSyncTracking(new NodeDisk(world.dataDirectory), world.syncLogDirectory);
     const reopened = again.openSync('wal/0000000001.wal', { create: false });
     expect(noteOf(world, 'wal/0000000001.wal')).toEqual([5_096, 5_596]);
     // A torn tail is zeroed to the end of the file.
@@ -103,7 +103,7 @@ describe('sync notes', () => {
     expect(noteOf(world, 'wal/0000000001.wal')).toEqual([5_200, 5_200]);
     reopened.closeSync();
     again.removeSync('wal/0000000001.wal');
-    expect(existsSync(join(world.chaosFolder, syncNoteName('wal/0000000001.wal')))).toBe(false);
+    expect(existsSync(join(world.syncLogDirectory, syncOffsetsName('wal/0000000001.wal')))).toBe(false);
   });
 
   test('are reset when a segment is reused', async () => {
@@ -147,7 +147,7 @@ describe('sync notes', () => {
     holdSyncs(world, false);
     await synced;
     expect(noteOf(world, 'wal/a.wal')).toEqual([10, 10]);
-    expect(existsSync(join(world.chaosFolder, heldSyncsMarker))).toBe(false);
+    expect(existsSync(join(world.syncLogDirectory, heldSyncsMarker))).toBe(false);
     file.closeSync();
   });
 });
@@ -191,7 +191,7 @@ describe('disk faults', () => {
     const note = Buffer.alloc(16);
     note.writeBigUInt64LE(BigInt(syncedBytes), 0);
     note.writeBigUInt64LE(BigInt(writtenBytes), 8);
-    writeFileSync(join(world.chaosFolder, syncNoteName(segment)), note);
+    writeFileSync(join(world.syncLogDirectory, syncOffsetsName(segment)), note);
     return { world, path, before };
   }
 

@@ -18,8 +18,8 @@ test.each([true, false])('endpointsOnly %s', (endpointsOnly) => {
   expect(addresses).toEqual(endpointsOnly ? endpoints : cluster.endpoints);
   const dialed = cluster.nodes.map((node) => world.links.some((link) => link.address === node.address));
   expect(dialed).toEqual(endpointsOnly ? [true, false, false] : [true, true, true]);
-  let answers = 0;
-  engine.submit(getRequest('a'), 1_000, () => (answers += 1));
+  let responses = 0;
+  engine.submit(getRequest('a'), 1_000, () => (responses += 1));
   world.run(2_000);
-  expect(answers).toBe(1);
+  expect(responses).toBe(1);
 });

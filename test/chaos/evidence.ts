@@ -2,7 +2,7 @@
 // faults. Each test overrides the part that it checks.
 
 import type { FaultRecord } from '../../src/chaos/faults/injector.js';
-import { goods, initialStock, type OrderRecord } from '../../src/chaos/order-check.js';
+import { products, initialStock, type OrderRecord } from '../../src/chaos/order-check.js';
 import { makePlan } from '../../src/chaos/plan.js';
 import { finalClient, type ChaosEvidence } from '../../src/chaos/run.js';
 import type { LockRecord } from '../../src/chaos/lock-check.js';
@@ -14,7 +14,7 @@ const second = 1e9;
 /** The load starts some time after the run. */
 export const loadFromNs = 2 * second;
 
-const fullShelves = { left: goods.map(() => initialStock), orders: 0 };
+const fullShelves = { left: products.map(() => initialStock), orders: 0 };
 const soundOrders: readonly OrderRecord[] = [
   { c: 'c1.shop', op: 'look', call: loadFromNs, ret: loadFromNs + 1, out: 'done', seen: fullShelves },
 ];
@@ -51,7 +51,7 @@ const validLockRecords: readonly LockRecord[] = [
 
 /** One revoked lease, which uses two more revisions. */
 const validLeaseRecords: readonly LeaseRecord[] = [
-  { name: 'c1.leaseholder/1', written: 'ok', looks: [{ found: 3, isAlive: true }], revoked: true },
+  { name: 'c1.leaseholder/1', written: 'ok', reads: [{ found: 3, isAlive: true }], revoked: true },
 ];
 
 /** An operation at a time in milliseconds after the start of the load. */
@@ -111,9 +111,9 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     keys: 1,
     operations: validOperations(),
     orders: soundOrders,
-    watched: soundWatched,
-    held: validLockRecords,
-    leased: validLeaseRecords,
+    watcherRecords: soundWatched,
+    lockRecords: validLockRecords,
+    leaseRecords: validLeaseRecords,
     leasedKeysLeft: [],
     finalInventory: { ...fullShelves, ids: [] },
     faults: [
@@ -140,13 +140,13 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
       }),
     ],
     phases: [
-      { node: 'n1', condition: 'leader', term: 2, fromNs: at(-1), toNs: at(1) },
-      { node: 'n1', condition: 'down', term: 0, fromNs: at(1), toNs: at(3) },
-      { node: 'n1', condition: 'recovering', term: 3, fromNs: at(3), toNs: at(4) },
-      { node: 'n1', condition: 'follower', term: 3, fromNs: at(4), toNs: at(9) },
-      { node: 'n2', condition: 'follower', term: 2, fromNs: at(-1), toNs: at(1.5) },
-      { node: 'n2', condition: 'leader', term: 3, fromNs: at(1.5), toNs: at(9) },
-      { node: 'n3', condition: 'follower', term: 2, fromNs: at(-1), toNs: at(9) },
+      { node: 'n1', state: 'leader', term: 2, fromNs: at(-1), toNs: at(1) },
+      { node: 'n1', state: 'down', term: 0, fromNs: at(1), toNs: at(3) },
+      { node: 'n1', state: 'recovering', term: 3, fromNs: at(3), toNs: at(4) },
+      { node: 'n1', state: 'follower', term: 3, fromNs: at(4), toNs: at(9) },
+      { node: 'n2', state: 'follower', term: 2, fromNs: at(-1), toNs: at(1.5) },
+      { node: 'n2', state: 'leader', term: 3, fromNs: at(1.5), toNs: at(9) },
+      { node: 'n3', state: 'follower', term: 2, fromNs: at(-1), toNs: at(9) },
     ],
     leaderships: [
       { term: 2, node: 'n1', fromNs: at(-1), toNs: at(1) },
@@ -155,7 +155,7 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     warnings: [],
     problems: [],
     exits: [],
-    noticed: [],
+    detectedCorruptions: [],
     convergence: { kind: 'converged', afterMs: 320 },
     finalRevision: 8,
     unreadKeys: [],

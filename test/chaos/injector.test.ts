@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { RunClock } from '../../src/chaos/clock.js';
 import type { NodeControl } from '../../src/chaos/control.js';
-import { Injector, type FaultRecord } from '../../src/chaos/faults/injector.js';
+import { FaultInjector, type FaultRecord } from '../../src/chaos/faults/injector.js';
 import { Links } from '../../src/chaos/links.js';
 
 beforeEach(() => {
@@ -18,14 +18,14 @@ afterEach(() => {
  */
 async function rescue(leaderAfterMs: number): Promise<FaultRecord['done'][]> {
   const clock = new RunClock();
-  const control: Pick<NodeControl, 'nodes' | 'rescue' | 'destroyAll' | 'restore'> = {
+  const control: Pick<NodeControl, 'nodes' | 'backUpNewestNode' | 'destroyAll' | 'restore'> = {
     nodes: [],
-    rescue: ([nodeId = '']) => Promise.resolve({ nodeId, revision: 1 }),
+    backUpNewestNode: ([nodeId = '']) => Promise.resolve({ nodeId, revision: 1 }),
     destroyAll: () => Promise.resolve(),
     restore: () => Promise.resolve(),
   };
   const outcomes: FaultRecord['done'][] = [];
-  const injector = new Injector({
+  const injector = new FaultInjector({
     nodeIds: ['n1', 'n2', 'n3'],
     clientIds: [],
     control: control as NodeControl,

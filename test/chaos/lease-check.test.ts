@@ -7,7 +7,7 @@ const alive = { found: 3, isAlive: true };
 const revoked: LeaseRecord = {
   name: 'a/1',
   written: 'ok',
-  looks: [alive, alive],
+  reads: [alive, alive],
   revoked: true,
   afterRevoke: 0,
   deletion: { revision: 9, before: 3, after: 0 },
@@ -15,12 +15,12 @@ const revoked: LeaseRecord = {
 const sound: readonly LeaseRecord[] = [
   revoked,
   // A response that arrives after the lease's deadline may show all keys or none.
-  { name: 'a/2', written: 'ok', looks: [alive, { found: 0, isAlive: false }], revoked: false },
-  { name: 'a/3', written: 'ok', looks: [{ found: 3, isAlive: false }], revoked: false },
+  { name: 'a/2', written: 'ok', reads: [alive, { found: 0, isAlive: false }], revoked: false },
+  { name: 'a/3', written: 'ok', reads: [{ found: 3, isAlive: false }], revoked: false },
   // The reads after the revocation failed.
-  { name: 'b/1', written: 'ok', looks: [], revoked: true },
-  { name: 'b/2', written: 'unknown', looks: [], revoked: true },
-  { name: 'b/3', written: 'fail', looks: [], revoked: false },
+  { name: 'b/1', written: 'ok', reads: [], revoked: true },
+  { name: 'b/2', written: 'unknown', reads: [], revoked: true },
+  { name: 'b/3', written: 'fail', reads: [], revoked: false },
 ];
 
 describe('the lease check', () => {
@@ -29,19 +29,19 @@ describe('the lease check', () => {
       problems: [],
       revoked: 2,
       abandoned: 2,
-      looks: 3,
+      reads: 3,
       deletions: 1,
     });
-    expect(leaseRevisionBounds(sound)).toEqual({ least: 6, most: 10 });
+    expect(leaseRevisionBounds(sound)).toEqual({ min: 6, max: 10 });
   });
 
   it.each<[Partial<LeaseRecord>, string]>([
     [
-      { looks: [alive, { found: 0, isAlive: true }] },
+      { reads: [alive, { found: 0, isAlive: true }] },
       'had 0 of its 3 keys while its holder considered it alive',
     ],
-    [{ looks: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while its holder considered it alive'],
-    [{ looks: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, but must have all or none'],
+    [{ reads: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while its holder considered it alive'],
+    [{ reads: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, but must have all or none'],
     [{ afterRevoke: 3 }, 'had 3 keys after it was revoked'],
     [
       { deletion: { revision: 9, before: 3, after: 2 } },

@@ -37,7 +37,7 @@ describe('the lock check', () => {
       writes: 2,
       refused: 1,
     });
-    expect(lockRevisionBounds(sound)).toEqual({ least: 5, most: 11 });
+    expect(lockRevisionBounds(sound)).toEqual({ min: 5, max: 11 });
   });
 
   it('checks elected leaders together with lock holders', () => {

@@ -39,7 +39,7 @@ describe('the order check', () => {
       expect(checkOrders(records, shelves(...ids))).toEqual([]);
     }
     expect(checkOrders(records, undefined)).toEqual([]);
-    expect(orderRevisionBounds(records)).toEqual({ least: 5, most: 7 });
+    expect(orderRevisionBounds(records)).toEqual({ min: 5, max: 7 });
   });
 
   test.each([

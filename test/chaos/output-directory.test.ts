@@ -77,9 +77,9 @@ describe('the output directory of a run', () => {
       /^Every guarantee held: .*\nCoverage is sufficient: 44 writes and 42 reads acknowledged, 1 leader/,
     );
     expect(lines).toContain('leader changes: 1, not explained by a fault: 0\n');
-    const trouble = { node: 'n1', words: 'a slow\u001b[2J disk', fromNs: loadFromNs, toNs: loadFromNs + 5e8 };
+    const warning = { node: 'n1', message: 'a slow\u001b[2J disk', fromNs: loadFromNs, toNs: loadFromNs + 5e8 };
     const reason = 'no fault was active on n1; n1 reported: a slow\\x1b[2J disk';
-    const alone = linesOf(busyEvidence({ faults: [], warnings: [trouble] }));
+    const alone = linesOf(busyEvidence({ faults: [], warnings: [warning] }));
     expect(alone).toContain('leader changes: 1, not explained by a fault: 1\n');
     expect(alone).toContain(`from n1 to n2: ${reason}`);
   });

@@ -51,8 +51,8 @@ test('contains only one fatal fault', () => {
     fc.property(seeds, someFaults, (seed, faults) => {
       const plan = makePlan({ seed, nodes: 3, durationMs: 120_000, faults });
       const fatal = plan.faults.filter(({ kind }) => fatalFaults.includes(kind));
-      const isAskedFor = faults.some((kind) => fatalFaults.includes(kind));
-      expect(fatal).toHaveLength(isAskedFor ? 1 : 0);
+      const isRequested = faults.some((kind) => fatalFaults.includes(kind));
+      expect(fatal).toHaveLength(isRequested ? 1 : 0);
       for (const { atMs } of fatal) expect(atMs).toBeGreaterThanOrEqual(48_000);
     }),
   );
@@ -77,8 +77,8 @@ describe('a network fault', () => {
       fc.property(seeds, fc.constantFrom(3, 5), fc.nat(4), (seed, size, pick) => {
         const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
         const victim = nodes[pick % size] ?? 'n1';
-        const dice = new Prng(seed);
-        const { rule, words: message } = networkFault(kind, { nodes, clients, victims: [victim], dice });
+        const prng = new Prng(seed);
+        const { rule, words: message } = networkFault(kind, { nodes, clients, victims: [victim], prng });
         const cut = (from: string, to: string): boolean => rule.flow?.(from, to)?.mode === 'hold';
         const pairs = nodes.flatMap((from) =>
           nodes.filter((to) => to !== from).map((to) => [from, to] as const),

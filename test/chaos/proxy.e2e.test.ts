@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { Links } from '../../src/chaos/links.js';
-import { freeFlow, Proxy } from '../../src/chaos/faults/proxy.js';
+import { unimpairedFlow, Proxy } from '../../src/chaos/faults/proxy.js';
 import { aWhile, until } from '../waiting.js';
 
 const cleanups: (() => unknown)[] = [];
@@ -81,7 +81,7 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     dialer.socket.write('a');
     await until(() => dialer.text === 'a', 'the first byte');
-    proxy.setFlows(freeFlow, { ...freeFlow, mode: 'hold' });
+    proxy.setFlows(unimpairedFlow, { ...unimpairedFlow, mode: 'hold' });
     dialer.socket.write('b');
     await until(() => (accepted[0]?.bytesRead ?? 0) === 2, 'the second byte at the node');
     await aWhile();
@@ -90,7 +90,7 @@ describe('a proxy', () => {
     accepted[0]?.destroy();
     await aWhile();
     expect(dialer.ended).toBe(false);
-    proxy.setFlows(freeFlow, freeFlow);
+    proxy.setFlows(unimpairedFlow, unimpairedFlow);
     await until(() => dialer.ended, 'the end');
     expect(dialer.text).toBe('ab');
   });
@@ -98,7 +98,7 @@ describe('a proxy', () => {
   test('buffers a bounded amount, then applies backpressure', async () => {
     const { proxy, port, accepted } = await startWorld();
     const dialer = new Dialer(port);
-    proxy.setFlows({ ...freeFlow, mode: 'hold' }, freeFlow);
+    proxy.setFlows({ ...unimpairedFlow, mode: 'hold' }, unimpairedFlow);
     const bytes = Buffer.from(new Prng(3).bytes(64 * 1_048_576));
     dialer.socket.write(bytes);
     await until(() => dialer.socket.bytesWritten > 0, 'the first bytes');
@@ -117,10 +117,10 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     dialer.socket.write('a');
     await until(() => dialer.text === 'a', 'the first byte');
-    proxy.setFlows({ ...freeFlow, mode: 'drop' }, freeFlow);
+    proxy.setFlows({ ...unimpairedFlow, mode: 'drop' }, unimpairedFlow);
     dialer.socket.write('lost');
     await aWhile();
-    proxy.setFlows(freeFlow, freeFlow);
+    proxy.setFlows(unimpairedFlow, unimpairedFlow);
     dialer.socket.write('later');
     await until(() => dialer.closed, 'the end of the connection');
     expect(accepted[0]?.bytesRead).toBe(1);
@@ -132,8 +132,8 @@ describe('a proxy', () => {
     const dialer = new Dialer(port);
     dialer.socket.write('a');
     await until(() => dialer.text === 'a', 'the first byte');
-    proxy.setFlows({ ...freeFlow, mode: 'drop' }, freeFlow);
-    proxy.setFlows(freeFlow, freeFlow);
+    proxy.setFlows({ ...unimpairedFlow, mode: 'drop' }, unimpairedFlow);
+    proxy.setFlows(unimpairedFlow, unimpairedFlow);
     dialer.socket.write('b');
     await until(() => dialer.text === 'ab', 'the second byte');
   });
@@ -160,11 +160,11 @@ describe('a proxy', () => {
   test('releases delayed bytes as soon as the fault ends', async () => {
     const { proxy, port } = await startWorld();
     const dialer = new Dialer(port);
-    proxy.setFlows({ ...freeFlow, bytesPerSecond: 10 }, freeFlow);
+    proxy.setFlows({ ...unimpairedFlow, bytesPerSecond: 10 }, unimpairedFlow);
     dialer.socket.write('x'.repeat(10_000));
     await aWhile();
     expect(dialer.text).toBe('');
-    proxy.setFlows({ ...freeFlow }, freeFlow);
+    proxy.setFlows({ ...unimpairedFlow }, unimpairedFlow);
     await until(() => dialer.text.length === 10_000, 'what waited');
   });
 

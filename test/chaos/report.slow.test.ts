@@ -99,8 +99,8 @@ describe('the report', () => {
   test('reports a run that was interrupted, did nothing, or did not recover', () => {
     const empty = {
       operations: [],
-      held: [],
-      leased: [],
+      lockRecords: [],
+      leaseRecords: [],
       faults: [],
       phases: [],
       leaderships: [],
@@ -144,13 +144,13 @@ describe('a timeline with too many operations', () => {
     const lane = decode(data).flat();
     const shown = [0, 1, 2].map((status) => lane.filter(([, , flags = 0]) => ((flags >> 3) & 7) === status));
     const proven = lane.filter(([, , flags = 0]) => (flags & 64) !== 0);
-    return { data, words: samplingNote(data), shown: shown.map(({ length }) => length), proven, lane };
+    return { data, note: samplingNote(data), shown: shown.map(({ length }) => length), proven, lane };
   };
 
   test('samples successful operations first', () => {
     const few = shownOf({ ok: 1_000, fail: 200, unknown: 300 });
-    expect([few.words, few.shown]).toEqual(['', [1_000, 200, 300]]);
-    const { words: message, shown, proven } = shownOf({ ok: 300_000, fail: 20_000, unknown: 80_000 });
+    expect([few.note, few.shown]).toEqual(['', [1_000, 200, 300]]);
+    const { note: message, shown, proven } = shownOf({ ok: 300_000, fail: 20_000, unknown: 80_000 });
     expect(message).toBe(' It shows one in 2 successful operations; history.jsonl has them all.');
     expect(shown.slice(1)).toEqual([20_000, 80_000]);
     expect(shown[0]).toBeLessThanOrEqual(150_003);
@@ -158,7 +158,7 @@ describe('a timeline with too many operations', () => {
   });
 
   test('then samples failed and unknown operations evenly, to bound the page size', () => {
-    const { words: message, shown, proven, lane } = shownOf({ ok: 90, fail: 150_000, unknown: 200_000 });
+    const { note: message, shown, proven, lane } = shownOf({ ok: 90, fail: 150_000, unknown: 200_000 });
     const others = 'one in 2 operations that failed or have an unknown outcome';
     expect(message).toBe(` It shows ${others}; history.jsonl has them all.`);
     expect(shown[0]).toBe(90);
@@ -168,7 +168,7 @@ describe('a timeline with too many operations', () => {
     // The gaps between consecutive operations, in microseconds, stay small.
     expect(lane.reduce((longest, [since = 0]) => Math.max(longest, since), 0)).toBeLessThan(1_000);
     const both = shownOf({ ok: 200_000, fail: 260_000, unknown: 0 });
-    expect(both.words).toBe(
+    expect(both.note).toBe(
       ` It shows one in 2 successful operations and ${others}; history.jsonl has them all.`,
     );
     expect(both.lane.length).toBeLessThanOrEqual(250_003);

@@ -21,13 +21,13 @@ export function runWithText(text: string): Partial<ChaosEvidence> {
   const get = operation('c1.2', { op: 'get', k: text }, 7_200, 5, { st: 'ok', v: null, ver: 0 });
   return {
     operations: [...staleOperations(), put, get],
-    phases: phases.map((phase) => ({ ...phase, node: node(phase.node), condition: text })),
+    phases: phases.map((phase) => ({ ...phase, node: node(phase.node), state: text })),
     leaderships: leaderships.map((led) => ({ ...led, node: node(led.node) })),
     faults: faults.map((one) => ({ ...one, nodes: one.nodes.map(node), pairs: [], words: text })),
-    warnings: [{ node: node('n1'), words: text, fromNs: loadFromNs, toNs: loadFromNs + 2e9 }],
+    warnings: [{ node: node('n1'), message: text, fromNs: loadFromNs, toNs: loadFromNs + 2e9 }],
     problems: [text],
-    exits: [{ nodeId: node('n1'), how: text, lastLine: text }],
+    exits: [{ nodeId: node('n1'), exitDescription: text, lastLine: text }],
     convergence: { kind: 'not', reason: text },
-    lostLoad: text,
+    loadFailure: text,
   };
 }

@@ -2,7 +2,7 @@
 // writes are gone, and clients continue from that state.
 
 import { describe, expect, test } from 'vitest';
-import { ordersAfter } from '../../src/chaos/restore-check.js';
+import { markUncertainOrders } from '../../src/chaos/restore-check.js';
 import { finalClient } from '../../src/chaos/run.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
@@ -39,7 +39,7 @@ const secondLife: readonly HistoryOperation[] = [
 /** The result of the `restored` check for these operations after the restore. */
 function restored(second: readonly HistoryOperation[], part: object = {}): readonly [string, string] {
   const operations = [...beforeLoss, ...second];
-  const given = { operations, loss, finalRevision: undefined, watched: [], ...part };
+  const given = { operations, loss, finalRevision: undefined, watcherRecords: [], ...part };
   const { checks } = evaluateRun(evidence(given));
   const found = checks.find(({ name }) => name === 'restored');
   const others = checks.filter(({ name, result }) => name !== 'restored' && result === 'violated');
@@ -95,7 +95,7 @@ describe('the restore check', () => {
   test('still checks the history before the loss', () => {
     const stale = operation('b', { op: 'get', k: key }, 650, 10, { st: 'ok', v: '1', mod: 1, ver: 1 });
     const operations = [...beforeLoss, stale, ...secondLife];
-    const { checks } = evaluateRun(evidence({ operations, loss, watched: [] }));
+    const { checks } = evaluateRun(evidence({ operations, loss, watcherRecords: [] }));
     const broken = checks.filter(({ result }) => result === 'violated').map(({ name }) => name);
     expect(broken).toContain('linearizable');
   });
@@ -107,6 +107,6 @@ describe('the restore check', () => {
       { ...order, id: 'late', call: 300, ret: 500 },
       { ...order, id: 'later', call: loss.lostNs + 1, ret: loss.lostNs + 2 },
     ];
-    expect(ordersAfter(orders, loss, 400).map(({ out }) => out)).toEqual(['done', 'unknown', 'done']);
+    expect(markUncertainOrders(orders, loss, 400).map(({ out }) => out)).toEqual(['done', 'unknown', 'done']);
   });
 });

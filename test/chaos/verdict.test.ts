@@ -36,7 +36,7 @@ describe('a verdict', () => {
   });
 
   test('a run in which nothing succeeded is undecided', () => {
-    const none = { operations: [], orders: [], held: [], leased: [], finalRevision: 0 };
+    const none = { operations: [], orders: [], lockRecords: [], leaseRecords: [], finalRevision: 0 };
     expect(verdictOf(none).result).toBe('undecided');
     expect(verdictOf(none).words).toMatch(/no operation succeeded \(0 operations through/);
     expect(verdictOf({ ...none, interrupted: true }).result).toBe('interrupted');
@@ -97,11 +97,11 @@ describe('a verdict', () => {
   });
 
   test('a mirror with different keys is found', () => {
-    const mirrored = { keys: 20, different: [], timesAnew: 0 };
+    const mirrored = { keys: 20, differingKeys: [], fullCopyCount: 0 };
     expect(named(verdictOf({ mirrored }), 'holds')).toContain('mirrored');
-    const verdict = verdictOf({ mirrored: { ...mirrored, different: ['a', 'b'] } });
+    const verdict = verdictOf({ mirrored: { ...mirrored, differingKeys: ['a', 'b'] } });
     expect(named(verdict, 'violated')).toEqual(['mirrored']);
-    const late = verdictOf({ mirrored: { ...mirrored, trouble: 'it did not end in time' } });
+    const late = verdictOf({ mirrored: { ...mirrored, failure: 'it did not end in time' } });
     expect(late.checks.find(({ name }) => name === 'mirrored')).toMatchObject({
       about: 'liveness',
       result: 'violated',
@@ -109,10 +109,10 @@ describe('a verdict', () => {
   });
 
   test('two simultaneous lock holders are found', () => {
-    const [first] = evidence().held;
+    const [first] = evidence().lockRecords;
     if (first?.kind !== 'held') throw new Error('the evidence has no lock holder');
-    const held = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
-    const verdict = verdictOf({ held, finalRevision: 10 });
+    const lockRecords = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
+    const verdict = verdictOf({ lockRecords, finalRevision: 10 });
     expect(named(verdict, 'violated')).toEqual(['locks']);
     expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(
       /c2\.holder acquired the lock/,
@@ -120,8 +120,8 @@ describe('a verdict', () => {
   });
 
   test('a lease that ended early or never ended is found', () => {
-    const leased = evidence().leased.map((record) => ({ ...record, looks: [{ found: 0, isAlive: true }] }));
-    expect(named(verdictOf({ leased }), 'violated')).toEqual(['leases']);
+    const leaseRecords = evidence().leaseRecords.map((record) => ({ ...record, reads: [{ found: 0, isAlive: true }] }));
+    expect(named(verdictOf({ leaseRecords }), 'violated')).toEqual(['leases']);
     expect(named(verdictOf({ leasedKeysLeft: ['c1.leaseholder/1/0'] }), 'violated')).toEqual(['leases']);
     const unread = verdictOf({ leasedKeysLeft: undefined }).checks.find(({ name }) => name === 'leases');
     expect(unread?.words).toMatch(/^1 lease with attached keys; .* the final read failed$/);
@@ -157,7 +157,7 @@ describe('a verdict', () => {
       'durable',
     ]);
     expect(named(verdictOf({ unreadKeys: [key] }), 'violated')).toEqual(['recovers']);
-    const exit = { nodeId: 'n1', how: 'code 1', lastLine: 'INTERNAL: a bug' };
+    const exit = { nodeId: 'n1', exitDescription: 'code 1', lastLine: 'INTERNAL: a bug' };
     expect(named(verdictOf({ exits: [exit] }), 'violated')).toEqual(['nodes stay up']);
     const failed = (code: string, isOutOfSpace: boolean, faults: readonly FaultRecord[] = []): unknown =>
       verdictOf({ exits: [{ ...exit, failure: { code, isOutOfSpace } }], faults }).result;
@@ -172,26 +172,26 @@ describe('a verdict', () => {
   });
 
   test('undetected corruption is found', () => {
-    const damage = fault({ kind: 'damage', words: 'bit 3 of byte 9 flipped' });
-    const noticed = (atNs: number): ChaosEvidence['noticed'] => [{ nodeId: 'n1', atNs }];
-    expect(named(verdictOf({ faults: [damage] }), 'violated')).toEqual(['damage is noticed']);
-    expect(named(verdictOf({ faults: [damage], noticed: noticed(loadFromNs) }), 'violated')).toHaveLength(1);
-    expect(verdictOf({ faults: [damage], noticed: noticed(damage.toNs + 1) }).result).toBe('holds');
-    const again = { ...damage, id: 2, fromNs: damage.toNs + 5, toNs: damage.toNs + 9 };
-    const both = verdictOf({ faults: [damage, again], noticed: noticed(damage.toNs + 1) });
+    const corruption = fault({ kind: 'damage', words: 'bit 3 of byte 9 flipped' });
+    const noticed = (atNs: number): ChaosEvidence['detectedCorruptions'] => [{ nodeId: 'n1', atNs }];
+    expect(named(verdictOf({ faults: [corruption] }), 'violated')).toEqual(['damage is noticed']);
+    expect(named(verdictOf({ faults: [corruption], detectedCorruptions: noticed(loadFromNs) }), 'violated')).toHaveLength(1);
+    expect(verdictOf({ faults: [corruption], detectedCorruptions: noticed(corruption.toNs + 1) }).result).toBe('holds');
+    const again = { ...corruption, id: 2, fromNs: corruption.toNs + 5, toNs: corruption.toNs + 9 };
+    const both = verdictOf({ faults: [corruption, again], detectedCorruptions: noticed(corruption.toNs + 1) });
     expect(named(both, 'violated')).toHaveLength(1);
   });
 
   test('a violation that missing operations could explain is undecided', () => {
     const part = { interrupted: true, convergence: { kind: 'skipped' }, finalRevision: undefined } as const;
-    const lostLoad = 'load process c3 ended with SIGTERM';
-    expect(verdictOf({ ...part, lostLoad }).result).toBe('interrupted');
-    const verdict = verdictOf({ ...part, lostLoad, operations: staleOperations() });
+    const loadFailure = 'load process c3 ended with SIGTERM';
+    expect(verdictOf({ ...part, loadFailure }).result).toBe('interrupted');
+    const verdict = verdictOf({ ...part, loadFailure, operations: staleOperations() });
     expect(verdict.result).toBe('undecided');
     const found = verdict.checks.find(({ name }) => name === 'linearizable');
     expect(found?.words).toMatch(/^load process c3 ended with SIGTERM, so its last operations are missing/);
     // Violations in the nodes' own status do not depend on the history.
-    expect(verdictOf({ ...part, lostLoad, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
+    expect(verdictOf({ ...part, loadFailure, problems: ['n1 and n2 both lead'] }).result).toBe('violated');
   });
 
   test('an interrupted run does not pass', () => {

@@ -5,7 +5,7 @@ import { isEffectiveWrite } from '../../src/chaos/report/stats.js';
 import { checkWatcherRecords, type WatcherRecord } from '../../src/chaos/watch-check.js';
 import { evidence, validOperations } from './evidence.js';
 
-const { watched } = evidence();
+const { watcherRecords } = evidence();
 const writes = validOperations().filter(isEffectiveWrite);
 
 function problemsOf(records: readonly WatcherRecord[]): string {
@@ -14,13 +14,13 @@ function problemsOf(records: readonly WatcherRecord[]): string {
 
 describe('the watch check', () => {
   it('accepts a watcher that received every acknowledged write, and measures the delays', () => {
-    const facts = checkWatcherRecords(watched, writes);
+    const facts = checkWatcherRecords(watcherRecords, writes);
     expect(facts).toMatchObject({ problems: [], watchers: 1, changes: 4, expected: 4, gone: 0 });
     expect(facts.delaysMs.map(Math.round)).toEqual([988, 1_785, 6_820, 6_880]);
   });
 
   it('reports a missing, duplicate, reordered or altered event', () => {
-    const [begun, one, two, ...rest] = watched as [WatcherRecord, WatcherRecord, WatcherRecord];
+    const [begun, one, two, ...rest] = watcherRecords as [WatcherRecord, WatcherRecord, WatcherRecord];
     expect(problemsOf([begun, one, ...rest])).toBe('c1.watcher missed revision 2 (cas chaos/x/0/1)');
     expect(problemsOf([begun, one, two, two, ...rest])).toMatch(/received revision 2 of \S+ twice/);
     expect(problemsOf([begun, two, one, ...rest])).toMatch(
@@ -33,7 +33,7 @@ describe('the watch check', () => {
   });
 
   it('does not require writes from before the start, after the end, or in a compacted range', () => {
-    const [begun, one, two, three, four] = watched as WatcherRecord[];
+    const [begun, one, two, three, four] = watcherRecords as WatcherRecord[];
     expect(problemsOf([{ ...begun, rev: 2 }, three, four] as WatcherRecord[])).toBe('');
     expect(problemsOf([begun, one, two] as WatcherRecord[])).toBe('');
     const gone: WatcherRecord = { kind: 'gone', c: 'c1.watcher', rev: 3 };

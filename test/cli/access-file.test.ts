@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { parseAccessFile, tableToJson, tableToYaml } from '../../src/cli/commands/access/file.js';
-import { definitionsOf } from '../../src/client/access/difference.js';
+import { parseDefinitions } from '../../src/client/access/difference.js';
 import type { AccessTable } from '../../src/client/index.js';
 
 const parse = (text: string) => parseAccessFile(Buffer.from(text), 'a.yaml');
@@ -27,7 +27,7 @@ test('an exported table reads back unchanged, as YAML and as JSON', () => {
   };
   for (const text of [tableToYaml(table), JSON.stringify(tableToJson(table))]) {
     const file = parse(text);
-    expect([file.version, definitionsOf(file)]).toEqual([0, definitionsOf(table)]);
+    expect([file.version, parseDefinitions(file)]).toEqual([0, parseDefinitions(table)]);
   }
 });
 

@@ -8,13 +8,13 @@ import { Readable } from 'node:stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader } from '../../src/client/index.js';
 import { rankingLines } from '../../src/cli/backups/ranking.js';
-import { ranked } from '../../src/backup/ranking.js';
-import { metadataLines, type ReadBackup } from '../../src/cli/backups/description.js';
+import { rankBackups } from '../../src/backup/ranking.js';
+import { metadataLines, type InspectedBackup } from '../../src/cli/backups/description.js';
 import { verify } from '../../src/cli/backups/inspection.js';
 import { save } from '../../src/cli/backups/save.js';
 import { backupOf, emptyHeader, header } from '../backup/samples.js';
 
-const of = (file: string, facts: Partial<BackupHeader>): ReadBackup => ({
+const of = (file: string, facts: Partial<BackupHeader>): InspectedBackup => ({
   file,
   bytes: 1_000,
   header: { ...header, ...facts },
@@ -31,12 +31,12 @@ describe('ranking backups', () => {
     ];
     const order = ['newest', 'bare', 'long', 'short'];
     expect(
-      ranked(backups)
+      rankBackups(backups)
         .flat()
         .map(({ file }) => file),
     ).toEqual(order);
     expect(
-      ranked(backups.toReversed())
+      rankBackups(backups.toReversed())
         .flat()
         .map(({ file }) => file),
     ).toEqual(order);
@@ -44,7 +44,7 @@ describe('ranking backups', () => {
 
   test('explains the ranking, and which writes may be missing or unacknowledged', () => {
     const n1 = of('n1', { source: 'folder', term: 4, index: 125, commitIndex: 120 });
-    const lines = rankingLines(ranked([of('n2', { term: 4, index: 120 }), n1])).join(' ');
+    const lines = rankingLines(rankBackups([of('n2', { term: 4, index: 120 }), n1])).join(' ');
     expect(lines).toContain('n1 is the most up to date (log index 125, term 4');
     expect(lines).toContain('Log entries after index 120 may be uncommitted');
     expect(metadataLines(n1, header.savedMs + 7_300_000).join('\n')).toMatch(
@@ -54,7 +54,7 @@ describe('ranking backups', () => {
 
   test('lists different clusters separately', () => {
     const other = of('other', { clusterId: 'c'.repeat(32), clusterName: null, term: 99 });
-    const lines = rankingLines(ranked([of('old', { term: 3 }), other, of('new', { term: 4 })])).join('\n');
+    const lines = rankingLines(rankBackups([of('old', { term: 3 }), other, of('new', { term: 4 })])).join('\n');
     expect(lines).toMatch(/^cluster shop.*\n.*\nnew .*\nold [^]*new is the most up to date[^]*\n\ncluster c/);
     expect(lines).not.toContain('other is the most up to date');
   });

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { keyChooser, keyDistributions } from '../../src/cli/bench/keys.js';
 import { runLoad, type LoadResult, type Workload } from '../../src/cli/bench/load.js';
-import { compareReports, differences, readReport, reportLines } from '../../src/cli/bench/report.js';
+import { compareReports, setupDifferences, readReport, reportLines } from '../../src/cli/bench/report.js';
 import type { BenchReport, BenchResult } from '../../src/cli/bench/report.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
@@ -112,12 +112,12 @@ describe('a load', () => {
 });
 
 function report(results: readonly Partial<BenchResult>[], cores = 2): BenchReport {
-  const figures = { operations: 10, failed: 0, unsent: 0, seconds: 1, operationsPerSecond: 1_000 };
+  const stats = { operations: 10, failed: 0, unsent: 0, seconds: 1, operationsPerSecond: 1_000 };
   const latencies = { p50Ms: 1, p90Ms: 1, p99Ms: 2, p999Ms: 3, maxMs: 4 };
   const processors = { processorMicroseconds: 10, processorMicrosecondsOf: { bench: 10 } };
   const whole = results.map((result) => ({
     ...workload,
-    ...figures,
+    ...stats,
     ...latencies,
     ...processors,
     ...result,
@@ -132,7 +132,7 @@ describe('a comparison', () => {
     const now = report([better, { clients: 8 }], 4);
     const comparison = compareReports(before, now);
     expect(comparison).toMatchObject([{ clients: 1, rateRatio: 2, p99Ratio: 0.5, processorRatio: 0.5 }]);
-    expect(differences(before, now)).toEqual(['cores: 2 in the earlier run, 4 in this one']);
+    expect(setupDifferences(before, now)).toEqual(['cores: 2 in the earlier run, 4 in this one']);
     expect(reportLines({ ...now, comparison }).at(-1)).toMatch(/^get +1 +1 +2\.00 +0\.50 +0\.50$/);
   });
 

@@ -5,11 +5,11 @@ import { showCatchUp, type CatchUpSample } from '../../src/cli/terminal/catch-up
 
 const empty = { entriesBehind: 900, trouble: '', commitIndex: 0, appliedIndex: 0, snapshotBytes: 0 };
 
-async function linesOf(lookAt: (ms: number) => CatchUpSample | undefined): Promise<string[]> {
+async function linesOf(inspectAt: (ms: number) => CatchUpSample | undefined): Promise<string[]> {
   const lines: string[] = [];
   let nowMs = 0;
   await showCatchUp({
-    sample: () => Promise.resolve(nowMs < 60_000 ? lookAt(nowMs) : expect.fail('it comes to an end')),
+    sample: () => Promise.resolve(nowMs < 60_000 ? inspectAt(nowMs) : expect.fail('it comes to an end')),
     wait: (ms) => Promise.resolve(void (nowMs += ms)),
     report: (line) => lines.push(line),
   });

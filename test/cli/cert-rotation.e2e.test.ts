@@ -12,9 +12,9 @@ import { createFile, replaceFile } from '../../src/cli/certificates/files.js';
 import { localCertificates } from '../../src/cli/certificates/local.js';
 import { issueCertificates, signRequests } from '../../src/cli/certificates/issue.js';
 import { renewCertificates } from '../../src/cli/certificates/renewal.js';
-import { nextStep, takeStep } from '../../src/cli/certificates/rotation.js';
+import { nextStep, runRotationStep } from '../../src/cli/certificates/rotation.js';
 import { createProgram } from '../../src/cli/main.js';
-import { exitCodeOf, exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import { exitCodeForError, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 
 /** The simulated power supply: how many more disk writes succeed, and which were attempted. */
 const power = vi.hoisted(() => ({ callsLeft: Infinity, calls: [] as string[], hasLinks: true }));
@@ -40,9 +40,9 @@ vi.mock('node:fs', async (importActual) => {
 });
 
 /** The user's response to prompts. */
-const typed = vi.hoisted(() => ({ answer: '' }));
+const typed = vi.hoisted(() => ({ response: '' }));
 
-vi.mock('../../src/cli/terminal/prompt.js', () => ({ ask: () => Promise.resolve(typed.answer) }));
+vi.mock('../../src/cli/terminal/prompt.js', () => ({ request: () => Promise.resolve(typed.response) }));
 
 const nowMs = Date.now();
 let root: string;
@@ -148,13 +148,13 @@ describe('after a crash at any write', () => {
     initCa(directory, 'shop', 10, nowMs);
     const far = join(root, 'far');
     const request = join(far, 'user-ann.request');
-    const ask = (): unknown => {
+    const sendRequest = (): unknown => {
       const cluster = { path: 'cluster.json', name: 'shop', hosts: new Map() };
       return issueCertificates(far, { kind: 'user', names: ['ann'], hosts: [], cluster, days: 1 }, nowMs);
     };
     const sign = (): unknown => signRequests(directory, [request], 1, nowMs);
-    cutAtEachCall(ask, () => {
-      if (!existsSync(request)) ask();
+    cutAtEachCall(sendRequest, () => {
+      if (!existsSync(request)) sendRequest();
       sign();
     });
     cutAtEachCall(sign, sign);
@@ -176,14 +176,14 @@ describe('during a CA rotation', () => {
       const expectAllTrust = (): void => expectTrust([before, textOf('ca.crt')], [...shown, ...shownBy()]);
       expect(nextStep(directory, nowMs)).toBe(step);
       const calls = cutAtEachCall(
-        () => takeStep(directory, step, nowMs),
+        () => runRotationStep(directory, step, nowMs),
         () => {
           expectAllTrust();
           make('user', 'new');
           expectAllTrust();
           const next = nextStep(directory, nowMs);
           expect([step, (step % 3) + 1]).toContain(next);
-          if (next === step) takeStep(directory, step, nowMs);
+          if (next === step) runRotationStep(directory, step, nowMs);
           expect(nextStep(directory, nowMs)).toBe((step % 3) + 1);
           expectAllTrust();
         },
@@ -197,7 +197,7 @@ describe('during a CA rotation', () => {
 
   test('a certificate renewed after step 1 is trusted by parties that only know the old CA', () => {
     const before = textOf('ca.crt');
-    takeStep(directory, 1, nowMs);
+    runRotationStep(directory, 1, nowMs);
     renewCertificates(directory, { names: [], isAll: true }, nowMs);
     expectTrust([before, textOf('ca.crt')], shownBy());
   });
@@ -210,7 +210,7 @@ describe('during a CA rotation', () => {
     createFile(join(directory, 'denied'), 'kvorum://shop/user/ann\n', 'open');
     for (const step of [1, 2, 3] as const) {
       expect(nextStep(directory, nowMs)).toBe(step);
-      takeStep(directory, step, nowMs);
+      runRotationStep(directory, step, nowMs);
     }
     expect(textOf('ca.crt').text).toContain(company);
     expect(textOf('ca.crt').text.match(/BEGIN/g)).toHaveLength(2);
@@ -220,13 +220,13 @@ describe('during a CA rotation', () => {
   test('the old CA is never mistaken for the new one when the new key is missing', () => {
     const laterMs = nowMs + 60_000;
     const [oldKey, nextKey] = [textOf('ca.key').text, join(directory, 'ca-next.key')];
-    takeStep(directory, 1, laterMs);
+    runRotationStep(directory, 1, laterMs);
     // Only ca.crt and ca.key were kept.
     const newKey = textOf('ca-next.key').text;
     rmSync(nextKey);
     expect(() => nextStep(directory, laterMs)).toThrow(`restore it as ${nextKey}`);
     createFile(nextKey, newKey, 'secret');
-    takeStep(directory, nextStep(directory, laterMs), laterMs);
+    runRotationStep(directory, nextStep(directory, laterMs), laterMs);
     expect(nextStep(directory, laterMs)).toBe(3);
     // The restored backup is the old CA's key.
     replaceFile(join(directory, 'ca.key'), oldKey, 'secret');
@@ -234,7 +234,7 @@ describe('during a CA rotation', () => {
   });
 
   test('the old CA may expire before the new one signs', () => {
-    takeStep(directory, 1, nowMs);
+    runRotationStep(directory, 1, nowMs);
     const laterMs = nowMs + 3_651 * 86_400_000;
     expect(nextStep(directory, laterMs)).toBe(2);
   });
@@ -248,14 +248,14 @@ describe('kvorum cert rotate', () => {
   });
 
   async function rotate(...flags: string[]): Promise<string> {
-    let said = '';
+    let output = '';
     for (const stream of [process.stdout, process.stderr]) {
-      vi.spyOn(stream, 'write').mockImplementation((text) => (said += String(text)) !== '');
+      vi.spyOn(stream, 'write').mockImplementation((text) => (output += String(text)) !== '');
     }
     const argv = ['cert', 'rotate', '--folder', directory, ...flags];
     await (await createProgram(argv, true)).parseAsync(argv, { from: 'user' });
     vi.restoreAllMocks();
-    return said;
+    return output;
   }
 
   test('prints what to do between its steps, and asks for confirmation', async () => {
@@ -266,12 +266,12 @@ describe('kvorum cert rotate', () => {
       /^step 1 of 3 is done: .*\n(  CA .*\n){2}Copy .*ca\.crt to every node and client, /,
     );
     const error: unknown = await rotate().catch((thrown: unknown) => thrown);
-    expect(exitCodeOf(error)).toBe(exitCodes.usage);
+    expect(exitCodeForError(error)).toBe(exitCodes.usage);
     expect((error as Error).message).toMatch(/^before step 2 of 3, every node .*: add --yes to confirm$/);
     Object.assign(process.stdin, { isTTY: true });
-    typed.answer = 'what?';
+    typed.response = 'what?';
     expect(await rotate()).toBe('nothing was changed\n');
-    typed.answer = 'Yes';
+    typed.response = 'Yes';
     expect(await rotate()).toMatch(
       /^step 2 of 3 is done: .*\n {2}.*node-n1\.crt: kvorum:\/\/shop\/node\/n1 at /,
     );

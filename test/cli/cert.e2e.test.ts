@@ -21,7 +21,7 @@ import { Credentials } from '../../src/certificates/credentials.js';
 import { fingerprintOf, verifyCertificate, keyFingerprintOf } from '../../src/certificates/verify.js';
 import { createRequest } from '../../src/certificates/request.js';
 import { createProgram } from '../../src/cli/main.js';
-import { exitCodeOf, exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import { exitCodeForError, exitCodes } from '../../src/cli/terminal/exit-codes.js';
 
 const dayMs = 86_400_000;
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
@@ -39,20 +39,20 @@ afterEach(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-interface Said {
+interface Output {
   readonly out: string;
-  readonly words: string;
+  readonly messages: string;
 }
 
 /** Runs `kvorum cert` with these arguments. */
-async function cert(...parts: string[]): Promise<Said> {
-  const said = { out: '', words: '' };
+async function cert(...parts: string[]): Promise<Output> {
+  const output = { out: '', messages: '' };
   const out = vi.spyOn(process.stdout, 'write').mockImplementation((text) => {
-    said.out += String(text);
+    output.out += String(text);
     return true;
   });
   const message = vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
-    said.words += String(text);
+    output.messages += String(text);
     return true;
   });
   try {
@@ -62,8 +62,8 @@ async function cert(...parts: string[]): Promise<Said> {
     out.mockRestore();
     message.mockRestore();
   }
-  expect(said.out + said.words).not.toContain('PRIVATE');
-  return said;
+  expect(output.out + output.messages).not.toContain('PRIVATE');
+  return output;
 }
 
 /** Runs the command with `--json` and parses each line. */
@@ -81,7 +81,7 @@ async function expectRejection(message: string | RegExp, ...parts: string[]): Pr
     (thrown: unknown) => thrown,
   );
   expect((error as Error).message).toMatch(message);
-  expect(exitCodeOf(error)).toBe(exitCodes.usage);
+  expect(exitCodeForError(error)).toBe(exitCodes.usage);
   expect(filesBelow('.')).toEqual(before);
 }
 
@@ -229,7 +229,7 @@ describe('nodes and users', () => {
     const pem = privateKey.export({ type: 'pkcs8', format: 'pem' });
     writeFileSync('certs/user-ann.key', pem);
     await cert('user', 'ann');
-    expect(credentialsOf('user-ann').forTls().key).toBe(pem);
+    expect(credentialsOf('user-ann').toTlsMaterial().key).toBe(pem);
     const { privateKey: weak } = generateKeyPairSync('ec', { namedCurve: 'secp224r1' });
     writeFileSync('certs/node-n1.key', weak.export({ type: 'pkcs8', format: 'pem' }));
     await expectRejection('the key of kvorum://shop/node/n1 is not accepted: its curve is', 'node', 'n1');
@@ -384,7 +384,7 @@ describe('certificates are renewed', () => {
     expect(renewed(before)).toEqual([true, false, false]);
     expect(out).toMatch(/^renewed +certs\/node-n1\.crt: kvorum:\/\/shop\/node\/n1 at db1, localhost,/);
     expect(out).toMatch(/^kept +certs\/node-n2\.crt: it is valid until \d{4}-\d\d-\d\d$/m);
-    expect(credentialsOf('node-n1').forTls().key).toBe(key);
+    expect(credentialsOf('node-n1').toTlsMaterial().key).toBe(key);
     expect((await certJson('show', 'certs/node-n1.crt'))[0]).toMatchObject({
       daysLeft: 59,
       hosts: ['db1', 'localhost', '127.0.0.1', '::1'],
@@ -453,11 +453,11 @@ describe('certificates are renewed', () => {
 
   test('not by an expired CA, and with a warning if the CA expires first', async () => {
     await cert('init', 'shop', '--days', '5', '--folder', 'short');
-    const { words: message } = await cert('user', 'ann', '--folder', 'short');
+    const { messages: message } = await cert('user', 'ann', '--folder', 'short');
     expect(message).toMatch(
       /^warning: the CA expires before this certificate, .* rotate --folder short replaces it$/m,
     );
-    expect((await cert('user', 'bob', '--folder', 'short', '--days', '4')).words).toBe('');
+    expect((await cert('user', 'bob', '--folder', 'short', '--days', '4')).messages).toBe('');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
     await expectRejection(
       /the CA in short\/ca.crt has expired .* create a new one/,
@@ -485,7 +485,7 @@ describe('cert show', () => {
     await expectRejection('cannot read certs: ENOENT', 'show');
     await cert('init', 'shop');
     await cert('node', 'n1', '--days', '40');
-    const { out, words: message } = await cert('show');
+    const { out, messages: message } = await cert('show');
     expect(message).toBe('');
     const fingerprint = fingerprintOf(certificateAt('certs/node-n1.crt'));
     expect(out).toMatch(/^certs\/ca\.crt\n  identity +O=kvorum shop, CN=authority\n/);
@@ -539,10 +539,10 @@ describe('cert show', () => {
     await cert('init', 'shop', '--days', '45');
     await cert('node', 'n1', '--days', '40');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 11 * dayMs });
-    const { words: message } = await cert('show');
+    const { messages: message } = await cert('show');
     expect(message).toMatch(/^warning: certs\/node-n1\.crt expires on .{10}: kvorum cert renew renews it\n$/);
     vi.setSystemTime(Date.now() + 31 * dayMs);
-    const { out, words: later } = await cert('show');
+    const { out, messages: later } = await cert('show');
     expect(later).toMatch(/^warning: certs\/ca.crt expires on .{10}: kvorum cert rotate replaces it$/m);
     expect(later).toMatch(/^warning: certs\/node-n1.crt expired on .{10}: /m);
     expect(out).toMatch(/\d, expired$/m);

@@ -2,7 +2,7 @@
 
 import type { OptionValues } from 'commander';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';
 
 afterEach(() => void vi.unstubAllEnvs());
@@ -10,7 +10,7 @@ afterEach(() => void vi.unstubAllEnvs());
 async function parse(...argv: string[]): Promise<{ args: string[]; options: OptionValues }> {
   const program = await createProgram(argv, true);
   let parsed = { args: [] as string[], options: {} };
-  for (const command of commandsOf(program)) {
+  for (const command of runnableCommands(program)) {
     command.configureOutput({ writeOut: () => undefined });
     command.action(() => void (parsed = { args: command.args, options: command.opts() }));
   }
@@ -65,8 +65,8 @@ describe('an alias', () => {
     ['lease keep', /keep\|keep-alive/],
     ['cert init', /--folder <directory> [^]*also --dir/],
   ])('is listed beside the original in the help of %s', async (name, spellings) => {
-    const commands = commandsOf(await createProgram(name.split(' ')));
-    const help = commands.find((command) => nameOf(command) === name)?.helpInformation();
+    const commands = runnableCommands(await createProgram(name.split(' ')));
+    const help = commands.find((command) => fullCommandName(command) === name)?.helpInformation();
     expect(help?.replace(/\s+/g, ' ')).toMatch(spellings);
   });
 });

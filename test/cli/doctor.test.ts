@@ -1,7 +1,7 @@
 // The checks of `kvorum doctor`, on constructed observations.
 
 import { expect, test } from 'vitest';
-import { clockOffsetOf } from '../../src/cli/doctor/clock-offset.js';
+import { estimateClockOffset } from '../../src/cli/doctor/clock-offset.js';
 import { diagnose, diagnosisLines } from '../../src/cli/doctor/diagnosis.js';
 import { isBootstrapping, type NodeObservation, type Observation } from '../../src/cli/doctor/observation.js';
 import { Samples } from '../../src/cli/doctor/samples.js';
@@ -50,7 +50,7 @@ function observationWith({ metrics, node, all, status, rest }: Changes): Observa
     diskFreeBytes: 5e9,
     dbBytes: 1e9,
     clock: { minMs: -50, maxMs: 50 },
-    earlier: samplesOf(syncs(1e6, 1_000)),
+    earlierMetrics: samplesOf(syncs(1e6, 1_000)),
     metrics: samplesOf({
       ...syncs(1e6 + 20, 1_000.02),
       process_open_fds: 50,
@@ -110,7 +110,7 @@ test.each<[string, Changes, RegExp[]]>([
     'slow fsyncs since the start, and a recent event-loop delay',
     {
       metrics: { ...syncs(10, 2, 10), ...delay(0.18) },
-      node: { earlier: samplesOf(syncs(10, 2, 10)) },
+      node: { earlierMetrics: samplesOf(syncs(10, 2, 10)) },
       rest: { probe: { writes: 0 } },
     },
     [/^warning fsync n1 the disk is slow: .* since its start/],
@@ -268,6 +268,6 @@ test('Date headers bound the clock offset, even if one is stale', () => {
     const nodeMs = sentMs + 1 + 7_450 - (index === 9 ? 3_000 : 0);
     return { sentMs, dateMs: nodeMs - (nodeMs % 1_000), receivedMs: sentMs + 2 };
   });
-  expect(clockOffsetOf(samples)).toEqual({ minMs: 7_398, maxMs: 7_500 });
-  expect(clockOffsetOf([{ sentMs: 0, dateMs: NaN, receivedMs: 1 }])).toBeUndefined();
+  expect(estimateClockOffset(samples)).toEqual({ minMs: 7_398, maxMs: 7_500 });
+  expect(estimateClockOffset([{ sentMs: 0, dateMs: NaN, receivedMs: 1 }])).toBeUndefined();
 });

@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { LineError, parseEntryLine } from '../../src/cli/backups/entry-lines.js';
 import { importEntries } from '../../src/cli/backups/import.js';
-import { linesOf } from '../../src/cli/backups/text-lines.js';
-import { jsonOf, bytesToJson } from '../../src/base/escapes.js';
+import { readLines } from '../../src/cli/backups/text-lines.js';
+import { toJsonLine, bytesToJson } from '../../src/base/escapes.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { iterations } from '../iterations.js';
 
@@ -17,7 +17,7 @@ const bytesOf = fc.oneof(
 
 test('every key and value round-trips exactly, on one line', () => {
   const property = fc.property(bytesOf, bytesOf, fc.integer({ min: 1 }), (key, value, modRevision) => {
-    const line = jsonOf({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
+    const line = toJsonLine({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
     expect(line).not.toMatch(/[\n\r]/);
     const parsed = parseEntryLine(line);
     expect([[...parsed.key], [...parsed.value], parsed.modRevision]).toEqual([
@@ -66,7 +66,7 @@ test('lines do not depend on chunk boundaries, and invalid UTF-8 is reported', a
       given.subarray(at * cut, (at + 1) * cut),
     );
     const found: string[] = [];
-    for await (const line of linesOf(ReadableStream.from(chunks), 'file')) found.push(line);
+    for await (const line of readLines(ReadableStream.from(chunks), 'file')) found.push(line);
     return found;
   };
   for (let cut = 1; cut <= text.length; cut++) expect(await lines(cut)).toEqual(['a\r', 'ä', '', '€uro']);
@@ -75,11 +75,11 @@ test('lines do not depend on chunk boundaries, and invalid UTF-8 is reported', a
 
 test('an oversized value is reported with its position, whatever its size', async () => {
   const read = async (valueBytes: number, character = 'v'): Promise<void> => {
-    const text = Buffer.from(`${jsonOf({ key: '\0'.repeat(4_096), value: character.repeat(valueBytes) })}\n`);
+    const text = Buffer.from(`${toJsonLine({ key: '\0'.repeat(4_096), value: character.repeat(valueBytes) })}\n`);
     const chunks = Array.from({ length: Math.ceil(text.length / 65_536) }, (_, at) =>
       text.subarray(at * 65_536, (at + 1) * 65_536),
     );
-    for await (const line of linesOf(ReadableStream.from(chunks), 'file')) parseEntryLine(line);
+    for await (const line of readLines(ReadableStream.from(chunks), 'file')) parseEntryLine(line);
   };
   // The longest valid line.
   await read(1_048_576, '\0');

@@ -8,10 +8,10 @@ import {
   escapeBytes,
   escapeKey,
   sanitize,
-  jsonOf,
+  toJsonLine,
   parseKey,
-  visible,
-  visibleLines,
+  escapeControls,
+  escapeLines,
 } from '../../src/base/escapes.js';
 
 const anyText = fc.string({ unit: 'binary' });
@@ -125,8 +125,8 @@ describe('printed output', () => {
   test('contains no control characters except line feeds, tabs and colours', () => {
     fc.assert(
       fc.property(anyText, (text) => {
-        expect(visible(text)).not.toMatch(controls);
-        expect(visibleLines(text).replace(/[\n\t]/g, '')).not.toMatch(controls);
+        expect(escapeControls(text)).not.toMatch(controls);
+        expect(escapeLines(text).replace(/[\n\t]/g, '')).not.toMatch(controls);
         expect(sanitize(text).replace(/\u001b\[(?:[012]|3[123])m|[\n\t]/g, '')).not.toMatch(controls);
       }),
     );
@@ -134,15 +134,15 @@ describe('printed output', () => {
     expect(sanitize(`\u001b[31m${hostile}\u001b[0m\n`)).toBe(
       '\u001b[31mn1\\x1b]0;title\\x07\\xc2\\x9b2J\\x0d\\xe2\\x80\\xae\u001b[0m\n',
     );
-    expect(visible('a\nb')).toBe('a\\nb');
-    expect(visibleLines('a\n\tb\\ \u001b[31m')).toBe('a\n\tb\\ \\x1b[31m');
+    expect(escapeControls('a\nb')).toBe('a\\nb');
+    expect(escapeLines('a\n\tb\\ \u001b[31m')).toBe('a\n\tb\\ \\x1b[31m');
   });
 
   test('as JSON keeps its meaning without control characters', () => {
     fc.assert(
       fc.property(anyText, (text) => {
-        expect(jsonOf({ text })).not.toMatch(controls);
-        expect(JSON.parse(jsonOf({ text }))).toEqual({ text });
+        expect(toJsonLine({ text })).not.toMatch(controls);
+        expect(JSON.parse(toJsonLine({ text }))).toEqual({ text });
       }),
     );
   });

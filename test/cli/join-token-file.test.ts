@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { joinFromTokenFile } from '../../src/cli/commands/join-token-file.js';
 import { resolveStartConfig } from '../../src/cli/commands/start-config.js';
-import { exitCodeOf } from '../../src/cli/terminal/exit-codes.js';
+import { exitCodeForError } from '../../src/cli/terminal/exit-codes.js';
 import { KvorumError, type ErrorCode } from '../../src/client/index.js';
 import { removedError } from '../../src/server/cluster/identity.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
@@ -72,6 +72,6 @@ describe('an optional replacement', () => {
 });
 
 test('only a removed member exits with 9', () => {
-  expect(exitCodeOf(removedError('n1'))).toBe(9);
-  expect(exitCodeOf(new KvorumError('IDENTITY', 'wrong directory'))).toBe(1);
+  expect(exitCodeForError(removedError('n1'))).toBe(9);
+  expect(exitCodeForError(new KvorumError('IDENTITY', 'wrong directory'))).toBe(1);
 });

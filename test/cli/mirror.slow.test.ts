@@ -115,12 +115,12 @@ function envOf(cluster: TestCluster): MirrorEnv {
   return {
     nowMs: () => cluster.now,
     pause: (delayMs) => cluster.advance(delayMs),
-    every: (intervalMs, look) => {
+    setInterval: (intervalMs, poll) => {
       let isOver = false;
       const goOn = async (): Promise<void> => {
         while (!isOver) {
           await cluster.advance(intervalMs);
-          if (!isOver) look();
+          if (!isOver) poll();
         }
       };
       goOn().catch(() => undefined);
@@ -272,14 +272,14 @@ async function changeAtRandom({ from }: Pair, random: Prng, isOver: () => boolea
  */
 async function mirrorAtRandom(pair: Pair, random: Prng, isOver: () => boolean): Promise<string[]> {
   const stops: string[] = [];
-  for (let life = 0; !isOver(); life++) {
+  for (let incarnation = 0; !isOver(); incarnation++) {
     const timeoutMs = random.pick([100, 1_000, 5_000]);
     const [source, target] = [pair.from.client({ timeoutMs }), pair.to.client({ timeoutMs })];
     const running = pair.mirror({ source, target });
     await pair.from.advance(random.integer(1, random.pick([100, 4_000])));
     const error = await running.end();
     // The previous mirror's last write may arrive late, and then looks like a concurrent mirror.
-    const isOvertaken = life > 0 && KvorumError.is(error, 'CONFLICT') && /another mirror/.test(error.message);
+    const isOvertaken = incarnation > 0 && KvorumError.is(error, 'CONFLICT') && /another mirror/.test(error.message);
     if (!isOvertaken && !KvorumError.is(error, 'ABORTED')) stops.push(String(error));
     await Promise.all([source.close(), target.close()]);
   }

@@ -6,16 +6,16 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { choosePorts } from '../../src/cli/commands/dev.js';
 import { parseAddresses, parseEndpoints } from '../../src/cli/terminal/endpoints.js';
-import { exitCodeOf, UsageError } from '../../src/cli/terminal/exit-codes.js';
-import { errorOf } from '../../src/client/engine/retry-policy.js';
+import { exitCodeForError, UsageError } from '../../src/cli/terminal/exit-codes.js';
+import { errorFromResponse } from '../../src/client/engine/retry-policy.js';
 import {
   integerListParser,
   integerParser,
   parseConsistency,
   parseDuration,
 } from '../../src/cli/terminal/options.js';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
-import { findingOf, assessHealth, statusLines } from '../../src/cli/commands/status.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
+import { findClusterProblem, assessHealth, statusLines } from '../../src/cli/commands/status.js';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
 import { errorCodes, KvorumError, type ErrorCode } from '../../src/base/errors.js';
 
@@ -57,8 +57,8 @@ describe('parsing', () => {
   });
 
   test('the help of every duration option lists the units', async () => {
-    const options = commandsOf(await createProgram()).flatMap((command) =>
-      command.options.map((option) => [nameOf(command), option] as const),
+    const options = runnableCommands(await createProgram()).flatMap((command) =>
+      command.options.map((option) => [fullCommandName(command), option] as const),
     );
     const times = options.filter(([, option]) => option.flags === '--timeout <time>');
     expect(times.map(([name]) => name)).toEqual([
@@ -154,7 +154,7 @@ describe('exit codes', () => {
   test('are defined for every error code', () => {
     const codes = (Object.keys(errorCodes) as ErrorCode[]).map((code) => [
       code,
-      exitCodeOf(new KvorumError(code, 'x')),
+      exitCodeForError(new KvorumError(code, 'x')),
     ]);
     expect(Object.fromEntries(codes)).toEqual({
       UNAVAILABLE: 5,
@@ -192,14 +192,14 @@ describe('exit codes', () => {
   });
 
   test('do not depend on the outcome, and exist for unknown error codes', () => {
-    expect(exitCodeOf(new KvorumError('UNAVAILABLE', 'x', { outcome: 'unknown' }))).toBe(5);
-    expect(exitCodeOf(errorOf('OF_A_NEWER_SERVER', 'x', 'none'))).toBe(1);
+    expect(exitCodeForError(new KvorumError('UNAVAILABLE', 'x', { outcome: 'unknown' }))).toBe(5);
+    expect(exitCodeForError(errorFromResponse('OF_A_NEWER_SERVER', 'x', 'none'))).toBe(1);
   });
 
   test('are defined for usage errors and bugs', () => {
-    expect(exitCodeOf(new UsageError('x'))).toBe(2);
-    expect(exitCodeOf(new Error('x'))).toBe(1);
-    expect(exitCodeOf(undefined)).toBe(1);
+    expect(exitCodeForError(new UsageError('x'))).toBe(2);
+    expect(exitCodeForError(new Error('x'))).toBe(1);
+    expect(exitCodeForError(undefined)).toBe(1);
   });
 });
 
@@ -220,7 +220,7 @@ describe('cluster health', () => {
     expect(assessHealth(status(node(true, 'leader'), node(false), node(false)))).toMatchObject({
       serving: false,
     });
-    expect(assessHealth(status(node(true, 'follower'), node(true, 'follower'), node(false))).words).toContain(
+    expect(assessHealth(status(node(true, 'follower'), node(true, 'follower'), node(false))).summary).toContain(
       'no leader',
     );
     expect(assessHealth(status(node(true, 'leader'))).serving).toBe(true);
@@ -231,8 +231,8 @@ describe('a problem that status finds', () => {
   const node = (facts: object): NodeReport =>
     ({ id: 'n', address: 'a:1', reachable: true, ...facts }) as never;
   const found = (...nodes: NodeReport[]): unknown => {
-    const finding = findingOf({ nodes, term: 1 } as unknown as ClusterStatus);
-    return finding === undefined ? undefined : [exitCodeOf(finding), finding.message];
+    const finding = findClusterProblem({ nodes, term: 1 } as unknown as ClusterStatus);
+    return finding === undefined ? undefined : [exitCodeForError(finding), finding.message];
   };
 
   test('has an exit code, with divergence taking precedence over unavailability', () => {

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { readableLogLine } from '../../src/local/log-lines.js';
 import { alignColumns, entryToJson, fitColumns, formatBytes } from '../../src/cli/terminal/output.js';
-import { bar, Progress } from '../../src/cli/terminal/progress.js';
+import { progressBar, Progress } from '../../src/cli/terminal/progress.js';
 
 describe('entryToJson', () => {
   const facts = { createRevision: 3, modRevision: 5, version: 2, leaseId: 0 };
@@ -94,10 +94,10 @@ describe('tables and numbers', () => {
   });
 
   test('a progress bar stays between empty and full for any input', () => {
-    expect(bar(0, 10, 4)).toBe('[....] 0 %');
-    expect(bar(5, 10, 4)).toBe('[##..] 50 %');
-    expect(bar(20, 10, 4)).toBe('[####] 100 %');
-    expect(bar(0, 0, 4)).toBe('[####] 100 %');
+    expect(progressBar(0, 10, 4)).toBe('[....] 0 %');
+    expect(progressBar(5, 10, 4)).toBe('[##..] 50 %');
+    expect(progressBar(20, 10, 4)).toBe('[####] 100 %');
+    expect(progressBar(0, 0, 4)).toBe('[####] 100 %');
   });
 });
 

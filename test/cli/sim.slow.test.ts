@@ -4,11 +4,11 @@ import { describe, expect, test } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { parseSeed } from '../../src/cli/commands/sim.js';
-import { failureKindOf, type RunReport } from '../../src/cli/sim/jobs.js';
+import { classifyFailure, type RunReport } from '../../src/cli/sim/jobs.js';
 import { failuresKept, SimReport } from '../../src/cli/sim/report.js';
 import { coverageLines } from '../../src/cli/sim/coverage.js';
 import { planOf } from '../../src/sim/plan/generate.js';
-import { coveragePoints, groupCounts, manySeeds } from '../../src/sim/run/coverage.js';
+import { coveragePoints, groupCounts, seedsForAllFloors } from '../../src/sim/run/coverage.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import type { InvariantId, Violation } from '../../src/sim/checkers/violations.js';
 
@@ -43,14 +43,14 @@ describe('the kind of a failure', () => {
     ['unexpectedStop', 'exception'],
     ['exception', 'exception'],
   ])('of %s is %s', (id, kind) => {
-    expect(failureKindOf(run(1, id))).toBe(kind);
+    expect(classifyFailure(run(1, id))).toBe(kind);
   });
 
   test('is undefined for a passing run, and determinism if two runs differed', () => {
-    expect(failureKindOf(run(1))).toBeUndefined();
+    expect(classifyFailure(run(1))).toBeUndefined();
     const divergence = { eventsEqual: 3, first: undefined, hashes: ['a', 'b'] as const };
-    expect(failureKindOf({ ...run(1), divergence })).toBe('determinism');
-    expect(failureKindOf({ ...run(1, 'logMatching'), divergence })).toBe('safety');
+    expect(classifyFailure({ ...run(1), divergence })).toBe('determinism');
+    expect(classifyFailure({ ...run(1, 'logMatching'), divergence })).toBe('safety');
   });
 });
 
@@ -59,12 +59,12 @@ describe('the report', () => {
     const report = new SimReport(1);
     report.hasFloors = true;
     const coverage = Object.fromEntries(coveragePoints.map(({ name }) => [name, 1]));
-    for (let seed = 1; seed < manySeeds; seed++) report.add({ ...run(seed), coverage }, false);
+    for (let seed = 1; seed < seedsForAllFloors; seed++) report.add({ ...run(seed), coverage }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
-    report.add({ ...run(manySeeds), coverage: {} }, false);
+    report.add({ ...run(seedsForAllFloors), coverage: {} }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
     const poor = new SimReport(1);
-    for (let seed = 1; seed <= manySeeds; seed++) poor.add({ ...run(seed), coverage: {} }, false);
+    for (let seed = 1; seed <= seedsForAllFloors; seed++) poor.add({ ...run(seed), coverage: {} }, false);
     expect(poor.exitCode).toBe(exitCodes.ok);
     poor.hasFloors = true;
     expect(poor.exitCode).toBe(exitCodes.failure);

@@ -1,7 +1,7 @@
 // Tests how `kvorum upgrade` chooses the format level, and what it shows before asking for confirmation.
 
 import { describe, expect, test } from 'vitest';
-import { levelLines, planOf } from '../../src/cli/commands/upgrade.js';
+import { levelLines, planUpgrade } from '../../src/cli/commands/upgrade.js';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
 
 const node = (id: string, change: Partial<NodeReport> = {}): NodeReport => ({
@@ -24,19 +24,19 @@ const statusOf = (nodes: NodeReport[], leader: string | undefined = 'n1'): Clust
 describe('the upgrade plan', () => {
   test("goes from the leader's level to the highest that all nodes support", () => {
     const nodes = [node('n1'), node('n2', { formatLevelMax: 2 }), node('n3')];
-    expect(planOf(statusOf(nodes))).toEqual({ kind: 'raise', from: 1, to: 2 });
+    expect(planUpgrade(statusOf(nodes))).toEqual({ kind: 'raise', from: 1, to: 2 });
   });
 
   test('is empty if the cluster is already at that level', () => {
     const nodes = [node('n1', { formatLevel: 2 }), node('n2', { formatLevelMax: 2 })];
-    expect(planOf(statusOf(nodes))).toEqual({ kind: 'nothing', level: 2 });
+    expect(planUpgrade(statusOf(nodes))).toEqual({ kind: 'nothing', level: 2 });
   });
 
   test('fails while a node is unreachable or there is no leader', () => {
     const silent = { id: 'n2', address: 'n2:1', reachable: false };
     const message = /no response from n2: .*; start it$/;
-    expect(() => planOf(statusOf([node('n1'), silent]))).toThrow(message);
-    expect(() => planOf({ ...statusOf([node('n1')]), leader: undefined })).toThrow(/no leader now/);
+    expect(() => planUpgrade(statusOf([node('n1'), silent]))).toThrow(message);
+    expect(() => planUpgrade({ ...statusOf([node('n1')]), leader: undefined })).toThrow(/no leader now/);
   });
 });
 

@@ -1,7 +1,7 @@
 // Tests the output of `kvorum watch` when a resync is interrupted, as by a lost connection, and restarts.
 
 import { expect, test } from 'vitest';
-import { lineOf, noticesOf, noticeToJson } from '../../src/cli/commands/watch-notices.js';
+import { formatNotice, toNotices, noticeToJson } from '../../src/cli/commands/watch-notices.js';
 import { makeEntry } from '../../src/client/index.js';
 import { WatchEvent, type WatchBatch } from '../../src/client/watch/types.js';
 
@@ -17,8 +17,8 @@ test('an interrupted resync is followed by the start of a new one', () => {
     partOfSet('a', 9, true, true),
     partOfSet('', 9, false, false),
   ];
-  const notices = batches.flatMap((batch) => [...noticesOf(batch)]);
-  expect(notices.map(lineOf)).toEqual([
+  const notices = batches.flatMap((batch) => [...toNotices(batch)]);
+  expect(notices.map(formatNotice)).toEqual([
     '7\t\\resync\tcompacted',
     '7\ta\tx',
     '7\tb\tx',

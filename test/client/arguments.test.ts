@@ -324,7 +324,7 @@ function invoke(kv: KvorumClient, name: Method, given: readonly unknown[], optio
   return (kv[name] as (...all: unknown[]) => unknown).call(kv, ...given, options);
 }
 
-const refusals = ['INVALID_ARGUMENT', 'TOO_LARGE'];
+const rejections = ['INVALID_ARGUMENT', 'TOO_LARGE'];
 
 test.each(Object.keys(calls) as Method[])(
   '%s rejects every invalid argument before it has any effect',
@@ -337,7 +337,7 @@ test.each(Object.keys(calls) as Method[])(
     const seen: string[] = [];
     const attempt = async (what: string, given: readonly unknown[], options: unknown): Promise<void> => {
       const code = await codeOf(() => invoke(kv, name, given, options));
-      if (!refusals.includes(code ?? '')) seen.push(`${what}: ${code ?? 'taken'}`);
+      if (!rejections.includes(code ?? '')) seen.push(`${what}: ${code ?? 'taken'}`);
     };
     for (const [message, value, ...right] of hostile) {
       for (const [index, [, ...kinds]] of call.given.entries()) {

@@ -49,28 +49,28 @@ async function fill(kv: Kvorum, keys: number): Promise<void> {
   await kv.delete({ start: 'k10', end: 'k2' });
 }
 
-/** A cluster whose nodes answer requests for backups as `of` says: with an error, or with these bytes. */
-function givers(of: (nodeId: string) => string | readonly Uint8Array[]): {
+/** A cluster whose nodes respond to requests for backups as `of` says: with an error, or with these bytes. */
+function providers(of: (nodeId: string) => string | readonly Uint8Array[]): {
   harness: Harness;
-  asked: string[];
+  requested: string[];
 } {
   const harness = new Harness();
-  const asked: string[] = [];
+  const requested: string[] = [];
   for (const node of harness.cluster.nodes) {
     node.streams = (link, { kind, requestId }) => {
       if (kind !== 'openStream') return;
-      asked.push(node.nodeId);
+      requested.push(node.nodeId);
       const given = of(node.nodeId);
       const payloads = typeof given === 'string' ? [] : given;
       for (const [at, payload] of payloads.entries()) {
-        node.answer(link, { kind: 'streamData', requestId, sequence: at + 1, payload });
+        node.respond(link, { kind: 'streamData', requestId, sequence: at + 1, payload });
       }
       const code = typeof given === 'string' ? given : 'OK';
-      node.answer(link, { kind: 'streamEnd', requestId, code, message: 'no' });
+      node.respond(link, { kind: 'streamEnd', requestId, code, message: 'no' });
     };
   }
   harness.world.run(50);
-  return { harness, asked };
+  return { harness, requested };
 }
 
 /** Lets time pass until the promise has ended. */
@@ -182,31 +182,31 @@ test('ends when it is aborted or abandoned, and frees its slot', async () => {
 });
 
 test('skips nodes of an older version, and reports it when all are older', async () => {
-  const { harness, asked } = givers((nodeId) =>
+  const { harness, requested } = providers((nodeId) =>
     nodeId === 'n3' ? [backupOf([], emptyHeader)] : 'UNSUPPORTED',
   );
   const backup = await after(harness, openBackup(harness.engine, {}, 10_000));
   expect(backup).toMatchObject({ header: emptyHeader });
-  expect(asked.at(-1)).toBe('n3');
-  const old = givers(() => 'UNSUPPORTED');
+  expect(requested.at(-1)).toBe('n3');
+  const old = providers(() => 'UNSUPPORTED');
   const error = await after(old.harness, openBackup(old.harness.engine, {}, 10_000));
   expect(codeOf(error)).toBe('UNSUPPORTED');
-  expect([...old.asked].sort()).toEqual(['n1', 'n2', 'n3']);
+  expect([...old.requested].sort()).toEqual(['n1', 'n2', 'n3']);
 });
 
 test('a truncated or malformed backup never passes as complete', async () => {
   const whole = backupOf([], emptyHeader);
-  const { harness } = givers(() => [whole.subarray(0, -1)]);
+  const { harness } = providers(() => [whole.subarray(0, -1)]);
   const backup = (await after(harness, openBackup(harness.engine, {}, 10_000))) as Backup;
   await backup.next();
   expect(codeOf(await after(harness, backup.next()))).toBe('CORRUPT');
-  const strange = givers(() => [Buffer.from('something else, and long enough to be looked at')]);
-  const error = await after(strange.harness, openBackup(strange.harness.engine, {}, 10_000));
+  const foreign = providers(() => [Buffer.from('something else, and long enough to be looked at')]);
+  const error = await after(foreign.harness, openBackup(foreign.harness.engine, {}, 10_000));
   expect(codeOf(error)).toBe('CORRUPT');
 });
 
 test('a backup that lacks keys fails before its last bytes, unless verification is off', async () => {
-  const { harness } = givers(() => [backupOf([], header)]);
+  const { harness } = providers(() => [backupOf([], header)]);
   const open = async (options: BackupOptions): Promise<Backup> =>
     (await after(harness, openBackup(harness.engine, options, 10_000))) as Backup;
   expect(codeOf(await after(harness, (await open({})).next()))).toBe('CORRUPT');

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { endpointsOf } from '../../src/client/arguments.js';
+import { checkEndpoints } from '../../src/client/arguments.js';
 import { KvorumClient } from '../../src/client/client.js';
 import { connect } from '../../src/client/connect.js';
 import { Entry } from '../../src/client/entry.js';
@@ -195,15 +195,15 @@ describe('arguments are checked before anything is sent', () => {
     const endpoints = ['a-b.example:1', '127.0.0.1:7401', '[::1]:65535'];
     const [name, address, last] = endpoints as [string, string, string];
     const plain = [name, `ws://${address}`, address, `ws://${last}/`];
-    expect(endpointsOf(plain, false)).toEqual({ endpoints, isSecure: false });
+    expect(checkEndpoints(plain, false)).toEqual({ endpoints, isSecure: false });
     // One that is without a scheme is dialed as the others are.
     const secure = [name, `wss://${address}`, address, `wss://${last}/`];
     for (const hasTls of [true, false]) {
-      expect(endpointsOf(secure, hasTls)).toEqual({ endpoints, isSecure: true });
+      expect(checkEndpoints(secure, hasTls)).toEqual({ endpoints, isSecure: true });
     }
-    expect(endpointsOf(endpoints, true)).toEqual({ endpoints, isSecure: true });
-    expect(() => endpointsOf(plain, true)).toThrow(/^endpoints\[1\] begins with ws:.* but tls is given/);
-    expect(() => endpointsOf(['wss://a:1', 'ws://b:1'], false)).toThrow(
+    expect(checkEndpoints(endpoints, true)).toEqual({ endpoints, isSecure: true });
+    expect(() => checkEndpoints(plain, true)).toThrow(/^endpoints\[1\] begins with ws:.* but tls is given/);
+    expect(() => checkEndpoints(['wss://a:1', 'ws://b:1'], false)).toThrow(
       /^endpoints\[1\] .* another endpoint/,
     );
     const wrong = [
@@ -451,8 +451,8 @@ describe('signals, status, close', () => {
   test('a format upgrade goes to the leader and returns the level', async () => {
     const { client, harness } = setup;
     expect(await setup.run(client.raiseFormat(2))).toBe(2);
-    const asked = harness.cluster.nodes.map(({ received }) => received.map(({ kind }) => kind));
-    expect(asked.map((kinds) => kinds.includes('raiseFormat'))).toEqual([true, false, false]);
+    const requested = harness.cluster.nodes.map(({ received }) => received.map(({ kind }) => kind));
+    expect(requested.map((kinds) => kinds.includes('raiseFormat'))).toEqual([true, false, false]);
     await expect(client.raiseFormat(0)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     harness.cluster.leader = undefined;
     await expect(setup.run(client.raiseFormat(2))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
@@ -461,8 +461,8 @@ describe('signals, status, close', () => {
   test('a format upgrade may have taken effect if it gets no response or loses its link', async () => {
     const { client, harness } = setup;
     harness.cluster.refuse = (_node, frame) => (frame.kind === 'raiseFormat' ? 'drop' : undefined);
-    const unanswered = await setup.error(client.raiseFormat(2, { timeoutMs: 500 }));
-    expect(unanswered).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retryable: false });
+    const pending = await setup.error(client.raiseFormat(2, { timeoutMs: 500 }));
+    expect(pending).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retryable: false });
     harness.cluster.refuse = (node, frame) => {
       if (frame.kind !== 'raiseFormat') return undefined;
       node.crash();

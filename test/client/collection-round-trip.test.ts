@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { valueFormatOf } from '../../src/client/collections/arguments.js';
+import { createValueFormat } from '../../src/client/collections/arguments.js';
 import { makeEntry, type Kvorum, type StandardSchema } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
 
@@ -104,7 +104,7 @@ describe('a codec', () => {
   });
 
   test.each(['json', 'msgpack'] as const)('%s returns any value unchanged, or refuses it', (codec) => {
-    const form = valueFormatOf(z.any(), { codec });
+    const form = createValueFormat(z.any(), { codec });
     // Adding 0 turns -0 into 0.
     const values = [
       fc.double().map((n) => n + 0),

@@ -35,9 +35,9 @@ async function errorOf(call: () => unknown): Promise<KvorumError> {
   throw new Error('it did not fail');
 }
 
-async function withClient(story: (kv: Kvorum) => Promise<void>): Promise<void> {
+async function withClient(scenario: (kv: Kvorum) => Promise<void>): Promise<void> {
   await using cluster = await testCluster({ nodes: 3 });
-  await story(cluster.client());
+  await scenario(cluster.client());
 }
 
 /** Ids, with the codes of those whose values do not fit. */

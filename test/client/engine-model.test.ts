@@ -18,43 +18,43 @@ const longestMs = 200_000;
 
 /** One run: seeded faults and calls, then no faults until all calls have ended. */
 function runSeed(seed: number): { harness: Harness; writes: Write[]; reads: Call[] } {
-  const dice = new Prng(seed);
+  const prng = new Prng(seed);
   const harness = new Harness({ seed, limits: { requestsMax: 200 } });
   const { world, cluster } = harness;
-  world.latencyMs = () => (dice.chance(0.02) ? dice.integer(50, 6_000) : dice.integer(1, 8));
-  cluster.commitMs = () => (dice.chance(0.03) ? dice.integer(20, 4_000) : dice.integer(1, 5));
+  world.latencyMs = () => (prng.chance(0.02) ? prng.integer(50, 6_000) : prng.integer(1, 8));
+  cluster.commitMs = () => (prng.chance(0.03) ? prng.integer(20, 4_000) : prng.integer(1, 5));
   cluster.refuse = (node, frame) => {
-    if (!dice.chance(0.06)) return undefined;
-    if (dice.chance(0.2)) return 'drop';
+    if (!prng.chance(0.06)) return undefined;
+    if (prng.chance(0.2)) return 'drop';
     // A write that was proposed and then given up: it may yet take effect.
-    if (frame.kind === 'write' && node === cluster.leader && dice.chance(0.3)) {
-      return { code: dice.pick(['UNAVAILABLE', 'NOT_LEADER']), outcome: 'unknown' };
+    if (frame.kind === 'write' && node === cluster.leader && prng.chance(0.3)) {
+      return { code: prng.pick(['UNAVAILABLE', 'NOT_LEADER']), outcome: 'unknown' };
     }
-    return { code: dice.pick(['UNAVAILABLE', 'OVERLOADED', 'NOT_LEADER', 'NO_SPACE']), outcome: 'none' };
+    return { code: prng.pick(['UNAVAILABLE', 'OVERLOADED', 'NOT_LEADER', 'NO_SPACE']), outcome: 'none' };
   };
   const writes: Write[] = [];
   const reads: Call[] = [];
-  const steps = dice.integer(10, 60);
+  const steps = prng.integer(10, 60);
   for (let step = 0; step < steps; step++) {
-    for (let calls = dice.integer(0, 5); calls > 0; calls--) {
-      const timeoutMs = dice.chance(0.2) ? dice.integer(1, 50) : dice.integer(100, 90_000);
-      if (dice.chance(0.2)) {
-        reads.push(harness.submit(getRequest(`k${dice.integer(0, 3)}`), timeoutMs));
+    for (let calls = prng.integer(0, 5); calls > 0; calls--) {
+      const timeoutMs = prng.chance(0.2) ? prng.integer(1, 50) : prng.integer(100, 90_000);
+      if (prng.chance(0.2)) {
+        reads.push(harness.submit(getRequest(`k${prng.integer(0, 3)}`), timeoutMs));
         continue;
       }
       const value = `v${writes.length}`;
-      const ifRevision = dice.chance(0.2) ? dice.integer(0, cluster.revision) : undefined;
-      const request = putRequest(`k${dice.integer(0, 3)}`, value, ifRevision);
-      if (dice.chance(0.05)) {
+      const ifRevision = prng.chance(0.2) ? prng.integer(0, cluster.revision) : undefined;
+      const request = putRequest(`k${prng.integer(0, 3)}`, value, ifRevision);
+      if (prng.chance(0.05)) {
         const call = harness.submitCancellable(request, timeoutMs);
         writes.push({ call, value });
-        world.at(world.nowMs + dice.integer(0, 30), () => call.cancel('enough'));
+        world.at(world.nowMs + prng.integer(0, 30), () => call.cancel('enough'));
       } else {
         writes.push({ call: harness.submit(request, timeoutMs), value });
       }
     }
-    hurt(harness, dice);
-    world.run(dice.chance(0.1) ? dice.integer(1_000, 70_000) : dice.integer(0, 60));
+    hurt(harness, prng);
+    world.run(prng.chance(0.1) ? prng.integer(1_000, 70_000) : prng.integer(0, 60));
   }
   // Without faults, calls end by their deadlines at the latest, and late copies arrive.
   for (const node of cluster.nodes) {
@@ -67,14 +67,14 @@ function runSeed(seed: number): { harness: Harness; writes: Write[]; reads: Call
   return { harness, writes, reads };
 }
 
-function hurt({ cluster }: Harness, dice: Prng): void {
-  const node = dice.pick(cluster.nodes);
-  switch (dice.integer(0, 9)) {
+function hurt({ cluster }: Harness, prng: Prng): void {
+  const node = prng.pick(cluster.nodes);
+  switch (prng.integer(0, 9)) {
     case 0:
-      cluster.electLeader(node, () => dice.chance(0.5));
+      cluster.electLeader(node, () => prng.chance(0.5));
       return;
     case 1:
-      cluster.electLeader(undefined, () => dice.chance(0.5));
+      cluster.electLeader(undefined, () => prng.chance(0.5));
       return;
     case 2:
       node.breakLinks();
@@ -83,7 +83,7 @@ function hurt({ cluster }: Harness, dice: Prng): void {
       node.isFrozen = true;
       return;
     case 4:
-      if (cluster.leader === node) cluster.electLeader(undefined, () => dice.chance(0.5));
+      if (cluster.leader === node) cluster.electLeader(undefined, () => prng.chance(0.5));
       node.crash();
       return;
     case 5:
@@ -125,7 +125,7 @@ function check(seed: number): void {
   }
   for (const call of reads) {
     expect(call.results).toHaveLength(1);
-    if (call.verdict !== 'got') expect(call.error.outcome).toBe('none');
+    if (call.verdict !== 'getResponse') expect(call.error.outcome).toBe('none');
   }
   expect(engine.pendingCount).toBe(0);
   // The client still works, and leaves nothing behind. Random delays could add up to this call's deadline.

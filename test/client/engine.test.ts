@@ -69,7 +69,7 @@ describe('sessions', () => {
     harness.world.run(50);
     harness.put('a', 'a');
     harness.world.run(50);
-    // Sequence 2 stays open, 3 and 4 are answered.
+    // Sequence 2 stays open, 3 and 4 get responses.
     harness.cluster.refuse = (_node, frame) =>
       frame.kind === 'write' && decodeClientCommand(frame.command).session.sequence === 2
         ? 'drop'
@@ -169,7 +169,7 @@ describe('leaders', () => {
     harness.cluster.electLeader(node(harness, 1));
     harness.world.run(20);
     expect(call.verdict).toBe('OK');
-    expect(read.verdict).toBe('got');
+    expect(read.verdict).toBe('getResponse');
     node(harness, 0).thaw();
     harness.world.run(1_000);
     expect(harness.cluster.effects.get('b')).toBe(1);
@@ -185,7 +185,7 @@ describe('leaders', () => {
     harness.world.run(3_900);
     expect(read.isDone).toBe(false);
     harness.world.run(300);
-    expect(read.verdict).toBe('got');
+    expect(read.verdict).toBe('getResponse');
   });
 
   test('an idle connection that died silently is detected too', () => {
@@ -246,14 +246,14 @@ describe('leaders', () => {
     harness.world.run(50);
     const calls = Array.from({ length: 300 }, () => harness.get('a'));
     harness.world.run(10);
-    expect(verdicts(calls)).toEqual(['got']);
+    expect(verdicts(calls)).toEqual(['getResponse']);
     const counts = harness.cluster.nodes.map((n) => n.received.filter(({ kind }) => kind === 'get').length);
     expect(counts[0]).toBeGreaterThanOrEqual(64);
     expect(Math.min(...counts)).toBeGreaterThan(50);
     node(harness, 0).crash();
     const read = harness.get('a');
     harness.world.run(50);
-    expect(read.verdict).toBe('got');
+    expect(read.verdict).toBe('getResponse');
   });
 
   test('a lease read and a write wait for the leader', () => {
@@ -267,7 +267,7 @@ describe('leaders', () => {
     expect(lease.isDone).toBe(false);
     node(harness, 0).restart();
     harness.world.run(1_500);
-    expect(lease.verdict).toBe('got');
+    expect(lease.verdict).toBe('getResponse');
   });
 });
 
@@ -419,13 +419,13 @@ describe('connections', () => {
     const read = (): void => {
       const call = harness.submit({ ...getRequest('k'), readFrom: 'nearest' } as EngineRequest);
       world.run(20);
-      expect(call.verdict).toBe('got');
+      expect(call.verdict).toBe('getResponse');
     };
     world.run(50);
     read();
     const nearest = readsAt().indexOf(1);
-    cluster.refuse = (asked, { kind }) =>
-      kind === 'get' && asked === cluster.nodes[nearest]
+    cluster.refuse = (requested, { kind }) =>
+      kind === 'get' && requested === cluster.nodes[nearest]
         ? { code: 'UNAVAILABLE', outcome: 'none' }
         : undefined;
     for (let i = 0; i < 10; i++) read();
@@ -446,12 +446,12 @@ describe('connections', () => {
     const harness = new Harness();
     const { cluster, world } = harness;
     world.run(50);
-    cluster.refuse = (asked, { kind }) =>
-      kind === 'get' && asked === cluster.leader ? { code: 'UNAVAILABLE', outcome: 'none' } : undefined;
+    cluster.refuse = (requested, { kind }) =>
+      kind === 'get' && requested === cluster.leader ? { code: 'UNAVAILABLE', outcome: 'none' } : undefined;
     for (let i = 0; i < 10; i++) {
       const call = harness.get('k');
       world.run(20);
-      expect(call.verdict).toBe('got');
+      expect(call.verdict).toBe('getResponse');
     }
     expect(cluster.leader?.received.filter(({ kind }) => kind === 'get')).toHaveLength(1);
   });
@@ -542,7 +542,7 @@ describe('close', () => {
     harness.world.run(20);
   });
 
-  test('does not wait long for a cluster that does not answer', () => {
+  test('does not wait long for a cluster that does not respond', () => {
     const harness = new Harness();
     harness.put('a', 'a');
     harness.world.run(100);

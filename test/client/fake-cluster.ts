@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ByteString } from '../../src/base/bytes.js';
 import type { ErrorCode, Outcome } from '../../src/base/errors.js';
 import {
-  isBySlot,
+  usesSlot,
   kvLimits,
   type ClientCommand,
   type IdSessionHeader,
@@ -105,7 +105,7 @@ export class FakeCluster {
     const kept: Proposal[] = [];
     for (const proposal of this.log) {
       if (survives()) kept.push(proposal);
-      former?.answer(proposal.link, errorFrame(proposal.requestId, 'NOT_LEADER', 'unknown'));
+      former?.respond(proposal.link, errorFrame(proposal.requestId, 'NOT_LEADER', 'unknown'));
     }
     this.log = [];
     // The next leader commits them without sending a response.
@@ -123,14 +123,14 @@ export class FakeCluster {
       const { node, link, requestId, command } = proposal;
       const frame = writtenFrame(requestId, result, this, command);
       const { session } = command;
-      if (frame.kind !== 'written' || isBySlot(session) || !node.knowsSlots) node.answer(link, frame);
-      else node.answer(link, { ...frame, sessionSlot: this.slotOf(session) });
+      if (frame.kind !== 'written' || usesSlot(session) || !node.supportsSlots) node.respond(link, frame);
+      else node.respond(link, { ...frame, sessionSlot: this.slotOf(session) });
     });
   }
 
   /** Converts a stamp to its id form. Throws for a slot that was never reported to a client. */
   byId(stamp: SessionHeader): IdSessionHeader {
-    if (!isBySlot(stamp)) return stamp;
+    if (!usesSlot(stamp)) return stamp;
     const { sequence, acknowledgedThrough, firstIdWord, secondIdWord, ...slot } = stamp;
     const opening = this.openings[slot.epochIndex];
     if (opening === undefined) throw new Error(`no session has the epoch ${slot.epochIndex}`);
@@ -153,9 +153,9 @@ export class FakeCluster {
     const stamp = this.byId(command.session);
     const { sessionId, createdClusterTimeMs, sequence, acknowledgedThrough } = stamp;
     let session = this.sessions.get(sessionId);
-    const deadlineMs = Math.max(nowMs, createdClusterTimeMs) + kvLimits.sessionLifeMs;
+    const deadlineMs = Math.max(nowMs, createdClusterTimeMs) + kvLimits.sessionTtlMs;
     if (session === undefined) {
-      if (sequence !== 1 || nowMs - createdClusterTimeMs >= kvLimits.sessionLifeMs) {
+      if (sequence !== 1 || nowMs - createdClusterTimeMs >= kvLimits.sessionTtlMs) {
         return { code: 'SESSION_EXPIRED' };
       }
       session = { acknowledgedThrough: 0, deadlineMs, closed: false, outcomes: new Map() };
@@ -263,7 +263,7 @@ export class ClusterNode implements FakeNode {
     return this.writes.map((command) => ({ ...command, session: this.cluster.byId(command.session) }));
   }
 
-  get knowsSlots(): boolean {
+  get supportsSlots(): boolean {
     return (this.versions.formatLevelMax ?? ownVersions.formatLevelMax) >= commandLevels.sessionSlot;
   }
 
@@ -307,49 +307,49 @@ export class ClusterNode implements FakeNode {
     this.links.clear();
   }
 
-  answer(link: FakeLink, frame: ServerFrame): void {
+  respond(link: FakeLink, frame: ServerFrame): void {
     if (!this.isUp) return;
-    if (this.isFrozen) this.held.push(() => this.answer(link, frame));
+    if (this.isFrozen) this.held.push(() => this.respond(link, frame));
     else if (link.isOpen) link.reply(frame);
   }
 
   announceLeader(): void {
     const { leader, term, clusterTimeMs } = this.cluster;
     const notice = { kind: 'leader', leaderId: leader?.nodeId, term, clusterTimeMs, why: '' } as const;
-    for (const link of this.links) this.answer(link, notice);
+    for (const link of this.links) this.respond(link, notice);
   }
 
   private serve(link: FakeLink, frame: ClientFrame): void {
     const { cluster } = this;
     this.received.push(frame);
     if (frame.kind === 'hello') {
-      this.answer(link, this.hello());
+      this.respond(link, this.hello());
       return;
     }
     if (frame.kind === 'cancel') return;
     if (frame.kind === 'relay') throw new Error('this cluster did not offer to relay');
     if (frame.kind === 'ping') {
-      this.answer(link, { kind: 'pong', requestId: frame.requestId });
+      this.respond(link, { kind: 'pong', requestId: frame.requestId });
       return;
     }
-    const refusal = cluster.refuse(this, frame);
-    if (refusal === 'drop') return;
-    if (refusal !== undefined) {
-      this.answer(link, errorFrame(frame.requestId, refusal.code, refusal.outcome));
+    const rejection = cluster.refuse(this, frame);
+    if (rejection === 'drop') return;
+    if (rejection !== undefined) {
+      this.respond(link, errorFrame(frame.requestId, rejection.code, rejection.outcome));
       return;
     }
     if (frame.kind === 'status') {
-      this.answer(link, { kind: 'status', requestId: frame.requestId, status: this.status() });
+      this.respond(link, { kind: 'status', requestId: frame.requestId, status: this.status() });
     } else if (frame.kind === 'write') {
       this.write(link, frame);
     } else if (frame.kind === 'openStream' || frame.kind === 'streamCredit' || frame.kind === 'closeStream') {
       this.streams(link, frame);
     } else if (frame.kind === 'raiseFormat') {
-      this.answer(link, { kind: 'formatRaised', requestId: frame.requestId, formatLevel: frame.level });
+      this.respond(link, { kind: 'formatRaised', requestId: frame.requestId, formatLevel: frame.level });
     } else if (!('consistency' in frame)) {
       throw new Error(`this cluster knows no ${frame.kind}`);
     } else if (cluster.leader === undefined && frame.consistency.kind === 'linearizable') {
-      this.answer(link, errorFrame(frame.requestId, 'NOT_LEADER', 'none'));
+      this.respond(link, errorFrame(frame.requestId, 'NOT_LEADER', 'none'));
     } else if (frame.kind === 'get' || frame.kind === 'range' || frame.kind === 'count') {
       this.read(link, frame);
     } else {
@@ -359,7 +359,7 @@ export class ClusterNode implements FakeNode {
 
   private write(link: FakeLink, frame: WriteRequest): void {
     if (this.cluster.leader !== this) {
-      this.answer(link, errorFrame(frame.requestId, 'NOT_LEADER', 'none'));
+      this.respond(link, errorFrame(frame.requestId, 'NOT_LEADER', 'none'));
       return;
     }
     const command = decodeClientCommand(new Uint8Array(frame.command));
@@ -371,9 +371,9 @@ export class ClusterNode implements FakeNode {
     const { revision, store } = this.cluster;
     if (frame.kind === 'get') {
       const { world } = this.cluster;
-      const got = { kind: 'got', requestId, revision, record: store.get(frame.key) } as const;
-      if (this.getMs === 0) this.answer(link, got);
-      else world.at(world.nowMs + this.getMs, () => this.answer(link, got));
+      const got = { kind: 'getResponse', requestId, revision, record: store.get(frame.key) } as const;
+      if (this.getMs === 0) this.respond(link, got);
+      else world.at(world.nowMs + this.getMs, () => this.respond(link, got));
       return;
     }
     const asOf = frame.revision === 0 ? revision : frame.revision;
@@ -382,7 +382,7 @@ export class ClusterNode implements FakeNode {
       .filter(({ modRevision }) => modRevision <= asOf)
       .sort((a, b) => (a.key < b.key ? -1 : 1));
     if (frame.kind === 'count') {
-      this.answer(link, { kind: 'counted', requestId, revision: asOf, count: found.length });
+      this.respond(link, { kind: 'counted', requestId, revision: asOf, count: found.length });
       return;
     }
     if (frame.reverse) found.reverse();
@@ -391,7 +391,7 @@ export class ClusterNode implements FakeNode {
       ? records.map((record) => ({ ...record, value: new Uint8Array(0) }))
       : records;
     const more = records.length < found.length;
-    this.answer(link, { kind: 'page', requestId, revision: asOf, records: shown, more });
+    this.respond(link, { kind: 'page', requestId, revision: asOf, records: shown, more });
   }
 
   private hello(): ServerFrame {

@@ -18,7 +18,7 @@ interface Event {
 
 /** What listens at an address. */
 export interface FakeNode {
-  /** `refuse`: the dial fails at once; `silent`: nothing ever answers. */
+  /** `refuse`: the dial fails at once; `silent`: nothing ever responds. */
   accept(): 'accept' | 'refuse' | 'silent';
   onOpen(link: FakeLink): void;
   onFrame(link: FakeLink, frame: ClientFrame): void;
@@ -178,9 +178,9 @@ export class FakeWorld {
   private dialed(link: FakeLink): void {
     if (this.closedEarly.has(link)) return;
     const node = this.nodes.get(link.address);
-    const answer = node?.accept() ?? 'refuse';
-    if (answer === 'silent') return;
-    if (node === undefined || answer === 'refuse') {
+    const response = node?.accept() ?? 'refuse';
+    if (response === 'silent') return;
+    if (node === undefined || response === 'refuse') {
       this.handler?.onClosed(link.id, 'ECONNREFUSED');
       return;
     }

@@ -11,14 +11,14 @@ function connected(): Harness {
   return harness;
 }
 
-test('an abort after the answer does not reach the next call', () => {
+test('an abort after the response does not reach the next call', () => {
   const harness = connected();
   const answered = harness.submitCancellable(putRequest('a', 'a'));
   harness.world.run(50);
   const next = [harness.put('b', 'b'), harness.submitCancellable(getRequest('a'))];
   answered.cancel();
   harness.world.run(50);
-  expect([answered, ...next].map(({ verdict }) => verdict)).toEqual(['OK', 'OK', 'got']);
+  expect([answered, ...next].map(({ verdict }) => verdict)).toEqual(['OK', 'OK', 'getResponse']);
 });
 
 test('a write that never left has the outcome none, although the one before it was sent', () => {
@@ -32,8 +32,8 @@ test('a write that never left has the outcome none, although the one before it w
 test('neither the deadline nor the back-off of a call reaches the next one', () => {
   const harness = connected();
   const { cluster, world } = harness;
-  let refusals = 0;
-  cluster.refuse = () => (refusals++ < 2 ? { code: 'OVERLOADED', outcome: 'none' } : undefined);
+  let rejections = 0;
+  cluster.refuse = () => (rejections++ < 2 ? { code: 'OVERLOADED', outcome: 'none' } : undefined);
   harness.put('a', 'a', 200);
   world.run(100);
   expect(cluster.effects.get('a')).toBe(1);

@@ -27,27 +27,27 @@ test('a reachable leader is found in time after any sequence of faults', () => {
 
 /** Milliseconds from the election to the end of writes that a few callers wait for. */
 function findingMs(seed: number): number {
-  const dice = new Prng(seed);
+  const prng = new Prng(seed);
   const harness = new Harness({ seed });
   const { world, cluster } = harness;
-  world.latencyMs = () => dice.integer(1, 8);
+  world.latencyMs = () => prng.integer(1, 8);
   harness.put('before', 'before');
-  world.run(dice.integer(0, 3_000));
-  for (let steps = dice.integer(0, 8); steps > 0; steps--) {
-    hurt(cluster, harness, dice);
-    if (dice.chance(0.5)) harness.put('meanwhile', `m${steps}`, dice.integer(10, 20_000));
-    world.run(dice.chance(0.2) ? dice.integer(1_000, 30_000) : dice.integer(0, 500));
+  world.run(prng.integer(0, 3_000));
+  for (let steps = prng.integer(0, 8); steps > 0; steps--) {
+    hurt(cluster, harness, prng);
+    if (prng.chance(0.5)) harness.put('meanwhile', `m${steps}`, prng.integer(10, 20_000));
+    world.run(prng.chance(0.2) ? prng.integer(1_000, 30_000) : prng.integer(0, 500));
   }
   const calls = [harness.put('early', 'early', 100_000)];
   const living = cluster.nodes.slice();
-  // The others, two at least, answer from here on.
-  living.splice(dice.integer(0, 3), 1);
+  // The others, two at least, respond from here on.
+  living.splice(prng.integer(0, 3), 1);
   for (const node of living) {
     node.restart();
     node.thaw();
   }
   const electedMs = world.nowMs;
-  cluster.electLeader(dice.pick(living));
+  cluster.electLeader(prng.pick(living));
   calls.push(harness.put('late', 'late', 100_000));
   while (calls.some(({ isDone }) => !isDone)) world.run(10);
   // Rarely the first write of their session never arrived, and a copy of theirs is still with a node that
@@ -57,9 +57,9 @@ function findingMs(seed: number): number {
   return world.nowMs - electedMs;
 }
 
-function hurt(cluster: FakeCluster, { world }: Harness, dice: Prng): void {
-  const node = dice.pick(cluster.nodes);
-  switch (dice.integer(0, 7)) {
+function hurt(cluster: FakeCluster, { world }: Harness, prng: Prng): void {
+  const node = prng.pick(cluster.nodes);
+  switch (prng.integer(0, 7)) {
     case 0:
       if (cluster.leader === node) cluster.electLeader(undefined);
       node.crash();
@@ -68,7 +68,7 @@ function hurt(cluster: FakeCluster, { world }: Harness, dice: Prng): void {
       node.isFrozen = true;
       return;
     case 2:
-      cluster.electLeader(dice.chance(0.5) ? node : undefined);
+      cluster.electLeader(prng.chance(0.5) ? node : undefined);
       return;
     case 3:
       node.breakLinks();
@@ -79,7 +79,7 @@ function hurt(cluster: FakeCluster, { world }: Harness, dice: Prng): void {
     case 5:
     case 6:
       for (const link of world.openLinks) {
-        if (dice.chance(0.5)) link.dead ??= dice.pick(['silent', 'refuses'] as const);
+        if (prng.chance(0.5)) link.dead ??= prng.pick(['silent', 'refuses'] as const);
       }
       return;
     default:

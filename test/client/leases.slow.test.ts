@@ -250,12 +250,12 @@ describe('a put with a TTL, while its lease is being granted,', () => {
       const kv = cluster.client({ name: 'cut' });
       await kv.get('a');
       cluster.partition(['cut'], nodes);
-      const patient = kv.put('a', '', { ttlMs: 60_000, timeoutMs: 30_000 });
+      const longTimeout = kv.put('a', '', { ttlMs: 60_000, timeoutMs: 30_000 });
       const beganMs = cluster.now;
       await errorOf(kv.put('b', '', { ttlMs: 60_000, timeoutMs: 500 }));
       expect(cluster.now - beganMs).toBeLessThan(600);
       cluster.heal();
-      await patient;
+      await longTimeout;
     }));
 });
 

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { ClientEngine } from '../../src/client/engine/engine.js';
 import type { StreamReader, StreamRequest } from '../../src/client/engine/streams.js';
-import { queryOf } from '../../src/client/watch/arguments.js';
+import { parseWatchQuery } from '../../src/client/watch/arguments.js';
 import { OpenLiveView } from '../../src/client/watch/live-view.js';
 import { decodeWatchRequest, encodeWatchFrames, type WatchFrame } from '../../src/wire/clients/watches.js';
 
@@ -12,7 +12,7 @@ import { decodeWatchRequest, encodeWatchFrames, type WatchFrame } from '../../sr
 class Nodes {
   private readonly readers: StreamReader[] = [];
   /** The start position requested from each node. */
-  readonly asked: string[] = [];
+  readonly requested: string[] = [];
   readonly engine = {
     alarm: () => ({ set: () => undefined, clear: () => undefined }),
     nowMs: () => 0,
@@ -20,13 +20,13 @@ class Nodes {
     observeRevision: () => undefined,
     nodes: () => [],
     openStream: ({ argument }: StreamRequest, reader: StreamReader) => {
-      this.asked.push(decodeWatchRequest(argument).from);
+      this.requested.push(decodeWatchRequest(argument).from);
       this.readers.push(reader);
       return { nodeId: `n${this.readers.length}`, consumed: () => undefined, close: () => undefined };
     },
   } as unknown as ClientEngine;
 
-  say(...frames: readonly WatchFrame[]): void {
+  send(...frames: readonly WatchFrame[]): void {
     this.readers.at(-1)?.data(encodeWatchFrames(frames));
   }
 
@@ -49,16 +49,16 @@ function part(revision: number, key: string, sub: number, more: boolean): WatchF
 
 test('an interrupted snapshot is requested again instead of resuming from the earlier position', () => {
   const nodes = new Nodes();
-  const view = new OpenLiveView(nodes.engine, queryOf({ current: true }), 1_000);
-  nodes.say({ kind: 'resync', revision: 4, reason: 'current' }, { ...record('old', 3), more: false });
-  nodes.say(part(5, 'a', 0, true));
+  const view = new OpenLiveView(nodes.engine, parseWatchQuery({ current: true }), 1_000);
+  nodes.send({ kind: 'resync', revision: 4, reason: 'current' }, { ...record('old', 3), more: false });
+  nodes.send(part(5, 'a', 0, true));
   // This node has compacted that revision. The next one may not have come so far: its changes would follow on
   // what readers have dropped by now.
-  nodes.say({ kind: 'resync', revision: 9, reason: 'compacted' }, record('new', 8));
+  nodes.send({ kind: 'resync', revision: 9, reason: 'compacted' }, record('new', 8));
   nodes.end();
   expect([...view].map(({ keyText }) => keyText)).toEqual(['old']);
-  nodes.say({ kind: 'resync', revision: 8, reason: 'current' }, { ...record('newer', 8), more: false });
+  nodes.send({ kind: 'resync', revision: 8, reason: 'current' }, { ...record('newer', 8), more: false });
   expect([...view].map(({ keyText }) => keyText)).toEqual(['newer']);
   nodes.end();
-  expect(nodes.asked).toEqual(['current', 'current', 'place']);
+  expect(nodes.requested).toEqual(['current', 'current', 'place']);
 });

@@ -14,7 +14,7 @@ async function expectNothingLeft(kv: Kvorum): Promise<void> {
   expect([await kv.range().all(), await kv.leases()]).toEqual([[], []]);
 }
 
-describe('a function that is told to stop', () => {
+describe('a function whose signal is aborted', () => {
   test.each([
     { by: 'its signal', call: 'lead', cleanupMs: 20_000, code: 'ABORTED' },
     { by: 'close', call: 'lead', cleanupMs: 3_000, code: 'CLOSED' },

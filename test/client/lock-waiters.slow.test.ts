@@ -133,9 +133,9 @@ describe('the cost of acquiring a lock', () => {
     const counts = new RequestCounts();
     const clients = times(clientCount, () => counts.observe(c.client()));
     if (hasIdler) await c.client().lock(name, { ttlMs, ...options });
-    const turns = (kv: Kvorum): Promise<void>[] =>
+    const rounds = (kv: Kvorum): Promise<void>[] =>
       times(waiters / clientCount, () => kv.withLock(name, () => c.advance(5), { ttlMs, ...options }));
-    await Promise.all(clients.flatMap(turns));
+    await Promise.all(clients.flatMap(rounds));
     return { requests: counts.requests / waiters, entries: counts.entries / waiters };
   }
 

@@ -110,16 +110,16 @@ describe('a lock', () => {
       const controller = new AbortController();
       const { id, ttlMs } = lease;
       const drawn = { id, ttlMs, signal: controller.signal, isAlive: true, remainingMs: ttlMs };
-      const refusal = new KvorumError('CONFLICT', 'the id is taken');
+      const rejection = new KvorumError('CONFLICT', 'the id is taken');
       const timeout = new WaitScope();
-      timeout.endWith(drawn.signal, () => refusal);
+      timeout.endWith(drawn.signal, () => rejection);
       let refuse = (): void => undefined;
       const answered = new Promise<void>((resolve) => (refuse = resolve));
       const waiting = errorOf(new WaitQueue(kv, 'jobs', drawn, answered).wait(atOnce, timeout));
       while ((await kv.count({ prefix: 'jobs/' })) === 0);
       controller.abort();
       refuse();
-      expect(await waiting).toBe(refusal);
+      expect(await waiting).toBe(rejection);
       while ((await kv.count({ prefix: 'jobs/' })) > 0);
     }));
 

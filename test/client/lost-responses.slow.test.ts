@@ -13,14 +13,14 @@ async function countAgain(
   c: TestCluster,
   meanwhile?: () => Promise<void>,
 ): Promise<IncrementResult> {
-  const deaf = c.client({ name: 'deaf', timeoutMs: 10 * kvLimits.sessionLifeMs });
+  const deaf = c.client({ name: 'deaf', timeoutMs: 10 * kvLimits.sessionTtlMs });
   await deaf.put('count', '1');
   for (const node of nodes) c.cut(node, 'deaf');
   const counting = deaf.increment('count');
   counting.catch(() => undefined);
   await c.waitFor(async () => (await kv.get('count'))?.text() === '2');
   c.partition(['deaf'], nodes);
-  // Until the connection is given up, with the answer in it.
+  // Until the connection is given up, with the response in it.
   await c.advance(15_000);
   await meanwhile?.();
   c.heal();
@@ -46,7 +46,7 @@ test('a retry after a compaction reports that the write was applied and its resu
 
 test('a retry after the session has expired has an unknown outcome (dissertation §6.3)', () =>
   withCluster(async (kv, c) => {
-    const error = await errorOf(countAgain(kv, c, () => c.advance(2 * kvLimits.sessionLifeMs)));
+    const error = await errorOf(countAgain(kv, c, () => c.advance(2 * kvLimits.sessionTtlMs)));
     expect(error).toMatchObject({ code: 'SESSION_EXPIRED', outcome: 'unknown' });
     expect((await kv.get('count'))?.text()).toBe('2');
   }));

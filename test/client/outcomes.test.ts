@@ -62,7 +62,7 @@ describe('a write whose response is lost', () => {
       expect(await writing).toEqual({ revision: token + 1 });
     }));
 
-  test('stays unknown when its retry fails for a reason of the moment', () => {
+  test('stays unknown when its retry fails with a transient error', () => {
     for (const code of ['NO_SPACE', 'SESSION_LIMIT', 'UNSUPPORTED', 'DENIED'] as const) {
       expect(verdictOfRetry(code, 'none')).toBe(`${code} unknown`);
     }

@@ -100,7 +100,7 @@ test.each(recipes)('$name is safe when paused at any moment', async ({ run, plac
   expect(overtaken).toBeLessThan(pausedAfterMs.length);
 });
 
-interface Story {
+interface Scenario {
   readonly c: TestCluster;
   readonly slow: KvorumClient;
   readonly kv: KvorumClient;
@@ -109,13 +109,13 @@ interface Story {
 }
 
 /** Runs the story for each moment, and gives the different ways in which it ended. */
-async function atEachMoment(run: (story: Story) => Promise<string>): Promise<string[]> {
+async function atEachStep(run: (scenario: Scenario) => Promise<string>): Promise<string[]> {
   const ends = new Set<string>();
   for (const [seed, afterMs] of pausedAfterMs.entries()) {
     await using c = await testCluster({ nodes: 3, seed });
     const [slow, kv] = [c.client({ name: 'slow' }), c.client({ name: 'quick' })];
     await Promise.all([slow.get('state'), kv.get('state')]);
-    const stop: Story['stop'] = async (begun) => {
+    const stop: Scenario['stop'] = async (begun) => {
       const ending = begun.then(
         () => 'done',
         async () => (await errorOf(begun)).code,
@@ -135,7 +135,7 @@ async function atEachMoment(run: (story: Story) => Promise<string>): Promise<str
 
 test('a paused party does not count at a barrier, and does not pass it alone', async () => {
   const options = { parties: 2, ttlMs };
-  const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
+  const ends = await atEachStep(async ({ c, slow, kv, stop }) => {
     const { ending } = await stop(slow.barrier('jobs', { ...options, waitMs: 4 * ttlMs }));
     expect((await errorOf(kv.barrier('jobs', { ...options, waitMs: 100 }))).code).toBe('TIMEOUT');
     c.resume('slow');
@@ -145,7 +145,7 @@ test('a paused party does not count at a barrier, and does not pass it alone', a
 });
 
 test('the job of a paused worker is completed exactly once', async () => {
-  const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
+  const ends = await atEachStep(async ({ c, slow, kv, stop }) => {
     await using queue = kv.queue('jobs', { ttlMs });
     await queue.push('job');
     const work = async (): Promise<void> => {
@@ -166,7 +166,7 @@ test('the job of a paused worker is completed exactly once', async () => {
 });
 
 test('the registration of a paused client expires, and returns when the client resumes', async () => {
-  const ends = await atEachMoment(async ({ c, slow, kv, stop }) => {
+  const ends = await atEachStep(async ({ c, slow, kv, stop }) => {
     const keeping = slow.keep((lease) => slow.put('jobs/slow', '', { lease }), { ttlMs });
     const { ending } = await stop(keeping);
     expect(await kv.get('jobs/slow')).toBeUndefined();

@@ -9,7 +9,7 @@ import { abandonedError, deadlineError } from '../../src/client/engine/failures.
 import {
   createRequest,
   type PendingRequest,
-  type RequestCarrier,
+  type RequestConnection,
   type RequestOwner,
 } from '../../src/client/engine/pending-request.js';
 import type { EngineRequest } from '../../src/client/engine/requests.js';
@@ -19,14 +19,14 @@ import type { ErrorResponse } from '../../src/wire/clients/responses.js';
 import { FakeWorld } from './fake-world.js';
 import { getRequest, putRequest } from './harness.js';
 
-const carrier: RequestCarrier = { address: 'a:1', forget: () => undefined };
+const carrier: RequestConnection = { address: 'a:1', forget: () => undefined };
 const lostCause = { code: 'UNAVAILABLE', message: 'a:1: connection reset' };
 
-function answer(code: string, outcome: Outcome): ErrorResponse {
+function response(code: string, outcome: Outcome): ErrorResponse {
   return { kind: 'error', requestId: 1, code, message: 'scripted', outcome };
 }
 
-const askedFor: Readonly<Record<'write' | 'read' | 'raise', EngineRequest>> = {
+const requestsByKind: Readonly<Record<'write' | 'read' | 'raise', EngineRequest>> = {
   write: putRequest('k', 'v'),
   read: getRequest('k'),
   raise: { kind: 'raiseFormat', level: 2, endpoint: 'a:1' },
@@ -36,24 +36,24 @@ class Bench implements RequestOwner {
   readonly world = new FakeWorld();
   readonly alarms = new TimerQueue(this.world.env.clock, this.world.env.timers);
   readonly session = new Session('s'.repeat(16), 0, 0);
-  readonly told: string[] = [];
+  readonly reported: string[] = [];
   readonly request: PendingRequest;
 
   constructor(kind: 'write' | 'read' | 'raise') {
-    const asked = askedFor[kind];
-    this.request = createRequest(this, asked, this.world.nowMs, 1_000, () => undefined);
+    const requested = requestsByKind[kind];
+    this.request = createRequest(this, requested, this.world.nowMs, 1_000, () => undefined);
   }
 
   onDeadline(): void {
-    this.told.push('deadline');
+    this.reported.push('deadline');
   }
 
   onCancel(_request: PendingRequest, cause: unknown): void {
-    this.told.push(`cancel ${String(cause)}`);
+    this.reported.push(`cancel ${String(cause)}`);
   }
 
   onRetry(): void {
-    this.told.push('retry');
+    this.reported.push('retry');
   }
 }
 
@@ -63,14 +63,14 @@ const actions = {
   stamp: ({ request, session }) => request.stamp(session, session.take()),
   unstamp: ({ request }) => request.unstamp(),
   send: ({ request }) => request.send(carrier, 7),
-  left: ({ request }) => request.left(5),
+  left: ({ request }) => request.markTransmitted(5),
   unsent: ({ request }) => request.unsent(),
   lost: ({ request }) => request.lost(lostCause),
-  takenBack: ({ request }) => request.takenBack(),
-  'refused, none': ({ request }) => request.rejected(carrier, answer('NOT_LEADER', 'none')),
-  'refused, unknown': ({ request }) => request.rejected(carrier, answer('UNAVAILABLE', 'unknown')),
-  'refused, expired': ({ request }) => request.rejected(carrier, answer('SESSION_EXPIRED', 'unknown')),
-  'refused, stale': ({ request }) => request.rejected(carrier, answer('STALE', 'unknown')),
+  takenBack: ({ request }) => request.markWithdrawn(),
+  'refused, none': ({ request }) => request.rejected(carrier, response('NOT_LEADER', 'none')),
+  'refused, unknown': ({ request }) => request.rejected(carrier, response('UNAVAILABLE', 'unknown')),
+  'refused, expired': ({ request }) => request.rejected(carrier, response('SESSION_EXPIRED', 'unknown')),
+  'refused, stale': ({ request }) => request.rejected(carrier, response('STALE', 'unknown')),
   retry: ({ request }) => request.retry(),
   delay: ({ request, alarms }) => request.delay(alarms, 1_100),
   wake: ({ request }) => request.wake(),
@@ -233,7 +233,7 @@ describe.each(Object.entries(table))('a write that is %s', (_name, row) => {
   });
 
   test('STALE never ends as none', () => {
-    expect(prepared(row).request.outcomeOf('STALE')).toBe('unknown');
+    expect(prepared(row).request.outcomeForError('STALE')).toBe('unknown');
   });
 });
 
@@ -244,7 +244,7 @@ test('a read never has an effect, whatever becomes of it', () => {
     actions[name](bench);
     expect(request.outcome).toBe('none');
   }
-  expect(request.outcomeOf('STALE')).toBe('none');
+  expect(request.outcomeForError('STALE')).toBe('none');
   expect(() => request.stamp(bench.session, 1)).toThrow(AssertionError);
 });
 
@@ -253,22 +253,22 @@ test('the state determines which fields are visible', () => {
   const { request } = bench;
   if (request.state !== 'sent') throw new Error(request.state);
   expect(request.connection).toBe(carrier);
-  expect([request.requestId, request.hasLeft]).toEqual([7, false]);
-  request.left(5);
-  expect([request.hasLeft, request.sentAtMs]).toEqual([true, 5]);
+  expect([request.requestId, request.isTransmitted]).toEqual([7, false]);
+  request.markTransmitted(5);
+  expect([request.isTransmitted, request.sentAtMs]).toEqual([true, 5]);
 });
 
 test('a delayed request notifies its engine when the back-off ends, but not after it was woken or completed', () => {
   const bench = prepared(table['delayed'] as Row);
   bench.world.run(99);
-  expect(bench.told).toEqual([]);
+  expect(bench.reported).toEqual([]);
   bench.world.run(1);
-  expect(bench.told).toEqual(['retry']);
+  expect(bench.reported).toEqual(['retry']);
   for (const end of ['wake', 'finish'] as const) {
     const other = prepared(table['delayed'] as Row);
     actions[end](other);
     other.world.run(1_000);
-    expect(other.told).toEqual([]);
+    expect(other.reported).toEqual([]);
     expect(other.world.timerCount).toBe(0);
   }
 });
@@ -284,8 +284,8 @@ test('the frame of each attempt carries the remaining time and the same stamp', 
   expect(request.frame(9, bench.world.nowMs + 5_000)).toMatchObject({ timeoutMs: 1 });
   expect(request.sequence).toBe(1);
   request.cancel('why');
-  request.onTime(0);
-  expect(bench.told).toEqual(['cancel why', 'deadline']);
+  request.onDue(0);
+  expect(bench.reported).toEqual(['cancel why', 'deadline']);
 });
 
 test('every copy of a format upgrade without a response may have taken effect', () => {

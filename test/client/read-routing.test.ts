@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest';
 import type { ReadOptions } from '../../src/client/options.js';
-import { getOf } from '../../src/client/read-requests.js';
+import { buildGet } from '../../src/client/read-requests.js';
 import type { ClusterNode } from './fake-cluster.js';
 import { Harness } from './harness.js';
 
@@ -35,7 +35,7 @@ class Reader extends Harness {
     let left = count;
     const next = (): void => {
       const startMs = world.nowMs;
-      engine.submit(getOf('k', options), 10_000, (result) => {
+      engine.submit(buildGet('k', options), 10_000, (result) => {
         kinds.add('kind' in result ? result.kind : result.code);
         this.timesMs.push(world.nowMs - startMs);
         if (--left > 0) world.at(world.nowMs + pauseMs, next);
@@ -43,7 +43,7 @@ class Reader extends Harness {
     };
     next();
     while (left > 0) world.run(10);
-    expect([...kinds]).toEqual(['got']);
+    expect([...kinds]).toEqual(['getResponse']);
     return cluster.nodes.map(({ received }) => received.filter(({ kind }) => kind === 'get').length);
   }
 }
@@ -167,14 +167,14 @@ function sharesOf(latenciesMs: readonly number[], stalls = false): number[] {
   world.latencyMs = latencyOf;
   world.run(500);
   if (stalls) world.latencyMs = (address) => (address === cluster.endpoints[2] ? 400 : latencyOf(address));
-  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const read = buildGet('k', { readFrom: 'nearest', consistency: 'serializable' });
   const again = (): void => void harness.engine.submit(read, 10_000, again);
   for (let i = 0; i < 60; i++) again();
   world.run(500);
   return cluster.nodes.map(({ received }) => received.filter(({ kind }) => kind === 'get').length);
 }
 
-test('near nodes get even shares of many reads, also when one answers a little sooner', () => {
+test('near nodes get even shares of many reads, also when one responds a little sooner', () => {
   const shares = sharesOf([2, 3, 3]);
   expect(Math.max(...shares) / Math.min(...shares)).toBeLessThan(1.1);
 });
@@ -189,7 +189,7 @@ test('a node that seemed far is measured again while the others have many reads'
   world.latencyMs = (address) => (address === cluster.endpoints[2] ? 20 : 1);
   world.run(200);
   far.received.length = 0;
-  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const read = buildGet('k', { readFrom: 'nearest', consistency: 'serializable' });
   const again = (): void => engine.submit(read, 10_000, again);
   for (let i = 0; i < 500; i++) again();
   world.run(200);
@@ -203,7 +203,7 @@ test('a node whose handshake was slow gets reads after one quick ping', () => {
   world.run(200);
   world.latencyMs = () => 1;
   late.received.length = 0;
-  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const read = buildGet('k', { readFrom: 'nearest', consistency: 'serializable' });
   const again = (): void => engine.submit(read, 10_000, again);
   for (let i = 0; i < 500; i++) again();
   world.run(220);
@@ -217,11 +217,11 @@ test('the pong of an earlier ping does not make a node look near', () => {
   world.run(200);
   far.received.length = 0;
   const pong = (): void => {
-    for (const link of far.links) far.answer(link, { kind: 'pong', requestId: 1 });
+    for (const link of far.links) far.respond(link, { kind: 'pong', requestId: 1 });
     world.at(world.nowMs + 1, pong);
   };
   pong();
-  const read = getOf('k', { readFrom: 'nearest', consistency: 'serializable' });
+  const read = buildGet('k', { readFrom: 'nearest', consistency: 'serializable' });
   const again = (): void => engine.submit(read, 10_000, again);
   for (let i = 0; i < 500; i++) again();
   world.run(200);

@@ -23,7 +23,7 @@ interface Case {
   readonly code: string;
   readonly outcome: Outcome;
   readonly sentBefore: boolean;
-  /** The node gives its answer only once, and would serve the request after that. */
+  /** The node sends this response only once, and would serve the request after that. */
   readonly once: boolean;
 }
 
@@ -132,7 +132,7 @@ describe.each([false, true])('a read, sent before: %s,', (sentBefore) => {
     verdictOf({ code, outcome, sentBefore, once }, 'get');
 
   test.each(followed)('is retried after %s', (code) => {
-    for (const outcome of outcomes) expect(run(code, outcome, true)).toBe('got');
+    for (const outcome of outcomes) expect(run(code, outcome, true)).toBe('getResponse');
     const ended = code === 'OVERLOADED' ? 'OVERLOADED' : 'UNAVAILABLE';
     expect(run(code, 'unknown', false)).toBe(`${ended} none`);
   });

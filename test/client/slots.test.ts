@@ -1,7 +1,7 @@
 // When the engine names a session by its slot, and when by its id.
 
 import { describe, expect, test } from 'vitest';
-import { isBySlot } from '../../src/kv/commands.js';
+import { usesSlot } from '../../src/kv/commands.js';
 import { commandLevels } from '../../src/kv/format-level.js';
 import type { ClusterNode } from './fake-cluster.js';
 import { Harness } from './harness.js';
@@ -13,7 +13,7 @@ function node(harness: Harness, index: number): ClusterNode {
 describe('slots', () => {
   const waysTo = (harness: Harness, index: number): string[] =>
     node(harness, index).writes.map(({ session }) => {
-      return `${session.sequence} by ${isBySlot(session) ? 'slot' : 'id'}`;
+      return `${session.sequence} by ${usesSlot(session) ? 'slot' : 'id'}`;
     });
   const putOne = (harness: Harness, value: string): void => {
     const call = harness.put('key', value);
@@ -21,7 +21,7 @@ describe('slots', () => {
     expect(call.verdict).toBe('OK');
   };
 
-  test('name a session from its first answer on, at the next leader too', () => {
+  test('name a session from its first response on, at the next leader too', () => {
     const harness = new Harness();
     putOne(harness, 'a');
     harness.cluster.commitMs = () => 50;
@@ -33,16 +33,16 @@ describe('slots', () => {
     expect([waysTo(harness, 0), waysTo(harness, 1)]).toEqual([['1 by id', '2 by slot'], ['2 by slot']]);
   });
 
-  test('are not kept for the next session, and learned from any of its answers', () => {
+  test('are not kept for the next session, and learned from any of its responses', () => {
     const harness = new Harness();
     putOne(harness, 'a');
     putOne(harness, 'b');
     harness.world.run(46_000);
     // The response to the next session's first write is lost.
     harness.cluster.commitMs = () => 50;
-    const unheard = harness.put('key', 'c', 30);
+    const unreceived = harness.put('key', 'c', 30);
     harness.world.run(100);
-    expect(unheard.verdict).toBe('TIMEOUT unknown');
+    expect(unreceived.verdict).toBe('TIMEOUT unknown');
     putOne(harness, 'd');
     putOne(harness, 'e');
     expect(waysTo(harness, 0)).toEqual(['1 by id', '2 by slot', '1 by id', '2 by id', '3 by slot']);

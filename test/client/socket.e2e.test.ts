@@ -1,5 +1,5 @@
 // The client over real sockets, against a small server in this process: the handshake, many calls at once, a
-// server that goes away and comes back, one that never answers, and an end that leaves nothing running. Waits
+// server that goes away and comes back, one that never responds, and an end that leaves nothing running. Waits
 // for conditions, never for a time to pass.
 
 import { createServer, type Server } from 'node:net';
@@ -42,7 +42,7 @@ test('a connection that is lost before the response neither fails nor duplicates
   const server = await startServer();
   const client = await startClient(server);
   await client.put('warm', 'up');
-  server.losesAnswers = 3;
+  server.dropsResponses = 3;
   await Promise.all([client.put('a', '1'), client.put('b', '2'), client.put('c', '3')]);
   expect(server.executed).toBe(4);
 });

@@ -41,12 +41,12 @@ class Source {
     while (this.creditBytes > 0 && !this.isClosed) {
       const size = this.sizes.shift();
       if (size === undefined) {
-        if (!this.isEnded) this.node.answer(this.link, endFrame(this.streamId, 'OK'));
+        if (!this.isEnded) this.node.respond(this.link, endFrame(this.streamId, 'OK'));
         this.isEnded = true;
         return;
       }
       this.creditBytes -= size;
-      this.node.answer(this.link, dataFrame(this.streamId, ++this.sequence, size));
+      this.node.respond(this.link, dataFrame(this.streamId, ++this.sequence, size));
     }
   }
 }
@@ -59,7 +59,7 @@ function endFrame(requestId: number, code: string, message = ''): ServerFrame {
   return { kind: 'streamEnd', requestId, code, message };
 }
 
-/** Every node answers each stream with frames of these sizes. */
+/** Every node responds to each stream with frames of these sizes. */
 function serve(harness: Harness, sizes: number[], sources = new Map<number, Source>()): Map<number, Source> {
   for (const node of harness.cluster.nodes) {
     node.streams = (link: FakeLink, frame: StreamRequestFrame): void => {
@@ -114,8 +114,8 @@ class Reader implements StreamReader {
 function open(harness: Harness, creditBytes = 100, readFrom?: ReadFrom): Reader {
   const reader = new Reader();
   const request = { topic: 'numbers', argument: new Uint8Array([1]), creditBytes };
-  const asked = readFrom === undefined ? request : { ...request, readFrom };
-  reader.handle = harness.engine.openStream(asked, reader);
+  const requested = readFrom === undefined ? request : { ...request, readFrom };
+  reader.handle = harness.engine.openStream(requested, reader);
   expect([reader.payloads.length, reader.ends.length]).toEqual([0, 0]);
   return reader;
 }
@@ -154,7 +154,7 @@ test('frames arrive in order and the end after them; nothing is sent beyond the 
 test('the end of a stream carries the code and message of the node', () => {
   const harness = connected();
   for (const node of harness.cluster.nodes) {
-    node.streams = (link, frame) => node.answer(link, endFrame(frame.requestId, 'COMPACTED', 'gone'));
+    node.streams = (link, frame) => node.respond(link, endFrame(frame.requestId, 'COMPACTED', 'gone'));
   }
   const reader = open(harness);
   harness.world.run(20);
@@ -256,7 +256,7 @@ describe('a protocol violation closes only its connection', () => {
     broken.streams = (link, frame) => {
       if (frame.kind !== 'openStream') return;
       streamId = frame.requestId;
-      broken.answer(link, dataFrame(streamId, 1, 5));
+      broken.respond(link, dataFrame(streamId, 1, 5));
     };
     const reader = open(harness, 100, 'leaderOnly');
     world.run(10);
@@ -264,7 +264,7 @@ describe('a protocol violation closes only its connection', () => {
     const link = world.openLinks.find(({ address }) => address === broken.address) as FakeLink;
     const put = harness.put('k', 'v');
     world.run(0.5);
-    for (const frame of frames(streamId)) broken.answer(link, frame);
+    for (const frame of frames(streamId)) broken.respond(link, frame);
     world.run(3);
     expect(link.isOpen).toBe(false);
     const [end] = reader.ends;
@@ -276,7 +276,7 @@ describe('a protocol violation closes only its connection', () => {
     expect(cluster.effects.get('v')).toBe(1);
     expect(world.openLinks).toHaveLength(3);
     expect(other.ends).toEqual([]);
-    if (otherLink !== undefined) sound.answer(otherLink, dataFrame(otherId, 1, 3));
+    if (otherLink !== undefined) sound.respond(otherLink, dataFrame(otherId, 1, 3));
     world.run(10);
     expect(other.payloads).toHaveLength(1);
   });
@@ -418,21 +418,21 @@ interface Run {
 function checkRun({ seed, windowBytes, sizes, consumers }: Run): void {
   const harness = new Harness({ seed });
   const { world } = harness;
-  const dice = new Prng(seed);
+  const prng = new Prng(seed);
   world.run(50);
-  world.latencyMs = () => dice.integer(0, 20);
+  world.latencyMs = () => prng.integer(0, 20);
   const sources = serve(harness, sizes);
   const readers = Array.from({ length: consumers }, () => open(harness, windowBytes));
   const frameMax = Math.max(0, ...sizes);
   const done = (): boolean => readers.every(({ ends, heldBytes }) => ends.length > 0 && heldBytes === 0);
   for (let step = 0; step < 20_000 && !done(); step++) {
     for (const reader of readers) {
-      if (dice.chance(0.6)) reader.consume(dice.integer(0, reader.heldBytes));
-      else if (dice.chance(0.5)) reader.consume(reader.heldBytes);
+      if (prng.chance(0.6)) reader.consume(prng.integer(0, reader.heldBytes));
+      else if (prng.chance(0.5)) reader.consume(reader.heldBytes);
     }
-    if (dice.chance(0.1)) world.takesMessages = !world.takesMessages;
-    if (!world.takesMessages && dice.chance(0.5)) world.takesMessages = true;
-    world.run(dice.integer(0, 15));
+    if (prng.chance(0.1)) world.takesMessages = !world.takesMessages;
+    if (!world.takesMessages && prng.chance(0.5)) world.takesMessages = true;
+    world.run(prng.integer(0, 15));
   }
   const label = `seed ${seed}`;
   for (const reader of readers) {

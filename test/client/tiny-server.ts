@@ -17,13 +17,13 @@ export class TinyServer {
   readonly outcomes = new Map<string, ServerFrame>();
   executed = 0;
   /** Closes the connection instead of answering, after the write was executed; this many times. */
-  losesAnswers = 0;
+  dropsResponses = 0;
   port: number;
   connections = 0;
   leaderId = 'n1';
-  /** Answers nothing but hellos. */
+  /** Responds only to hellos. */
   isMute = false;
-  /** Called when answers have gone into the socket. */
+  /** Called when responses have gone into the socket. */
   answered: () => void = () => undefined;
   paths = new Set<string | undefined>();
   nodeId = 'n1';
@@ -55,13 +55,13 @@ export class TinyServer {
       this.paths.add(request.url);
       this.connections++;
       socket.on('message', (data) => {
-        const answers: ServerFrame[] = [];
+        const responses: ServerFrame[] = [];
         for (const frame of decodeClientFrames(data as Buffer)) {
-          const answer = this.answer(frame, socket);
-          if (answer !== undefined) answers.push(answer);
+          const response = this.respond(frame, socket);
+          if (response !== undefined) responses.push(response);
         }
-        if (answers.length === 0) return;
-        socket.send(encodeServerFrames(answers));
+        if (responses.length === 0) return;
+        socket.send(encodeServerFrames(responses));
         this.answered();
       });
     });
@@ -82,7 +82,7 @@ export class TinyServer {
     for (const socket of this.upgrades?.clients ?? []) socket.terminate();
   }
 
-  private answer(frame: ClientFrame, socket: WebSocket): ServerFrame | undefined {
+  private respond(frame: ClientFrame, socket: WebSocket): ServerFrame | undefined {
     if (this.isMute && frame.kind !== 'hello') return undefined;
     switch (frame.kind) {
       case 'hello': {
@@ -98,7 +98,7 @@ export class TinyServer {
         const { requestId, key } = frame;
         const versions = { createRevision: 1, modRevision: 1, version: 1, leaseId: 0 };
         const record = value === undefined ? undefined : { key, value, ...versions };
-        return { kind: 'got', requestId, revision: this.executed, record };
+        return { kind: 'getResponse', requestId, revision: this.executed, record };
       }
       case 'ping':
         return { kind: 'pong', requestId: frame.requestId };
@@ -127,8 +127,8 @@ export class TinyServer {
         current: undefined,
       };
       this.outcomes.set(stamp, outcome);
-      if (this.losesAnswers > 0) {
-        this.losesAnswers--;
+      if (this.dropsResponses > 0) {
+        this.dropsResponses--;
         socket.terminate();
         return undefined;
       }

@@ -21,7 +21,7 @@ afterEach(async () => {
 });
 
 const shop = caOf();
-const stranger = caOf();
+const outsider = caOf();
 const node = issued(shop, 'node/n1', { hosts: ['db1.shop'] });
 const local = issued(shop, 'node/n1', { hosts: ['127.0.0.1'] });
 const user: TlsOptions = issued(shop, 'user/orders');
@@ -32,16 +32,16 @@ async function startServer(tls?: ServerTls, port?: number): Promise<TinyServer> 
   return server;
 }
 
-/** Speaks TLS and nothing else. `heard`: what arrives once the handshake is done. */
-async function startListener(tls: ServerTls): Promise<{ endpoint: string; heard: string[] }> {
-  const heard: string[] = [];
+/** Speaks TLS and nothing else. `received`: what arrives once the handshake is done. */
+async function startListener(tls: ServerTls): Promise<{ endpoint: string; received: string[] }> {
+  const received: string[] = [];
   const server = createServer(tls, (socket) => {
-    socket.on('error', () => undefined).on('data', (bytes) => heard.push(String(bytes)));
+    socket.on('error', () => undefined).on('data', (bytes) => received.push(String(bytes)));
   });
   server.on('tlsClientError', () => undefined);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   closing.push(() => server.close());
-  return { endpoint: `127.0.0.1:${(server.address() as { port: number }).port}`, heard };
+  return { endpoint: `127.0.0.1:${(server.address() as { port: number }).port}`, received };
 }
 
 /** Waits for the client's error for the address, and returns it. */
@@ -92,7 +92,7 @@ describe('a client with a certificate of the cluster', () => {
       'a node of an authority that is not trusted',
       /its CA is not trusted here/,
       () => {
-        return issued(stranger, 'node/n1');
+        return issued(outsider, 'node/n1');
       },
     ],
     [
@@ -108,18 +108,18 @@ describe('a client with a certificate of the cluster', () => {
     ['one that is not valid yet', /not valid yet/, () => issued(shop, 'node/n1', { during: early })],
   ])('rejects %s before sending any data', async (_what, message, shown) => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
-      const { endpoint, heard } = await startListener({ ...shown(), maxVersion });
+      const { endpoint, received } = await startListener({ ...shown(), maxVersion });
       const reason = await reasonOf(endpoint, { tls: user });
       expect(reason).toMatch(
         /; certificate: .*(node n1|user stock), issued by .*authority, valid until .* GMT$/,
       );
       expect(reason).toMatch(message);
-      expect(heard).toEqual([]);
+      expect(received).toEqual([]);
     }
   });
 
   test('fails connect immediately when it trusts no endpoint, and waits while one may be valid', async () => {
-    const { endpoint } = await startListener(issued(stranger, 'node/n1'));
+    const { endpoint } = await startListener(issued(outsider, 'node/n1'));
     for (const tls of [user, () => user]) {
       expect(await errorOf(connect({ endpoints: [endpoint], tls, timeoutMs: 5_000 }))).toMatchObject({
         code: 'UNAVAILABLE',
@@ -137,9 +137,9 @@ describe('a client with a certificate of the cluster', () => {
   });
 
   test('sends its request to a verified node', async () => {
-    const { endpoint, heard } = await startListener(node);
+    const { endpoint, received } = await startListener(node);
     await using kv = await connect({ endpoints: [endpoint], tls: user, lazy: true });
-    await until(() => heard.join('').startsWith('GET /client HTTP/1.1'), 'the request');
+    await until(() => received.join('').startsWith('GET /client HTTP/1.1'), 'the request');
     await kv.close();
   });
 });
@@ -183,15 +183,15 @@ describe('a client without a certificate', () => {
     ],
     ['an authority that Node does not know', /its CA is not trusted here/, {}, () => local],
   ])('refuses %s', async (_what, message, given, shown) => {
-    const { endpoint, heard } = await startListener(shown());
+    const { endpoint, received } = await startListener(shown());
     expect(await reasonOf(endpoint, { tls: given })).toMatch(message);
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
   });
 
   test('uses the default CAs of Node for wss://', async () => {
-    const { endpoint, heard } = await startListener(local);
+    const { endpoint, received } = await startListener(local);
     expect(await reasonOf(`wss://${endpoint}`)).toMatch(/its CA is not trusted here/);
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
   });
 });
 
@@ -253,9 +253,9 @@ describe('a session', () => {
   test('that was resumed anyway is rejected', async () => {
     const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockReturnValue(true);
     closing.push(() => reused.mockRestore());
-    const { endpoint, heard } = await startListener(issued(shop, 'node/n1', { cluster: 'wares' }));
+    const { endpoint, received } = await startListener(issued(shop, 'node/n1', { cluster: 'wares' }));
     expect(await reasonOf(endpoint, { tls: user })).toMatch(/an earlier TLS session/);
-    expect(heard).toEqual([]);
+    expect(received).toEqual([]);
   });
 });
 
@@ -309,7 +309,7 @@ describe('certificates and keys', () => {
       () => ({ ca: shop.pem, cert }),
     ],
     ['one without its authority', /^tls.cert cannot be used without the CA/, () => ({ cert, key })],
-    ['one of another authority', /^tls.cert was not issued by/, () => ({ ca: stranger.pem, cert, key })],
+    ['one of another authority', /^tls.cert was not issued by/, () => ({ ca: outsider.pem, cert, key })],
     ['a key of another one', /does not belong to tls.cert$/, () => ({ ca: shop.pem, cert, key: local.key })],
     ['a key without its first line', /^tls.key: the given value/, () => ({ ca: shop.pem, cert, key: bare })],
     [
@@ -345,20 +345,20 @@ describe('a function that gives credentials', () => {
   test('is called again when the current credentials are no longer valid', async () => {
     const server = await startServer(node);
     let ca: TestCa = shop;
-    let asked = 0;
+    let requested = 0;
     const tls = (): TlsOptions => {
-      asked++;
+      requested++;
       return issued(ca, 'user/orders');
     };
     await using kv = await connect({ endpoints: [server.endpoint], tls, timeoutMs: waitTimeoutMs });
     await kv.put('k', '1');
-    expect(asked).toBe(1);
+    expect(requested).toBe(1);
     await server.stop();
-    ca = stranger;
-    server.tls = issued(stranger, 'node/n1');
+    ca = outsider;
+    server.tls = issued(outsider, 'node/n1');
     await server.start();
     await kv.put('k', '2');
-    expect(asked).toBe(2);
+    expect(requested).toBe(2);
   });
 
   /** Named by their cluster. */
@@ -366,9 +366,9 @@ describe('a function that gives credentials', () => {
 
   test('is called at most once a minute, or a second after a failure or lost connection', async () => {
     let nowMs = 0;
-    let asked = 0;
-    const ask = (): Promise<TlsCredentials> => Promise.resolve(named(`${++asked}`));
-    const source = new CredentialSource(named('0'), ask, () => nowMs);
+    let requested = 0;
+    const request = (): Promise<TlsCredentials> => Promise.resolve(named(`${++requested}`));
+    const source = new CredentialSource(named('0'), request, () => nowMs);
     const clusterAt = async (atMs: number): Promise<string | undefined> => {
       nowMs = atMs;
       const [{ cluster }] = await Promise.all([source.current(), source.current()]);
@@ -395,9 +395,9 @@ describe('a function that gives credentials', () => {
     process.on('warning', onWarning);
     closing.push(() => process.off('warning', onWarning));
     let nowMs = 0;
-    const answers: ((answer: TlsCredentials | Promise<TlsCredentials>) => void)[] = [];
-    const ask = (): Promise<TlsCredentials> => new Promise((resolve) => answers.push(resolve));
-    const source = new CredentialSource(named('old'), ask, () => nowMs);
+    const responses: ((response: TlsCredentials | Promise<TlsCredentials>) => void)[] = [];
+    const request = (): Promise<TlsCredentials> => new Promise((resolve) => responses.push(resolve));
+    const source = new CredentialSource(named('old'), request, () => nowMs);
     const current = async (): Promise<string | undefined> => (await source.current()).cluster;
     nowMs = 60_000;
     // Waits briefly, then continues with the current credentials.
@@ -405,13 +405,13 @@ describe('a function that gives credentials', () => {
     source.failed(named('0'));
     nowMs = 119_999;
     expect(await current()).toBe('old');
-    expect(answers).toHaveLength(1);
+    expect(responses).toHaveLength(1);
     nowMs = 120_000;
     const waiting = current();
-    await until(() => answers.length === 2, 'the second question');
+    await until(() => responses.length === 2, 'the second question');
     // A result that arrives too late is ignored.
-    answers[0]?.(named('late'));
-    answers[1]?.(Promise.reject(new Error('no vault')));
+    responses[0]?.(named('late'));
+    responses[1]?.(Promise.reject(new Error('no vault')));
     expect(await waiting).toBe('old');
     await until(() => warnings.length > 0, 'the warning');
     expect(warnings).toEqual([
@@ -419,8 +419,8 @@ describe('a function that gives credentials', () => {
     ]);
     nowMs = 180_000;
     const next = current();
-    await until(() => answers.length === 3, 'the third question');
-    answers[2]?.(named('new'));
+    await until(() => responses.length === 3, 'the third question');
+    responses[2]?.(named('new'));
     expect(await next).toBe('new');
   });
 });

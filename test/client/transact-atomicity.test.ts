@@ -49,14 +49,14 @@ describe('a function that does not await its work', () => {
     withCluster(async (kv, cluster) => {
       await kv.put('a', '100');
       let hasFinished = false;
-      const refusal = new Error('insufficient funds');
+      const rejection = new Error('insufficient funds');
       const call = kv.transact((scope) => {
         void add(scope, 'b', 10)
           .then(() => add(scope, 'c', 20))
           .then(() => (hasFinished = true));
-        throw refusal;
+        throw rejection;
       });
-      await expect(call).rejects.toBe(refusal);
+      await expect(call).rejects.toBe(rejection);
       await cluster.advance(1_000);
       expect([hasFinished, await storedKeys(kv)]).toEqual([true, 1]);
     }));

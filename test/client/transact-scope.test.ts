@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
-import { controlOf } from '../../src/client/transactions/control.js';
+import { requireScopeControl } from '../../src/client/transactions/control.js';
 import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
 
 async function stored(kv: Kvorum, prefix = ''): Promise<string[]> {
@@ -83,15 +83,15 @@ describe('the scope of transact', () => {
     withCluster(async (kv) => {
       await kv.transact((tx) => {
         tx.increment('n');
-        const before = controlOf(tx).size();
-        const rollBack = controlOf(tx).savepoint();
+        const before = requireScopeControl(tx).size();
+        const rollBack = requireScopeControl(tx).savepoint();
         tx.increment('n');
         tx.put('n', '7');
         tx.put('a', '1');
         tx.putStamped('s/', '');
         tx.expect({ key: 'missing', exists: true });
         rollBack();
-        expect(controlOf(tx).size()).toEqual(before);
+        expect(requireScopeControl(tx).size()).toEqual(before);
       });
       expect(await stored(kv)).toEqual(['n=1']);
     }));
@@ -103,7 +103,7 @@ describe('the scope of transact', () => {
         tx.put('a', '1');
         tx.delete('b');
         tx.expect({ key: 'go', exists: true });
-        return controlOf(tx).detach();
+        return requireScopeControl(tx).detach();
       });
       const extra = { success: [{ increment: 'n' }], failure: [{ get: 'a' }] };
       expect(await commit(extra)).toMatchObject({ succeeded: false, unmet: true, results: [] });

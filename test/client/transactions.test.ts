@@ -218,9 +218,9 @@ describe('transact', () => {
     const first = clients[0] as Kvorum;
     await first.batch(accounts.map((put) => ({ put, value: '100' })));
     let moved = 0;
-    const move = async (kv: Kvorum, turn: number): Promise<void> => {
-      const from = accounts[turn % 4] as string;
-      const to = accounts[(turn * 7 + 1) % 4] as string;
+    const move = async (kv: Kvorum, round: number): Promise<void> => {
+      const from = accounts[round % 4] as string;
+      const to = accounts[(round * 7 + 1) % 4] as string;
       if (from === to) return;
       await kv.transact(
         async (scope) => {
@@ -234,10 +234,10 @@ describe('transact', () => {
       moved++;
     };
     const work = clients.map(async (kv, index) => {
-      for (let turn = 0; turn < 40; turn++) await move(kv, turn + index);
+      for (let round = 0; round < 40; round++) await move(kv, round + index);
     });
     const looks = (async () => {
-      for (let look = 0; look < 30; look++) {
+      for (let poll = 0; poll < 30; poll++) {
         const { results } = await first.txn(
           { success: [{ range: { prefix: 'account/' } }] },
           { timeoutMs: 60_000 },

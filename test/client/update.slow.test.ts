@@ -111,7 +111,7 @@ test('a write of unknown outcome is not repeated', async () => {
   let calls = 0;
   const updating = kv.update('k', (entry) => (calls++, increment(entry)), { timeoutMs: 1_000 });
   await cluster.waitFor(() => calls > 0);
-  // The write arrives, its answer does not.
+  // The write arrives, its response does not.
   cluster.cut('n1', 'shop');
   await expect(updating).rejects.toMatchObject({ outcome: 'unknown', retryable: false });
   cluster.heal();
@@ -121,12 +121,12 @@ test('a write of unknown outcome is not repeated', async () => {
 test("a queued update sees neither another caller's changes to an entry object nor a state from before its call", async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const [kv, other] = [cluster.client(), cluster.client()];
-  const spoil = (entry: Entry | undefined): void => void entry?.value.fill(0x39);
+  const corrupt = (entry: Entry | undefined): void => void entry?.value.fill(0x39);
   const line = Array.from({ length: 40 }, async () => {
-    spoil(
+    corrupt(
       await kv.update('k', (entry) => {
         const next = increment(entry);
-        spoil(entry);
+        corrupt(entry);
         return next;
       }),
     );

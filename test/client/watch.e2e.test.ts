@@ -302,8 +302,8 @@ test('a position with a sub that no revision has is refused before anything is s
   withCluster(async (kv) => {
     const position = { revision: 1, sub: 2 ** 32 };
     await kv.put('a', '1');
-    const refusal = await errorOf(kv.changesSince(position));
-    expect([refusal.code, refusal.message]).toEqual([
+    const rejection = await errorOf(kv.changesSince(position));
+    expect([rejection.code, rejection.message]).toEqual([
       'INVALID_ARGUMENT',
       expect.stringMatching(/position.sub/),
     ]);

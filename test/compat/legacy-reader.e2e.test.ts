@@ -117,9 +117,9 @@ test.each([
   ['n2/wal/0000000005.wal', 'flipped', '0000000005.wal'],
   ['n2/wal/0000000005.wal', 'missing', '.wal'],
   ['n2/wal', 'missing', 'wal'],
-] as const)('a directory with %s %s is refused and left unchanged', async (file, damage, named) => {
+] as const)('a directory with %s %s is refused and left unchanged', async (file, corruption, named) => {
   unpackFixture('data-format-1', directory);
-  damages[damage](join(directory, file));
+  damages[corruption](join(directory, file));
   const before = fingerprint(directory).slice(1);
   const dataDirectory = join(directory, file.slice(0, 2));
   const options = { dataDirectory, scratchDirectory: join(directory, 'scratch'), currentOnly: false };

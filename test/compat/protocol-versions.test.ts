@@ -57,7 +57,7 @@ describe('this client', () => {
 });
 
 describe('a client of protocol 2', () => {
-  const refusal = expect.stringMatching(/upgrade the client$/) as unknown;
+  const rejection = expect.stringMatching(/upgrade the client$/) as unknown;
   const responsesTo = (...frames: WireFrame[]): unknown[] =>
     rejectProtocol2(packMessage(frames)).flatMap(unpackArray);
 
@@ -71,9 +71,9 @@ describe('a client of protocol 2', () => {
     const get = (id: number, key: string): WireFrame => [3, id, 1_000, 0, 0, 0, 0, Buffer.from(key)];
     expect(responsesTo([2, 1, 1_000, Buffer.from('put')], get(2, 'k'), get(3, '\0'), [7, 2], [8, 4])).toEqual(
       [
-        [3, 1, 'PROTOCOL', refusal, 0],
-        [3, 2, 'PROTOCOL', refusal, 0],
-        [3, 3, 'ABORTED', refusal, 0],
+        [3, 1, 'PROTOCOL', rejection, 0],
+        [3, 2, 'PROTOCOL', rejection, 0],
+        [3, 3, 'ABORTED', rejection, 0],
         [9, 4],
       ],
     );

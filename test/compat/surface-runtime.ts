@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { errorCodes } from '../../src/base/errors.js';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import * as client from '../../src/client/index.js';
 import * as kit from '../../src/kit/index.js';
@@ -20,7 +20,7 @@ export async function runtimeSurface(): Promise<string[]> {
     ...Object.entries(entryPoints).flatMap(([entry, values]) =>
       Object.keys(values).map((name) => `export ${entry} ${name}`),
     ),
-    ...commandsOf(await createProgram()).flatMap(commandLines),
+    ...runnableCommands(await createProgram()).flatMap(commandLines),
     ...Object.entries(exitCodes).map(([name, code]) => `exit-code ${code} ${name}`),
     ...Object.entries(errorCodes).map(
       ([code, { retryable }]) => `error-code ${code} ${retryable ? 'retryable' : 'not-retryable'}`,
@@ -41,7 +41,7 @@ export async function runtimeSurface(): Promise<string[]> {
 }
 
 function commandLines(command: Command): string[] {
-  const name = nameOf(command);
+  const name = fullCommandName(command);
   const argumentLines = command.registeredArguments.flatMap(({ required, variadic }, at) => [
     `argument ${at + 1}`,
     ...(required ? [] : [`argument ${at + 1} optional`]),

@@ -3,14 +3,14 @@
 import type { Argument, Command, Option } from 'commander';
 import { test } from 'vitest';
 import { loadCommandName } from '../../src/chaos/runner/processes.js';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { exitCodes, exitCodeDescriptions, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
 import { code, escaped, expectSections, table } from './markdown.js';
 
-const commands = commandsOf(await createProgram()).filter((command) => nameOf(command) !== loadCommandName);
+const commands = runnableCommands(await createProgram()).filter((command) => fullCommandName(command) !== loadCommandName);
 /** The options of every command that talks to a cluster: `status` has no others. */
 const shared =
-  commands.find((command) => nameOf(command) === 'status')?.options.filter((option) => !option.hidden) ?? [];
+  commands.find((command) => fullCommandName(command) === 'status')?.options.filter((option) => !option.hidden) ?? [];
 const isShared = (option: Option): boolean =>
   shared.some(({ flags, description }) => option.flags === flags && option.description === description);
 
@@ -40,7 +40,7 @@ function commandSection(command: Command): string {
   const own = options.filter((option) => !isShared(option));
   const rows = [...command.registeredArguments.map(argumentRow), ...own.map(optionRow)];
   const talks = own.length < options.length ? ' Also takes the shared options.' : '';
-  const head = `### \`kvorum ${[nameOf(command), ...names].join(' ')}\``;
+  const head = `### \`kvorum ${[fullCommandName(command), ...names].join(' ')}\``;
   const [first = '', ...rest] = escaped(command.description());
   const aliases = command
     .aliases()
@@ -56,7 +56,7 @@ function variableRows(): string[][] {
     for (const { envVar, long } of command.options) {
       if (envVar === undefined) continue;
       const { option, of } = uses.get(envVar) ?? { option: long ?? '', of: [] };
-      uses.set(envVar, { option, of: [...of, `\`${nameOf(command)}\``] });
+      uses.set(envVar, { option, of: [...of, `\`${fullCommandName(command)}\``] });
     }
   }
   const isSharedVariable = (name: string): boolean => shared.some(({ envVar }) => envVar === name);

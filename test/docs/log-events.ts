@@ -3,7 +3,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import ts from 'typescript';
 import type { NodeEvent } from '../../src/server/events.js';
-import { logMessageOf, nodeEventKinds } from '../../src/server/observability/log-messages.js';
+import { logMessageFor, nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { code, escaped, root } from './markdown.js';
 
 const parse = (text: string): ts.SourceFile =>
@@ -77,7 +77,7 @@ function fieldsOf(node: ts.Node): string[] {
 export function logEventRows(): string[][] {
   const declared = declaredFields();
   return nodeEventKinds.toSorted().map((kind) => {
-    const message = logMessageOf({ kind } as NodeEvent);
+    const message = logMessageFor({ kind } as NodeEvent);
     const fields =
       message.fields === undefined
         ? (declared.get(kind) ?? ['…'])

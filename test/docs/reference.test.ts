@@ -19,7 +19,7 @@ function formatNumber(value: number, unit: Setting['unit']): string {
   return `${rest.toLocaleString('en')} ${units[power] ?? ''}`;
 }
 
-function settingRow(name: string, { default: preset, min, max, unit, words: message }: Setting): string[] {
+function settingRow(name: string, { default: preset, min, max, unit, description: message }: Setting): string[] {
   const lowest = formatNumber(min, unit);
   const bounds =
     max === Number.MAX_SAFE_INTEGER ? `at least ${lowest}` : `${lowest} to ${formatNumber(max, unit)}`;

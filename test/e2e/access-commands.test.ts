@@ -5,7 +5,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { createProgram } from '../../src/cli/main.js';
-import { exitCodeOf } from '../../src/cli/terminal/exit-codes.js';
+import { exitCodeForError } from '../../src/cli/terminal/exit-codes.js';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { loadClusterFile, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
@@ -105,7 +105,7 @@ test('the commands of the guide print what their comments say', async () => {
     const { stdout, error } = await kvorum(argv, token === undefined ? {} : { KVORUM_TOKEN: token });
     const code = /lacks|not valid/.test(comment) ? 7 : comment.startsWith('no user') ? 1 : 0;
     expect(stdout + (error?.message ?? ''), line).toContain(comment);
-    expect(error === undefined ? 0 : exitCodeOf(error), line).toBe(code);
+    expect(error === undefined ? 0 : exitCodeForError(error), line).toBe(code);
     if (captured !== undefined) environment[captured] = stdout.trim();
   }
 });

@@ -121,7 +121,7 @@ test('members move one after the other while the cluster serves', async () => {
     await client.put('after', runningNode.id);
     // Move the next node only when all three are reachable at their current addresses. Nothing is written
     // meanwhile, because followers learn of a commit slightly later.
-    const look = async (): Promise<boolean> => {
+    const poll = async (): Promise<boolean> => {
       const { nodes } = await client.status();
       const applied = nodes.map((node) => (node.reachable ? (node.appliedIndex ?? -1) : -1));
       const isAt = nodes.every(({ id, address }) =>
@@ -129,7 +129,7 @@ test('members move one after the other while the cluster serves', async () => {
       );
       return isAt && Math.min(...applied) > 0 && new Set(applied).size === 1;
     };
-    await until(look, `all of them after ${runningNode.id} has moved`, () => client.status());
+    await until(poll, `all of them after ${runningNode.id} has moved`, () => client.status());
   }
   expect((await client.get('after'))?.text()).toBe('n3');
 });

@@ -7,7 +7,7 @@ import { issueCertificates } from '../../src/cli/certificates/issue.js';
 import { localCertificates } from '../../src/cli/certificates/local.js';
 import type { LocalCertificates } from '../../src/local/local-cluster.js';
 import { NodeHttp } from '../../src/cli/doctor/node-http.js';
-import { tlsOf } from '../../src/client/arguments.js';
+import { checkTls } from '../../src/client/arguments.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { CredentialSource, readCredentials } from '../../src/client/links/tls-credentials.js';
 import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
@@ -15,7 +15,7 @@ import { freePorts } from '../ports.js';
 import { aWhile, waitTimeoutMs } from '../waiting.js';
 import { agreedStatus, connectTo, onCleanup, temporaryDirectory } from './processes.js';
 
-export interface AilingCluster {
+export interface UnhealthyCluster {
   readonly directory: string;
   readonly endpoints: readonly string[];
   readonly tls: LocalCertificates['client'];
@@ -52,7 +52,7 @@ function fullDisk(disk: Disk): Disk {
 }
 
 /** `settings` are further fields of the cluster file. */
-export async function startAilingCluster(settings: Record<string, unknown> = {}): Promise<AilingCluster> {
+export async function startUnhealthyCluster(settings: Record<string, unknown> = {}): Promise<UnhealthyCluster> {
   const directory = temporaryDirectory();
   const folder = join(directory, 'certs');
   const members = (await freePorts(3)).map((port, index) => ({
@@ -82,7 +82,7 @@ export async function startAilingCluster(settings: Record<string, unknown> = {})
   const client = await connectTo(endpoints, tls);
   await client.put('first', '');
   await agreedStatus(client);
-  const credentials = new CredentialSource(await readCredentials(tlsOf(tls)), undefined);
+  const credentials = new CredentialSource(await readCredentials(checkTls(tls)), undefined);
   return {
     get: async (address, path) => {
       const http = new NodeHttp(address, { credentials, token: undefined, timeoutMs: waitTimeoutMs });

@@ -65,8 +65,8 @@ describe('kvorum backup save', () => {
       0,
       expect.stringMatching(/^shop-\d{4}-\d\d-\d\dT\d{6}Z\.backup$/) as string,
     ]);
-    const said = JSON.parse(stdout) as unknown;
-    expect(said).toMatchObject({ nodeId: 'n2', currentOnly: true, holds: { versions: keys } });
+    const output = JSON.parse(stdout) as unknown;
+    expect(output).toMatchObject({ nodeId: 'n2', currentOnly: true, holds: { versions: keys } });
   });
 
   test('writes the backup to a pipe and keeps messages out of it', async () => {
@@ -149,11 +149,11 @@ describe('kvorum backup save', () => {
     expect([missing.code, missing.stderr]).toEqual([2, expect.stringContaining('none/all.backup') as string]);
     const anonymous = ['backup', 'save', '--from', 'n9', '--timeout', '500ms'];
     // The timeout may expire between the handshake and the next attempt.
-    const stranger = await until(async () => {
+    const outsider = await until(async () => {
       const result = await runUntilNodeResponds(anonymous, { cwd, environment: shared.environment });
       return !result.stderr.includes(': connected to ') && result;
     }, 'a node to be asked');
-    expect([stranger.code, stranger.stderr]).toEqual([6, expect.stringContaining('n1, n2, n3') as string]);
+    expect([outsider.code, outsider.stderr]).toEqual([6, expect.stringContaining('n1, n2, n3') as string]);
     expect((await kvorum(['backup', 'save', '--rate-limit', '5'], { cwd })).code).toBe(2);
     expect(readdirSync(cwd)).toEqual([]);
   });

@@ -143,7 +143,7 @@ describe('a member started with an empty data directory', () => {
 });
 
 describe('bytes that violate the protocol', () => {
-  const rubbish: [string, string | Buffer][] = [
+  const garbage: [string, string | Buffer][] = [
     ['text', 'hello'],
     ['random bytes', Buffer.from('c1ff00deadbeef', 'hex')],
     ['deep nesting', Buffer.alloc(100_000, 0x91)],
@@ -154,7 +154,7 @@ describe('bytes that violate the protocol', () => {
   ];
 
   test.each(
-    ['/client', '/raft'].flatMap((path) => rubbish.map(([name, bytes]) => [path, name, bytes] as const)),
+    ['/client', '/raft'].flatMap((path) => garbage.map(([name, bytes]) => [path, name, bytes] as const)),
   )('on %s: %s closes that connection and nothing else', async (path, _name, bytes) => {
     const { cluster, client } = await sharedCluster();
     for (const address of cluster.endpoints) {

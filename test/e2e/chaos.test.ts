@@ -70,11 +70,11 @@ function descendants(pid: number): number[] {
 
 /** Waits until the command has `count` descendants, and returns their pids. */
 function untilChildren({ child, stderr }: RunningCommand, count: number): Promise<number[]> {
-  const look = (): number[] | undefined => {
+  const poll = (): number[] | undefined => {
     const found = descendants(child.pid ?? 0);
     return found.length >= count ? found : undefined;
   };
-  return until(look, `${count} processes`, stderr);
+  return until(poll, `${count} processes`, stderr);
 }
 
 /** Counts the occurrences of `text` in a file that may not exist yet. */
@@ -85,9 +85,9 @@ function countIn(path: string, text: string): number {
 /** Checks that the report of an interrupted run matches its partial history. */
 function expectInterrupted({ stdout }: CommandResult, out: string): void {
   const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
-  const hasAnswers = operations.some(({ out: { st } }) => st === 'ok');
+  const hasResponses = operations.some(({ out: { st } }) => st === 'ok');
   expect(stdout).toContain(
-    hasAnswers ? 'Cut short: no violation was found' : 'Cut short: no operation succeeded',
+    hasResponses ? 'Cut short: no violation was found' : 'Cut short: no operation succeeded',
   );
 }
 

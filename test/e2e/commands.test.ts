@@ -60,9 +60,9 @@ describe('a cluster with TLS', () => {
     const files = ['--cert', save('own.crt', cert), '--key', save('own.key', key)];
     expect(await kvorum(['get', 'k', ...flags, ...files])).toMatchObject({ code: 0, stdout: 'v' });
     const other = issued(ca, 'user/orders', { cluster: 'wares' });
-    const strange = { KVORUM_CERT: other.cert, KVORUM_CERT_KEY: other.key };
+    const foreign = { KVORUM_CERT: other.cert, KVORUM_CERT_KEY: other.key };
     const refused = await runUntilNodeResponds(['get', 'k', ...flags, '--timeout', '3s'], {
-      environment: strange,
+      environment: foreign,
     });
     expect(refused).toMatchObject({ code: 5, stdout: '' });
     expect(refused.stderr).toContain('it belongs to the cluster shop, not wares');

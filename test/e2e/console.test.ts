@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import { curlOf } from '../../src/console/text/curl.js';
+import { formatCurl } from '../../src/console/text/curl.js';
 import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import {
@@ -99,7 +99,7 @@ test('with TLS, dev and kvorum console forward requests with a client certificat
 });
 
 test('a curl command has only the TLS options whose variables are set', () => {
-  const command = curlOf({ path: '/v1/status' }, { origin: 'https://n1', hasToken: false, isSecure: true });
+  const command = formatCurl({ path: '/v1/status' }, { origin: 'https://n1', hasToken: false, isSecure: true });
   // The function stands in for curl, and prints its arguments.
   const argumentsWith = (env: Record<string, string>): string =>
     execFileSync('/bin/sh', ['-c', `curl() { printf '[%s]' "$@"; }; ${command}`], { env }).toString();

@@ -23,13 +23,13 @@ async function untilUnavailable(call: () => Promise<unknown>): Promise<void> {
   const answered = (): never => {
     throw new AbortWait('there was an answer');
   };
-  const look = async (): Promise<boolean> => {
+  const poll = async (): Promise<boolean> => {
     const error = await call().then(answered, (reason: unknown) => reason);
     if (KvorumError.is(error, 'TIMEOUT')) return false;
     if (KvorumError.is(error, 'UNAVAILABLE')) return true;
     throw new AbortWait(String(error));
   };
-  await until(look, 'UNAVAILABLE');
+  await until(poll, 'UNAVAILABLE');
 }
 
 describe('three processes', () => {
@@ -126,7 +126,7 @@ describe('three processes', () => {
 
   test('lose nothing while each node is killed and restarted under load', async () => {
     const script = new URL('./kill-each.js', import.meta.url).pathname;
-    const flags = ['--writes', '3000', '--turns', '1', '--timeout-ms', String(waitTimeoutMs)];
+    const flags = ['--writes', '3000', '--rounds', '1', '--timeout-ms', String(waitTimeoutMs)];
     const result = await startProgram(process.execPath, [script, ...flags]).result;
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
     expect(result.stdout).toContain('3000 of 3000 writes acknowledged, 0 unknown, 3 nodes killed');

@@ -28,16 +28,16 @@ async function oneNode(): Promise<{ folder: string; file: string; data: string; 
 }
 
 /** The distinct modes of the directory and everything in it. Throws if a file is renamed during the scan. */
-function modesBelow(data: string): { folders: string[]; files: string[] } {
+function modesBelow(data: string): { directories: string[]; files: string[] } {
   const all = readdirSync(data, { recursive: true, encoding: 'utf8' }).map((name) => join(data, name));
   const modes = (isDirectory: boolean): string[] => {
     const some = [data, ...all].map((path) => lstatSync(path)).filter((s) => s.isDirectory() === isDirectory);
     return [...new Set(some.map(({ mode }) => (mode & 0o777).toString(8)))];
   };
-  return { folders: modes(true), files: modes(false) };
+  return { directories: modes(true), files: modes(false) };
 }
 
-const closed = { folders: ['700'], files: ['600'] };
+const closed = { directories: ['700'], files: ['600'] };
 
 test.each(['000', '077'])('under umask %s no other user can read the data of a node', async (umask) => {
   const { file, data, endpoint } = await oneNode();

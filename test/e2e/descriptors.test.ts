@@ -47,14 +47,14 @@ async function startWithFileLimit(
 async function handshake(port: number): Promise<string> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/client`);
   onCleanup(() => socket.terminate());
-  let answer: string | undefined;
+  let response: string | undefined;
   socket.on('open', () =>
     socket.send(encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }])),
   );
-  socket.on('message', () => (answer ??= 'greeted'));
+  socket.on('message', () => (response ??= 'greeted'));
   socket.on('error', () => undefined);
-  socket.on('close', (_code, reason) => (answer ??= reason.toString()));
-  return until(() => answer, 'an answer to a hello');
+  socket.on('close', (_code, reason) => (response ??= reason.toString()));
+  return until(() => response, 'an answer to a hello');
 }
 
 // Below 40, some versions of Node cannot even load the program.
@@ -71,8 +71,8 @@ test('a connection storm beyond a low limit is rejected without affecting other 
   await untilPrints(node, /listens on/);
   const planned = /at most (\d+) clients at once .*; the file descriptor limit is 128\b/;
   await untilPrints(node, planned);
-  const said = planned.exec(node.stderr());
-  const clientsMax = Number(said?.[1]);
+  const output = planned.exec(node.stderr());
+  const clientsMax = Number(output?.[1]);
   expect(clientsMax).toBeGreaterThan(8);
   const client = await connectTo([`127.0.0.1:${port}`]);
   await client.put('before', '1');
@@ -83,11 +83,11 @@ test('a connection storm beyond a low limit is rejected without affecting other 
     onCleanup(() => silent.destroy());
   }
   // Then, one at a time, clients that complete the handshake and stay connected.
-  let greeted = 0;
-  let answer = await handshake(port);
-  for (; answer === 'greeted' && greeted < loadingFilesMin; answer = await handshake(port)) greeted++;
-  expect(answer).toMatch(new RegExp(`^OVERLOADED: .*limit of ${clientsMax} clients`));
-  expect(greeted).toBe(clientsMax - 1);
+  let handshakes = 0;
+  let response = await handshake(port);
+  for (; response === 'greeted' && handshakes < loadingFilesMin; response = await handshake(port)) handshakes++;
+  expect(response).toMatch(new RegExp(`^OVERLOADED: .*limit of ${clientsMax} clients`));
+  expect(handshakes).toBe(clientsMax - 1);
   // Write enough to fill several log segments.
   for (let round = 0; round < 20; round++) await client.put('large', new Uint8Array(30_000));
   expect(node.child.exitCode).toBeNull();

@@ -42,7 +42,7 @@ async function writeSome({ client }: Pick<TestCluster, 'client'>): Promise<void>
   }
 }
 
-async function expectOthersGoOn({ client }: Pick<TestCluster, 'client'>): Promise<void> {
+async function expectOthersContinue({ client }: Pick<TestCluster, 'client'>): Promise<void> {
   expect(await client.count({ prefix: 'k/' })).toBe(100);
   await client.put('more', 'x');
 }
@@ -85,7 +85,7 @@ describe('a node', () => {
     expect(stderr).toMatch(
       /identity\.json has format 99, but this version supports only \d+: use a newer kvorum/,
     );
-    await expectOthersGoOn(shared);
+    await expectOthersContinue(shared);
   });
 });
 
@@ -97,17 +97,17 @@ describe('a cluster', () => {
       snapshot: { logBytesMax: 268_435_456 },
     });
     let written = 0;
-    let refusal: unknown;
-    while (refusal === undefined && written < 2_000) {
+    let rejection: unknown;
+    while (rejection === undefined && written < 2_000) {
       try {
         await client.put(`k/${written}`, 'v'.repeat(1_000));
         written += 1;
       } catch (error) {
-        refusal = error;
+        rejection = error;
       }
     }
-    expect(KvorumError.is(refusal, 'NO_SPACE'), String(refusal)).toBe(true);
-    expect((refusal as KvorumError).outcome).toBe('none');
+    expect(KvorumError.is(rejection, 'NO_SPACE'), String(rejection)).toBe(true);
+    expect((rejection as KvorumError).outcome).toBe('none');
     expect(await client.count({ prefix: 'k/' })).toBe(written);
     expect(cluster.nodes.every((node) => cluster.isRunning(node.id))).toBe(true);
   });

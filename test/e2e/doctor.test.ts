@@ -7,13 +7,13 @@ import { NodeHttp } from '../../src/cli/doctor/node-http.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
-import { startAilingCluster, type AilingCluster } from './ailing-cluster.js';
+import { startUnhealthyCluster, type UnhealthyCluster } from './ailing-cluster.js';
 import { cleanUpAll, onCleanup, runCommand } from './processes.js';
 
-let cluster: AilingCluster;
+let cluster: UnhealthyCluster;
 
 beforeAll(async () => {
-  cluster = await startAilingCluster();
+  cluster = await startUnhealthyCluster();
 });
 afterAll(cleanUpAll);
 
@@ -32,14 +32,14 @@ function untilFinds(
   isComplete: (diagnosis: Diagnosis) => boolean = () => true,
 ) {
   let stdout = '';
-  const look = async () => {
+  const poll = async () => {
     const result = await runCommand(['doctor', '--json'], { environment });
     stdout = result.stdout + result.stderr;
     const diagnosis = JSON.parse(result.stdout) as Diagnosis;
     const hasAll = expected.every((one) => findingsOf(diagnosis).includes(one));
     return hasAll && isComplete(diagnosis) && { ...diagnosis, code: result.code };
   };
-  return until(look, `the findings ${expected.join(', ')}`, () => stdout);
+  return until(poll, `the findings ${expected.join(', ')}`, () => stdout);
 }
 
 test('a user without grants finds the slow disk, the full disk and the expiring certificate, and changes nothing', async () => {

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import type { Kvorum, Transaction, WriteStep } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
@@ -305,7 +305,7 @@ describe('the library', () => {
   });
 });
 
-const commands = commandsOf(await createProgram());
+const commands = runnableCommands(await createProgram());
 
 describe('the command line', () => {
   const flags: [command: string, flag: string, row: string, unit: string][] = [
@@ -317,7 +317,7 @@ describe('the command line', () => {
   ];
 
   test.each(flags)('%s %s', (name, flag, row, unit) => {
-    const command = commands.find((each) => nameOf(each) === name);
+    const command = commands.find((each) => fullCommandName(each) === name);
     const input = command?.options.find(({ long }) => long === flag) ?? command?.registeredArguments[0];
     const parse = (amount: number): unknown => input?.parseArg?.(`${amount}${unit}`, undefined);
     const bounds = numbersOf(rowOf(row)[1] ?? '');

@@ -15,7 +15,7 @@ import { etcdErrors } from '../../src/gateway/etcd/errors.js';
 import { encodeFrame, framePrefix } from '../../src/gateway/etcd/grpc/framing.js';
 import { GrpcServer, type grpcLimits } from '../../src/gateway/etcd/grpc/server.js';
 import {
-  PartedResponse,
+  ChunkedResponse,
   type EtcdCall,
   type EtcdServer,
   type ResponseStream,
@@ -253,7 +253,7 @@ test('a response that fails after its first part is reset, and not with REFUSED_
     yield { header: {} };
     await Promise.reject(etcdErrors.compacted);
   }
-  const { dial } = await serve({ unary: () => Promise.resolve(new PartedResponse(100, parts())) });
+  const { dial } = await serve({ unary: () => Promise.resolve(new ChunkedResponse(100, parts())) });
   expect(await call(dial(), request)).toBe(`reset ${constants.NGHTTP2_INTERNAL_ERROR}`);
 });
 
@@ -295,7 +295,7 @@ test('pings are answered', async () => {
   );
 });
 
-test('a connection beyond the limit of clients is told so', async () => {
+test('a connection beyond the limit of clients gets an error', async () => {
   const { dial } = await serve({ transport: { clientsMax: 1 } });
   expect(await call(dial(), request)).toBe('0');
   expect(await call(dial(), request)).toBe('8 etcdserver: too many requests');

@@ -2,7 +2,7 @@
 // Writes through the client while each node is killed with SIGKILL and restarted. Then checks that every
 // acknowledged write exists, that none was applied twice, and that all nodes agree.
 //
-//   node test/e2e/kill-each.js [--writes 20000] [--writers 64] [--turns 2] [--timeout-ms 60000]
+//   node test/e2e/kill-each.js [--writes 20000] [--writers 64] [--rounds 2] [--timeout-ms 60000]
 //
 // Needs the built package (`npm run build`). Exits with 0 on success, or with 1 and a list of violations.
 //
@@ -24,7 +24,7 @@ const { values } = parseArgs({
   options: {
     writes: { type: 'string', default: '20000' },
     writers: { type: 'string', default: '64' },
-    turns: { type: 'string', default: '2' },
+    rounds: { type: 'string', default: '2' },
     'timeout-ms': { type: 'string', default: '60000' },
   },
 });
@@ -92,7 +92,7 @@ function note(ledger, key, written) {
 
 /** Compares the store's contents with the acknowledged writes. */
 async function check(client, ledger, firstRevision) {
-  const complaints = [...ledger.failures];
+  const problems = [...ledger.failures];
   const byKey = new Map();
   for await (const entry of client.range({ prefix: 'unique/', timeoutMs })) {
     byKey.set(Buffer.from(entry.key).toString(), entry);
@@ -100,38 +100,38 @@ async function check(client, ledger, firstRevision) {
   for (const [key, revision] of ledger.unique) {
     const entry = byKey.get(key);
     if (entry === undefined) {
-      if (revision > 0) complaints.push(`${key} was acknowledged at revision ${revision} and is lost`);
+      if (revision > 0) problems.push(`${key} was acknowledged at revision ${revision} and is lost`);
       continue;
     }
-    if (entry.version !== 1) complaints.push(`${key} was written once and is at version ${entry.version}`);
+    if (entry.version !== 1) problems.push(`${key} was written once and is at version ${entry.version}`);
     if (revision > 0 && entry.modRevision !== revision) {
-      complaints.push(`${key} was acknowledged at revision ${revision} and is at ${entry.modRevision}`);
+      problems.push(`${key} was acknowledged at revision ${revision} and is at ${entry.modRevision}`);
     }
     if (entry.text() !== `value ${key.slice('unique/'.length)}`)
-      complaints.push(`${key} holds ${entry.text()}`);
+      problems.push(`${key} holds ${entry.text()}`);
   }
   for (const [key, { acknowledged, unknown, value, revision }] of ledger.repeated) {
     const entry = await client.get(key, { timeoutMs });
     const version = entry?.version ?? 0;
     if (version < acknowledged || version > acknowledged + unknown) {
-      complaints.push(`${key}: ${acknowledged} writes acknowledged, ${unknown} unknown, version ${version}`);
+      problems.push(`${key}: ${acknowledged} writes acknowledged, ${unknown} unknown, version ${version}`);
     }
     if (unknown === 0 && (entry?.text() !== value || entry.modRevision !== revision)) {
-      complaints.push(`${key}: last acknowledged is ${value} at ${revision}, the store has ${entry?.text()}`);
+      problems.push(`${key}: last acknowledged is ${value} at ${revision}, the store has ${entry?.text()}`);
     }
   }
   const { nodes } = await agreement(client);
   const applied = nodes[0].revision - firstRevision;
   if (applied < ledger.acknowledged || applied > ledger.acknowledged + ledger.unknown) {
-    complaints.push(
+    problems.push(
       `${ledger.acknowledged} writes acknowledged, ${ledger.unknown} unknown, ${applied} revisions`,
     );
   }
   const hashes = new Set(nodes.map((node) => node.stateHash));
   if (hashes.size !== 1) {
-    complaints.push(`state hashes differ: ${nodes.map((node) => `${node.id} ${node.stateHash}`).join(', ')}`);
+    problems.push(`state hashes differ: ${nodes.map((node) => `${node.id} ${node.stateHash}`).join(', ')}`);
   }
-  return { complaints, nodes };
+  return { problems, nodes };
 }
 
 /** Waits for a status in which all nodes report a state hash for the same index. */
@@ -149,7 +149,7 @@ async function agreement(client) {
 
 /** Writes in stages. Each stage kills a node at its start and restarts it halfway through. */
 async function writeThroughKills(cluster, clients, observer, ledger) {
-  const stages = Number(values.turns) * cluster.nodes.length;
+  const stages = Number(values.rounds) * cluster.nodes.length;
   for (let stage = 0; stage < stages; stage++) {
     const limit = Math.floor((ledger.total * (stage + 1)) / stages);
     const settled = () => ledger.acknowledged + ledger.unknown + ledger.failures.length;
@@ -190,22 +190,22 @@ async function main() {
     const ledger = new Ledger(Number(values.writes));
     const startedAt = performance.now();
     await writeThroughKills(cluster, clients, observer, ledger);
-    const { complaints, nodes } = await check(observer, ledger, firstRevision);
+    const { problems, nodes } = await check(observer, ledger, firstRevision);
     const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
-    const kills = Number(values.turns) * cluster.nodes.length;
+    const kills = Number(values.rounds) * cluster.nodes.length;
     console.log(
       `${ledger.acknowledged} of ${ledger.total} writes acknowledged, ${ledger.unknown} unknown, ` +
         `${kills} nodes killed, ${seconds} s`,
     );
     for (const node of nodes)
       console.log(`${node.id} stateHash ${node.stateHash} at index ${node.stateHashIndex}`);
-    for (const complaint of complaints.slice(0, 50)) console.log(`WRONG: ${complaint}`);
+    for (const problem of problems.slice(0, 50)) console.log(`WRONG: ${problem}`);
     console.log(
-      complaints.length === 0
+      problems.length === 0
         ? 'every acknowledged write is there, none twice'
-        : `${complaints.length} wrong`,
+        : `${problems.length} wrong`,
     );
-    return complaints.length === 0 ? 0 : 1;
+    return problems.length === 0 ? 0 : 1;
   } finally {
     await Promise.all(clients.map((client) => client.close()));
     await cluster.stopAll();

@@ -38,14 +38,14 @@ test('kvorum log lists events and followers, skips and forgets', async () => {
     Said: { schema: z.string(), version: 2, upgrade: String },
     Sent: { schema: z.instanceof(Uint8Array), codec: 'raw' },
   });
-  const said = await events.append('a\tb', [{ type: 'Said', data: 'hello' }], { expected: 0 });
+  const output = await events.append('a\tb', [{ type: 'Said', data: 'hello' }], { expected: 0 });
   const sent = await events.publish({ type: 'Sent', data: Uint8Array.of(255) });
   expect(await jsonOf('log events cli/')).toMatchObject([
-    { position: said.position, type: 'Said', stream: 'a\tb', version: 1, schemaVersion: 2, data: 'hello' },
+    { position: output.position, type: 'Said', stream: 'a\tb', version: 1, schemaVersion: 2, data: 'hello' },
     { ...sent, rawBase64: '/w==' },
   ]);
   const [oldest = '', ...rest] = await linesOf('log events cli/ --limit 1');
-  expect([oldest.split('\t').slice(2, 6), rest]).toEqual([[said.ids[0], 'Said', 'a\\tb', '1'], []]);
+  expect([oldest.split('\t').slice(2, 6), rest]).toEqual([[output.ids[0], 'Said', 'a\\tb', '1'], []]);
 
   await using follower = events.follow('f', { Said: () => Promise.reject(new Error('two\nlines')) });
   follower.on('error', () => undefined);

@@ -45,10 +45,10 @@ beforeAll(async () => {
 afterAll(cleanUpAll);
 
 async function startBalancer(): Promise<string> {
-  let turn = 0;
+  let round = 0;
   const balancer = createServer((client) => {
     const pool = servers.filter(isInPool);
-    const port = Number(pool[turn++ % pool.length]?.address.split(':')[1]);
+    const port = Number(pool[round++ % pool.length]?.address.split(':')[1]);
     const node = dial(port, 'localhost');
     for (const socket of [client, node]) {
       sockets.add(socket);

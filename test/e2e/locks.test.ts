@@ -101,15 +101,15 @@ describe('lock', () => {
   });
 
   test('stops the command and its descendants when the lock is lost, and reports it', async () => {
-    const patient = `trap '' TERM; sleep 900 & echo $! $$; while :; do wait; done`;
+    const longTimeout = `trap '' TERM; sleep 900 & echo $! $$; while :; do wait; done`;
     for (const [script, json] of [
       ['sleep 900 & echo $! $$; wait', []],
-      [patient, ['--json']],
+      [longTimeout, ['--json']],
     ] as const) {
       const lock = startShiftable('lock', 'lost', ...json, ...inShell(script));
       await untilPrints(lock, /\d+ \d+\n/);
       await revokeLockOf(lock, 'lost');
-      const { code, stderr } = await (script === patient ? skipUntilExit(lock) : lock.result);
+      const { code, stderr } = await (script === longTimeout ? skipUntilExit(lock) : lock.result);
       const message = 'the lock lost was lost';
       const error = { error: { code: 'LOCK_LOST', message, exitCode: 8 } };
       expect(code).toBe(8);

@@ -37,7 +37,7 @@ test('the commands of docs/operations/mirror.md mirror a cluster and switch over
   const place = (part: string): string =>
     part === 'new1.example:7401' ? target.cluster.endpoints.join(',') : part;
   const lines = blocksOf(section, 'sh').map((line) => line.trim().split(' ').slice(2).map(place));
-  const [mirror = [], look = [], switchOver = []] = lines;
+  const [mirror = [], poll = [], switchOver = []] = lines;
   expect(lines).toHaveLength(3);
   for (let i = 0; i < 20; i++) await client.put(`users/${i}`, String(i));
 
@@ -45,7 +45,7 @@ test('the commands of docs/operations/mirror.md mirror a cluster and switch over
   await untilPrints(running, /"phase":"following".*"state":"live"/);
   const { revision } = await client.batch([{ put: 'users/new', value: '1' }, { delete: 'users/1' }]);
   const record = await until(async () => {
-    const { stdout } = await runCommand(look, { environment });
+    const { stdout } = await runCommand(poll, { environment });
     return stdout.includes(`"revision":${revision}`) && stdout;
   }, 'the record to follow');
   expect(JSON.parse(record)).toMatchObject({ phase: 'following', revision });

@@ -52,8 +52,8 @@ describe('an export', () => {
     await client.put('x/leased', '1', { lease });
     const { revision } = await client.put('y', '1');
     const exported = await kvorum(['export', 'all.ndjson'], { cwd });
-    const said = `4 keys at revision ${revision}; skipped 1 attached to a lease`;
-    expect([exported.code, exported.stderr]).toEqual([0, expect.stringContaining(said) as string]);
+    const output = `4 keys at revision ${revision}; skipped 1 attached to a lease`;
+    expect([exported.code, exported.stderr]).toEqual([0, expect.stringContaining(output) as string]);
     await lease.revoke();
     await client.delete({ start: '' });
     const lines = readFileSync(join(cwd, 'all.ndjson'), 'utf8');

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { waitUntilWhole } from '../../src/cli/bench/failover.js';
+import { waitUntilHealthy } from '../../src/cli/bench/failover.js';
 import { LocalCluster } from '../../src/local/local-cluster.js';
 import {
   type ClusterStatus,
@@ -70,7 +70,7 @@ export async function startCluster(config: Record<string, unknown> = {}, nodes =
 
 /** Waits until every node is running and has reached the leader's commit index. Returns that leader. */
 export function untilAllCaughtUp(cluster: LocalCluster, client: KvorumClient): Promise<string> {
-  return waitUntilWhole(cluster, client, waitTimeoutMs);
+  return waitUntilHealthy(cluster, client, waitTimeoutMs);
 }
 
 /** Connects a client that is closed at cleanup. Its calls use the standard test timeout. */
@@ -86,12 +86,12 @@ export async function connectTo(
 /** Returns the status once all nodes are reachable and report a state hash for the same index. */
 export function agreedStatus(client: KvorumClient): Promise<ClusterStatus> {
   let last: ClusterStatus | undefined;
-  const look = async (): Promise<ClusterStatus | undefined> => {
+  const poll = async (): Promise<ClusterStatus | undefined> => {
     last = await client.status();
     if (!last.nodes.every((node) => node.reachable)) return undefined;
     return new Set(last.nodes.map((node) => node.stateHashIndex)).size === 1 ? last : undefined;
   };
-  return until(look, 'all nodes to report the state hash of one index', () => last);
+  return until(poll, 'all nodes to report the state hash of one index', () => last);
 }
 
 /** The id of the current leader. */
@@ -162,14 +162,14 @@ export function startProgram(
 
 /** Waits until the command's output matches `pattern`. Fails if the command exits first. */
 export async function untilPrints(command: RunningCommand, pattern: RegExp): Promise<void> {
-  const said = (): string => command.stdout() + command.stderr();
-  const look = (): boolean => {
-    if (pattern.test(said())) return true;
+  const output = (): string => command.stdout() + command.stderr();
+  const poll = (): boolean => {
+    if (pattern.test(output())) return true;
     const { exitCode, signalCode } = command.child;
     if (exitCode === null && signalCode === null) return false;
-    throw new AbortWait(`ended with ${signalCode ?? exitCode} without saying ${pattern}: ${said()}`);
+    throw new AbortWait(`ended with ${signalCode ?? exitCode} without saying ${pattern}: ${output()}`);
   };
-  await until(look, `a command to say ${pattern}`, said);
+  await until(poll, `a command to say ${pattern}`, output);
 }
 
 /** Waits until all of these processes have exited. */
@@ -201,12 +201,12 @@ export function runUntil(
   isWhole: (result: CommandResult) => boolean = () => true,
 ): Promise<CommandResult> {
   let last: CommandResult | undefined;
-  const look = async (): Promise<CommandResult | undefined> => {
+  const poll = async (): Promise<CommandResult | undefined> => {
     last = await runCommand(parts, options);
     if (last.code !== 0 && !timeoutExitCodes.includes(last.code)) throw new AbortWait(last.stderr);
     return last.code === 0 && isWhole(last) ? last : undefined;
   };
-  return until(look, `kvorum ${parts.join(' ')}`, () => last);
+  return until(poll, `kvorum ${parts.join(' ')}`, () => last);
 }
 
 /**
@@ -217,11 +217,11 @@ export function runUntilNodeResponds(
   parts: readonly string[],
   options: CommandOptions = {},
 ): Promise<CommandResult> {
-  const look = async (): Promise<CommandResult | undefined> => {
+  const poll = async (): Promise<CommandResult | undefined> => {
     const result = await runCommand(parts, options);
     return result.stderr.includes('no response yet') ? undefined : result;
   };
-  return until(look, `an answer to kvorum ${parts.join(' ')}`);
+  return until(poll, `an answer to kvorum ${parts.join(' ')}`);
 }
 
 /** Whether the process is running. A zombie is not. */

@@ -3,7 +3,7 @@
 import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { compileErrorsOf } from './compile-examples.js';
 import { blocksOf, root, withEndpoints } from './doc-examples.js';
 import {
@@ -88,9 +88,9 @@ describe('README', () => {
   });
 
   test('only the commands it names take their cluster from the environment', async () => {
-    const names = commandsOf(await createProgram())
+    const names = runnableCommands(await createProgram())
       .filter(({ options }) => options.some(({ envVar }) => envVar === 'KVORUM_ENDPOINTS'))
-      .map(nameOf);
+      .map(fullCommandName);
     expect(names.join()).toBe(
       'put,get,delete,range,count,txn,history,diff,undo,revision-at,compact,watch,lease list,lease grant,' +
         'lease keep,lease revoke,lease keys,lock,elect,log events,log followers,log skip,log forget,' +

@@ -31,7 +31,7 @@ test('between the first release and this version, a call fails with the side to 
   ];
   oldCluster.start('n1', oldBuild);
   newCluster.start('n1', root);
-  const refusal = (advice: string): object => ({
+  const rejection = (advice: string): object => ({
     retryable: false,
     outcome: 'none',
     message: expect.stringContaining(advice) as unknown,
@@ -40,19 +40,19 @@ test('between the first release and this version, a call fails with the side to 
   const newClient = await connectTo(oldCluster.endpoints);
   await expect(newClient.put('k', 'v')).rejects.toMatchObject({
     code: 'PROTOCOL',
-    ...refusal('upgrade the node'),
+    ...rejection('upgrade the node'),
   });
 
   const oldConnect = await connectOf(oldBuild);
   const options = { endpoints: newCluster.endpoints, timeoutMs: waitTimeoutMs };
-  await expect(oldConnect(options)).rejects.toMatchObject(refusal('upgrade the client'));
+  await expect(oldConnect(options)).rejects.toMatchObject(rejection('upgrade the client'));
   const oldClient = await oldConnect({ ...options, lazy: true });
   onCleanup(() => oldClient.close());
   // The node closes such a connection after five seconds, so on a stalled machine the outcome may be unknown.
   await expect(oldClient.put('k', 'v')).rejects.toMatchObject({ code: 'PROTOCOL', retryable: false });
   await expect(oldClient.get('k')).rejects.toMatchObject({
     code: 'PROTOCOL',
-    ...refusal('upgrade the client'),
+    ...rejection('upgrade the client'),
   });
   expect(await (await connectTo(newCluster.endpoints)).count()).toBe(0);
 });

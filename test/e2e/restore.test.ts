@@ -61,7 +61,7 @@ async function interrupt(start: readonly string[], cwd: string): Promise<void> {
   await using pipe = await open(join(cwd, 'endless.backup'), 'w');
   const encoder = new BackupEncoder();
   const more = (): Promise<void> => {
-    const frames = Array.from({ length: 10_000 }, () => encoder.part({ kind: 'moments', moments: [] }));
+    const frames = Array.from({ length: 10_000 }, () => encoder.part({ kind: 'revisionTimes', revisionTimes: [] }));
     return pipe.writeFile(Buffer.concat(frames.flat()));
   };
   await pipe.writeFile(encoder.begin(header));

@@ -40,19 +40,19 @@ async function probePeerPort(
     ...own,
     ...(own && { ALPNProtocols: ['kvorum-raft'] }),
   });
-  const heard: Buffer[] = [];
+  const received: Buffer[] = [];
   let isOver = false;
-  socket.on('message', (data: Buffer) => void heard.push(data));
+  socket.on('message', (data: Buffer) => void received.push(data));
   socket.on('error', () => undefined);
   socket.on('close', (_code, reason) => {
-    heard.push(reason);
+    received.push(reason);
     isOver = true;
   });
   socket.on('open', () => {
     for (const frames of messages) socket.send(encodePeerFrames(frames));
   });
   await until(() => isOver, 'the node to close');
-  const all = Buffer.concat(heard);
+  const all = Buffer.concat(received);
   return `${all.toString('latin1')} ${all.toString('hex')}`;
 }
 
@@ -100,13 +100,13 @@ test.each([
   const [secret = ''] = secrets;
   const received: string[] = [];
   const visits: Promise<void>[] = [];
-  let turn = 0;
+  let iteration = 0;
   for (let round = 0; round < 10; round++) {
     for (const to of ids) {
       const member = to === 'n1' ? 'n2' : 'n1';
       const poses = [...forgeries.map((forgery) => [forgery, member] as const), ['emptyNode', 'n9'] as const];
       for (const [forgery, from] of poses) {
-        const messages = forge(forgery, { from, to, term: term + 1, turn: turn++ });
+        const messages = forge(forgery, { from, to, term: term + 1, firstFrameIndex: iteration++ });
         visits.push(
           probePeerPort(nodeOf(to).address, messages, cluster.tls).then((args) => void received.push(args)),
         );

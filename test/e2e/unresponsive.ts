@@ -2,7 +2,7 @@
 
 import { AbortWait, until } from '../waiting.js';
 
-const refusal = /no majority of the|is not responding|is unreachable|no node is reachable/;
+const rejection = /no majority of the|is not responding|is unreachable|no node is reachable/;
 
 /** Runs a command again, as an operator would, while it refuses to start because a node does not respond. */
 export function retryWhileUnresponsive<
@@ -12,6 +12,6 @@ export function retryWhileUnresponsive<
     const result = await run().catch((error: unknown) => {
       throw new AbortWait(String(error), { cause: error });
     });
-    return result.code !== 0 && refusal.test(result.stderr) ? undefined : result;
+    return result.code !== 0 && rejection.test(result.stderr) ? undefined : result;
   }, 'a command that reaches the nodes');
 }

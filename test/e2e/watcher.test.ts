@@ -127,11 +127,11 @@ async function untilWatched(watcher: RunningCommand, what: string, condition: ()
 }
 
 /** Kills the leader, another node, or none. Returns a function that restarts it. */
-async function killNode({ cluster, client }: TestCluster, turn: number): Promise<() => void> {
-  if (turn % 3 === 0) return () => undefined;
+async function killNode({ cluster, client }: TestCluster, round: number): Promise<() => void> {
+  if (round % 3 === 0) return () => undefined;
   const leader = await currentLeader(client);
   const others = cluster.nodes.filter(({ id }) => id !== leader);
-  const victim = turn % 3 === 1 ? leader : (others[turn % 2]?.id ?? '');
+  const victim = round % 3 === 1 ? leader : (others[round % 2]?.id ?? '');
   await cluster.kill(victim);
   return () => cluster.start(victim);
 }
@@ -154,15 +154,15 @@ test(`a watcher that is killed ${kills} times has each change once, in order`, a
       for (; !isOver; await aWhile(10)) await writer.write();
     }),
   );
-  for (let turn = 1; turn <= kills; turn++) {
+  for (let round = 1; round <= kills; round++) {
     const watcher = start();
     const untilBehind = (revision: number): Promise<void> =>
       untilWatched(watcher, `changes behind ${revision}`, () => journal.revision > revision);
     await untilBehind(journal.revision);
-    const restart = await killNode(running, turn);
+    const restart = await killNode(running, round);
     await compact();
     // Every second watcher is killed while it catches up.
-    if (turn % 2 === 0) await untilBehind(newest());
+    if (round % 2 === 0) await untilBehind(newest());
     watcher.child.kill('SIGKILL');
     await watcher.result;
     await compact();

@@ -15,20 +15,20 @@ export interface PageView {
   /** PNG of the whole page. */
   screenshot(): Promise<Buffer>;
   /** The errors that the page reported. */
-  readonly complaints: readonly string[];
+  readonly problems: readonly string[];
 }
 
 export class Browser {
   private readonly socket: WebSocket;
   private readonly end: () => Promise<void>;
-  private readonly waiting = new Map<number, (answer: Record<string, unknown>) => void>();
-  private readonly complaints: string[] = [];
+  private readonly waiting = new Map<number, (response: Record<string, unknown>) => void>();
+  private readonly problems: string[] = [];
   private next = 1;
 
   private constructor(socket: WebSocket, end: () => Promise<void>) {
     this.socket = socket;
     this.end = end;
-    socket.on('message', (data: Buffer) => this.hear(JSON.parse(data.toString()) as Record<string, unknown>));
+    socket.on('message', (data: Buffer) => this.receive(JSON.parse(data.toString()) as Record<string, unknown>));
   }
 
   static async start(path: string): Promise<Browser> {
@@ -70,7 +70,7 @@ export class Browser {
 
   /** Opens a page with the given size and colour scheme. Resolves when it has loaded. */
   async open(url: string, width: number, height: number, scheme: 'light' | 'dark'): Promise<PageView> {
-    this.complaints.length = 0;
+    this.problems.length = 0;
     const target = await this.send('Target.createTarget', { url: 'about:blank' });
     const attached = await this.send('Target.attachToTarget', {
       targetId: target['targetId'],
@@ -92,16 +92,16 @@ export class Browser {
     await send('Emulation.setEmulatedMedia', { features });
     await send('Page.navigate', { url });
     const evaluate = async (expression: string): Promise<unknown> => {
-      const answer = await send('Runtime.evaluate', { expression, returnByValue: true, awaitPromise: true });
-      return (answer['result'] as { value?: unknown }).value;
+      const response = await send('Runtime.evaluate', { expression, returnByValue: true, awaitPromise: true });
+      return (response['result'] as { value?: unknown }).value;
     };
     const ready = `location.href !== 'about:blank' && document.readyState === 'complete'`;
     await until(() => evaluate(ready), `the page ${url}`);
     const screenshot = async (): Promise<Buffer> => {
-      const answer = await send('Page.captureScreenshot', { format: 'png', captureBeyondViewport: true });
-      return Buffer.from(String(answer['data']), 'base64');
+      const response = await send('Page.captureScreenshot', { format: 'png', captureBeyondViewport: true });
+      return Buffer.from(String(response['data']), 'base64');
     };
-    return { evaluate, screenshot, complaints: this.complaints };
+    return { evaluate, screenshot, problems: this.problems };
   }
 
   async stop(): Promise<void> {
@@ -112,29 +112,29 @@ export class Browser {
   private send(method: string, parameters: object, sessionId?: string): Promise<Record<string, unknown>> {
     const id = this.next++;
     return new Promise((resolve, reject) => {
-      this.waiting.set(id, (answer) => {
-        if (answer['error'] === undefined) resolve((answer['result'] ?? {}) as Record<string, unknown>);
-        else reject(new Error(`${method}: ${JSON.stringify(answer['error'])}`));
+      this.waiting.set(id, (response) => {
+        if (response['error'] === undefined) resolve((response['result'] ?? {}) as Record<string, unknown>);
+        else reject(new Error(`${method}: ${JSON.stringify(response['error'])}`));
       });
       this.socket.send(JSON.stringify({ id, method, params: parameters, ...(sessionId && { sessionId }) }));
     });
   }
 
-  private hear(message: Record<string, unknown>): void {
+  private receive(message: Record<string, unknown>): void {
     if (typeof message['id'] === 'number') {
       this.waiting.get(message['id'])?.(message);
       this.waiting.delete(message['id']);
       return;
     }
-    const words = JSON.stringify(message['params']);
+    const text = JSON.stringify(message['params']);
     if (message['method'] === 'Runtime.exceptionThrown' || message['method'] === 'Log.entryAdded') {
-      this.complaints.push(words);
+      this.problems.push(text);
     }
     // A self-contained page requests no other resource.
     const request = message['params'] as { request?: { url?: string } } | undefined;
     const url = request?.request?.url ?? 'file:';
     if (message['method'] === 'Network.requestWillBeSent' && !/^(file|about|data):/.test(url)) {
-      this.complaints.push(`asks for ${url}`);
+      this.problems.push(`asks for ${url}`);
     }
   }
 }

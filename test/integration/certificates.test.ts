@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { certificatesAt } from '../../src/cli/certificates/listing.js';
+import { describeCertificates } from '../../src/cli/certificates/listing.js';
 import { connect } from '../../src/client/index.js';
 import { loadClusterFile, startServer } from '../../src/embedded/index.js';
 import { makeCa, makeNode, makeUser } from '../certificates/pki.js';
@@ -75,7 +75,7 @@ describeWithProgram('openssl', 'files from openssl', (openssl) => {
       'it is binary',
     );
 
-    const [issuing, leaf] = certificatesAt(join(cwd, 'tls.crt'), Date.now());
+    const [issuing, leaf] = describeCertificates(join(cwd, 'tls.crt'), Date.now());
     expect(leaf).toMatchObject({ identity: 'kvorum://shop/node/n1', signedBy: issuing?.fingerprint });
   });
 });

@@ -56,7 +56,7 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     expect(found).toMatchObject({ drawn: 'drawn', beyond: 0, images: 0 });
     expect((found as { title: string }).title).toMatch(/^kvorum chaos: /);
     expect((found as { colours: number }).colours).toBeGreaterThan(5);
-    expect(view.complaints).toEqual([]);
+    expect(view.problems).toEqual([]);
     const picture = await view.screenshot();
     expect(picture.subarray(1, 4).toString()).toBe('PNG');
     const keep = process.env['KVORUM_SCREENSHOTS'];

@@ -4,7 +4,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commandsOf, createProgram, nameOf } from '../../src/cli/main.js';
+import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { cleanUpAll, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
 import { describeWithProgram } from './programs.js';
 
@@ -30,9 +30,9 @@ const cases = [
   ['start --chaos', 'start --chaos'],
 ] as const;
 
-const commands = commandsOf(await createProgram()).filter((command) => nameOf(command) !== 'chaos-load');
+const commands = runnableCommands(await createProgram()).filter((command) => fullCommandName(command) !== 'chaos-load');
 /** Every command, with an option that lacks its last letter. This evaluates each command's part of a script. */
-const everyCommand = commands.map((command) => [`${nameOf(command)} --hel`, `${nameOf(command)} --help`]);
+const everyCommand = commands.map((command) => [`${fullCommandName(command)} --hel`, `${fullCommandName(command)} --help`]);
 const allCases = [...cases, ...everyCommand];
 
 let directory: string;

@@ -28,7 +28,7 @@ let dev: DevCluster;
 let kv: KvorumClient;
 let page: Page;
 /** Script errors, violations of the content security policy, and requests to other hosts. */
-const complaints: string[] = [];
+const problems: string[] = [];
 
 const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
 const dialog = (): Locator => page.locator('dialog[open]').last();
@@ -82,17 +82,17 @@ describeWithProgram('chromium', 'the web console', (path) => {
     kv = await connectTo(dev.endpoints);
     page = await browser.newPage({ viewport: { width: 1280, height: 880 }, reducedMotion: 'reduce' });
     page.setDefaultTimeout(waitTimeoutMs);
-    page.on('pageerror', (error) => complaints.push(error.stack ?? error.message));
+    page.on('pageerror', (error) => problems.push(error.stack ?? error.message));
     page.on(
       'console',
-      (message) => /Security Policy/.test(message.text()) && complaints.push(message.text()),
+      (message) => /Security Policy/.test(message.text()) && problems.push(message.text()),
     );
     page.on(
       'request',
-      (request) => new URL(request.url()).hostname !== '127.0.0.1' && complaints.push(request.url()),
+      (request) => new URL(request.url()).hostname !== '127.0.0.1' && problems.push(request.url()),
     );
     page.on('dialog', (opened) => {
-      if (opened.type() !== 'beforeunload') complaints.push(`a script opened a dialog: ${opened.message()}`);
+      if (opened.type() !== 'beforeunload') problems.push(`a script opened a dialog: ${opened.message()}`);
       void opened.accept();
     });
   });
@@ -503,6 +503,6 @@ describeWithProgram('chromium', 'the web console', (path) => {
   });
 
   test('made no outside request, and had no script error', () => {
-    expect(complaints).toEqual([]);
+    expect(problems).toEqual([]);
   });
 });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
-import { startAilingCluster, type AilingCluster } from '../e2e/ailing-cluster.js';
+import { startUnhealthyCluster, type UnhealthyCluster } from '../e2e/ailing-cluster.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
 import { cleanUpAll, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
@@ -58,7 +58,7 @@ describeWithProgram('promtool', 'promtool', (promtool) => {
 });
 
 describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (prometheus) => {
-  let cluster: AilingCluster;
+  let cluster: UnhealthyCluster;
   let url: string;
   let backupDirectory: string;
 
@@ -75,7 +75,7 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
 
   async function untilFiring(expected: readonly string[], resolved?: RegExp): Promise<string[]> {
     let firing: string[] = [];
-    const look = async (): Promise<boolean> => {
+    const poll = async (): Promise<boolean> => {
       await cluster.client.delete('absent');
       const { alerts } = await api<{ alerts: { labels: Record<string, string> }[] }>('alerts');
       firing = alerts.map(({ labels: { alertname, instance = '', peer } }) => {
@@ -86,14 +86,14 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
         expected.every((alert) => firing.includes(alert)) && !firing.some((alert) => resolved?.test(alert))
       );
     };
-    await until(look, expected.join(', '), () => firing);
+    await until(poll, expected.join(', '), () => firing);
     return firing;
   }
 
   beforeAll(async () => {
     backupDirectory = join(temporaryDirectory(), 'backups');
     const backup = { directory: backupDirectory, intervalMs: 2_000, keep: 1 };
-    cluster = await startAilingCluster({ store: { quotaBytes: 100_000 }, backup });
+    cluster = await startUnhealthyCluster({ store: { quotaBytes: 100_000 }, backup });
     const { directory, endpoints, tls } = cluster;
     // The documented configuration, with this cluster's addresses and files. Alerts fire without their delay.
     const [documented = ''] = blocksOf(readPage('operations/monitoring.md'), 'yaml');
@@ -128,12 +128,12 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
   test('has every metric that a rule uses', async () => {
     const used = new Set(rules.flatMap(({ expr }) => expr.match(/\b(kvorum|process|nodejs)_\w+/g) ?? []));
     let missing: string[] = [];
-    const look = async (): Promise<boolean> => {
+    const poll = async (): Promise<boolean> => {
       const names = await api<string[]>('label/__name__/values');
       missing = [...used].filter((name) => !names.includes(name));
       return missing.length === 0;
     };
-    expect(await until(look, 'all metrics', () => missing)).toBe(true);
+    expect(await until(poll, 'all metrics', () => missing)).toBe(true);
   });
 
   test('returns data for every query of the dashboard', async () => {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { defined } from '../../src/base/assert.js';
 import type { KeyRecord } from '../../src/kv/commands.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter, type RestoredState } from '../../src/kv/backup/writer.js';
 import type { EntryToApply, StateMachine } from '../../src/kv/state-machine.js';
@@ -20,7 +20,7 @@ const raisedBy = 2 ** 32 + (nowMs / 1_000) * 2 ** 20;
 /** `batchBytes` is the size of the restore's batches. */
 function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStore; restored: RestoredState } {
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, nowMs, thisSoftware);
+  const writer = new RestoreWriter(store, state, nowMs, currentSoftware);
   for (const part of parts) {
     const pieces: SavedPart[] =
       part.kind === 'versions'
@@ -102,7 +102,7 @@ describe('a restored store', () => {
     for (const batchBytes of [1, 1_000_000]) {
       const { store, restored } = restore(saved, batchBytes);
       const machine = openMachine(store);
-      expect([machine.sizeOf('sessions'), machine.sizeOf('leases')]).toEqual([0, 0]);
+      expect([machine.tableSize('sessions'), machine.tableSize('leases')]).toEqual([0, 0]);
       expect(restored.revision).toBe(revision + raisedBy + 2);
       const now = stateAt(machine, store, revision + 2, raisedBy);
       expect(now).toEqual(withoutLease(stateAt(bench.machine, bench.store, revision)));
@@ -128,7 +128,7 @@ describe('a restored store', () => {
   test('has higher revisions than any written after an earlier restore of any backup', () => {
     const { state } = save(leasedBench().store);
     const firstOf = (revision: number, atMs: number): number =>
-      new RestoreWriter(new FakeStore(), { ...state, revision }, atMs, thisSoftware).end().revision;
+      new RestoreWriter(new FakeStore(), { ...state, revision }, atMs, currentSoftware).end().revision;
     const backups = [7, 2 ** 20 - 1, 3_000_000_000, firstOf(7, nowMs - 86_400_000)];
     for (const wrong of backups) {
       const written = firstOf(wrong, nowMs) + 10 * 500_000;
@@ -160,11 +160,11 @@ describe('a restored store', () => {
     bench.one(command(put('a', '2'), 1, stamp));
     bench.one(command(put('x', 'again'), 2, stamp));
     bench.write();
-    const { removal } = bench.machine;
-    while (removal.isDue) {
-      removal.gather((error) => expect(error).toBeUndefined());
+    const { gc } = bench.machine;
+    while (gc.isDue) {
+      gc.gather((error) => expect(error).toBeUndefined());
       store.drain();
-      store.writeBatch(removal.take(), () => removal.written());
+      store.writeBatch(gc.take(), () => gc.written());
       store.drain();
     }
     const other = new FakeStore();

@@ -68,13 +68,13 @@ describe('a snapshot of a corrupt store', () => {
       const bench = written();
       if (revision !== undefined) flipBit(bench, revision);
       const reader = readerOf(bench.store, { bytesMax: 1_000_000, recordsMax: 100 });
-      let damage: Error | undefined;
+      let corruption: Error | undefined;
       reader.beginHistory({ revision: 0, sub: 0 });
-      while (damage === undefined && reader.take() === 'fill') {
-        reader.fill((error) => (damage = error));
+      while (corruption === undefined && reader.take() === 'fill') {
+        reader.fill((error) => (corruption = error));
         bench.store.drain();
       }
-      expect(KvorumError.is(damage, 'CORRUPT')).toBe(revision !== undefined);
+      expect(KvorumError.is(corruption, 'CORRUPT')).toBe(revision !== undefined);
     }
   });
 });
@@ -87,7 +87,7 @@ describe('a flipped bit in any record of the store', () => {
       Array.from({ length: machine.revision + 1 }, (_, revision) => machine.getAt(key, revision)),
     );
     const { appliedIndex, revision, stateHash, contentHash, clusterTimeMs } = machine;
-    const sessionCount = machine.sizeOf('sessions');
+    const sessionCount = machine.tableSize('sessions');
     const deadline = machine.nextDeadlineMs;
     return { reads, appliedIndex, revision, stateHash, contentHash, sessionCount, clusterTimeMs, deadline };
   }

@@ -6,7 +6,7 @@ import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { kvLimits, type ClientOperation, type TransactionStep } from '../../src/kv/commands.js';
-import { etcdLevel, newestFeatureOf, commandLevels, thisSoftware } from '../../src/kv/format-level.js';
+import { etcdLevel, newestFeatureOf, commandLevels, currentSoftware } from '../../src/kv/format-level.js';
 import { subMax } from '../../src/kv/records/schema.js';
 import { copyVerified } from '../../src/kv/snapshot/copy.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
@@ -28,11 +28,11 @@ function transaction(...success: TransactionStep[]): Extract<ClientOperation, { 
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
-function collectGarbage(store: FakeStore, { removal }: StateMachine): void {
-  while (removal.isDue) {
-    removal.gather((error) => expect(error).toBeUndefined());
+function collectGarbage(store: FakeStore, { gc }: StateMachine): void {
+  while (gc.isDue) {
+    gc.gather((error) => expect(error).toBeUndefined());
     store.drain();
-    store.writeBatch(removal.take(), () => removal.written());
+    store.writeBatch(gc.take(), () => gc.written());
     store.drain();
   }
 }
@@ -47,7 +47,7 @@ function snapshotOf(source: FakeStore): FakeStore {
 function rebuildOf(source: FakeStore): FakeStore {
   const target = new FakeStore();
   const outcomes: unknown[] = [];
-  const plan = { source, target, software: thisSoftware, kinds: tableKinds, dropsCompacted: true };
+  const plan = { source, target, software: currentSoftware, kinds: tableKinds, dropsCompacted: true };
   copyVerified(plan, (error) => outcomes.push(error));
   for (let round = 0; round < 100 && outcomes.length === 0; round++) {
     source.drain();
@@ -60,7 +60,7 @@ function rebuildOf(source: FakeStore): FakeStore {
 function restoreOf(source: FakeStore): FakeStore {
   const { state, parts } = save(source);
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, 0, thisSoftware);
+  const writer = new RestoreWriter(store, state, 0, currentSoftware);
   for (const part of parts) writer.take(part);
   writer.endLeases();
   writer.end();
@@ -90,7 +90,7 @@ describe.each<[string, ClientOperation]>([
     const check = (level: number) => () =>
       checkEntryPayload(
         encodeEntryPayload(times, level, [encodeCommand(command(operation, 1))]),
-        thisSoftware,
+        currentSoftware,
       );
     expect(check(8)).toThrow('format level 9');
     expect(check(9)).not.toThrow();
@@ -128,7 +128,7 @@ test('a watch can start at a revision whose changes were kept, also after a rest
     collectGarbage(store, machine);
     let seen: unknown;
     machine.readRevisions({ revision, sub: subMax }, 3, (error, { versions }) => {
-      seen = error ?? versions.map((version) => [version.deleted, text(machine.previousOf(version))]);
+      seen = error ?? versions.map((version) => [version.deleted, text(machine.previousRecord(version))]);
     });
     store.drain();
     expect(() => machine.getAt('a', 2)).toThrow('compacted');

@@ -4,7 +4,7 @@
 
 import type { Done } from '../../src/base/env.js';
 import {
-  pageWithin,
+  truncatePage,
   type OrderedStore,
   type StoreOperation,
   type StoreRange,
@@ -38,7 +38,7 @@ export class FakeStore implements OrderedStore {
     if (range.reverse) selected.reverse();
     for (const key of selected.slice(0, range.limit))
       found.push({ key, value: range.keysOnly === true ? new Uint8Array(0) : this.read(key) });
-    this.tasks.push(() => done(undefined, pageWithin(found, range.bytesMax)));
+    this.tasks.push(() => done(undefined, truncatePage(found, range.bytesMax)));
   }
 
   fetchMany(

@@ -153,7 +153,7 @@ describe('restart', () => {
     bench.entry(...Array.from({ length: 600 }, (_, i) => command(put('a', ''), 1, { session: `s${i}` })));
     bench.write();
     bench.restart();
-    expect(bench.machine.sizeOf('sessions')).toBe(600);
+    expect(bench.machine.tableSize('sessions')).toBe(600);
   });
 
   it('rejects a newer format, corruption, and data without an applied record', () => {
@@ -257,7 +257,7 @@ describe('hashes', () => {
       bench.nowMs = 60_000;
       const before = bench.machine.stateHash;
       bench.one(expireTables);
-      return { before, after: bench.machine.stateHash, sessions: bench.machine.sizeOf('sessions') };
+      return { before, after: bench.machine.stateHash, sessions: bench.machine.tableSize('sessions') };
     });
     expect(replicas.map((replica) => replica.sessions)).toEqual([0, 1]);
     expect(replicas[0]?.before).toBe(replicas[1]?.before);
@@ -337,8 +337,8 @@ describe('memtables', () => {
         previousSub: 0,
         previousValueBytes: 0,
         historyLength: revision,
-        milestones: [],
-        skips: [],
+        headLinks: [],
+        skipLinks: [],
       });
       layers.freeze();
       layers.markFlushed();

@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';
-import { checkKnownLevel, thisSoftware, type Software } from '../../src/kv/format-level.js';
+import { checkKnownLevel, currentSoftware, type Software } from '../../src/kv/format-level.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../src/kv/records/schema.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { FakeStore } from './fake-store.js';
@@ -13,11 +13,11 @@ import { command, del, expireTables, machineOf, put } from './helpers.js';
 /** Supports level 3, which introduces `delete`. `put` belongs to level 2. */
 const newer: Software = {
   formatLevelMax: 3,
-  commandLevels: { ...thisSoftware.commandLevels, put: 2, delete: 3 },
+  commandLevels: { ...currentSoftware.commandLevels, put: 2, delete: 3 },
 };
 
 /** Supports only level 1. */
-const first: Software = { ...thisSoftware, formatLevelMax: 1 };
+const first: Software = { ...currentSoftware, formatLevelMax: 1 };
 
 class Node {
   store: FakeStore;
@@ -136,7 +136,7 @@ describe('an operation above the level of the state', () => {
     node.form(1);
     const first = command(put('a', '1'), 1);
     expect(node.apply(first)).toEqual([{ code: 'UNSUPPORTED', revision: 0, count: 0 }]);
-    expect([node.machine.revision, node.machine.sizeOf('sessions')]).toEqual([0, 0]);
+    expect([node.machine.revision, node.machine.tableSize('sessions')]).toEqual([0, 0]);
     expect(node.machine.get('a')).toBeUndefined();
     node.apply(raise(2));
     // The client retries the same command.
@@ -164,7 +164,7 @@ describe('an operation above the level of the state', () => {
 describe('a leader command above the level of the state', () => {
   const ahead: Software = {
     formatLevelMax: 2,
-    commandLevels: { ...thisSoftware.commandLevels, expireTables: 2 },
+    commandLevels: { ...currentSoftware.commandLevels, expireTables: 2 },
   };
 
   it('affects only the state hash until the level is upgraded', () => {
@@ -176,17 +176,17 @@ describe('a leader command above the level of the state', () => {
     }
     const expire = (each: Node, commands: Command[]): readonly CommandResult[] => {
       const index = each.machine.appliedIndex + 1;
-      const times = { clusterTimeMs: 10 * kvLimits.sessionLifeMs, wallTimeMs: 1 };
+      const times = { clusterTimeMs: 10 * kvLimits.sessionTtlMs, wallTimeMs: 1 };
       const step = each.machine.applyEntry({ index, term: 1, times, commands });
       return step.kind === 'done' ? step.results : expect.unreachable();
     };
     expect(expire(node, [expireTables])).toEqual([{ code: 'UNSUPPORTED', revision: 1, count: 0 }]);
     expire(idle, []);
-    expect([node.machine.sizeOf('sessions'), idle.machine.sizeOf('sessions')]).toEqual([1, 1]);
+    expect([node.machine.tableSize('sessions'), idle.machine.tableSize('sessions')]).toEqual([1, 1]);
     expect(node.machine.stateHash).not.toBe(idle.machine.stateHash);
     node.apply(raise(2));
     expect(codes(expire(node, [expireTables]))).toEqual(['OK']);
-    expect(node.machine.sizeOf('sessions')).toBe(0);
+    expect(node.machine.tableSize('sessions')).toBe(0);
   });
 });
 

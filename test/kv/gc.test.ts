@@ -5,10 +5,10 @@ import { tombstoneKey } from '../../src/kv/records/schema.js';
 import { Bench, del, put } from './helpers.js';
 
 /** Collects everything that is due, in one slice. */
-function remove({ machine: { removal }, store }: Bench): void {
-  removal.gather((error) => expect(error).toBeUndefined());
+function remove({ machine: { gc }, store }: Bench): void {
+  gc.gather((error) => expect(error).toBeUndefined());
   store.drain();
-  store.writeBatch([...removal.take()], () => removal.written());
+  store.writeBatch([...gc.take()], () => gc.written());
   store.drain();
 }
 
@@ -35,13 +35,13 @@ it('a slice never lowers the revision through which history may be missing', () 
   bench.runAll([put('a', '2'), put('a', '3')]);
   bench.run({ kind: 'compact', revision: 8_302 });
   bench.write();
-  const { removal } = bench.machine;
+  const { gc } = bench.machine;
   // As a restore leaves it: any record through the compacted revision may be missing already.
-  removal.begin({ begun: 8_302, done: 0 });
+  gc.begin({ startedThrough: 8_302, doneThrough: 0 });
   const begun: number[] = [];
-  while (removal.isDue && begun.length < 10) {
+  while (gc.isDue && begun.length < 10) {
     remove(bench);
-    begun.push(removal.begun);
+    begun.push(gc.startedThrough);
   }
   expect(begun).toEqual([8_302, 8_302, 8_302]);
 });

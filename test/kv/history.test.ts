@@ -5,11 +5,11 @@ import { subMax } from '../../src/kv/records/schema.js';
 import { Bench, deleteRange, put } from './helpers.js';
 
 function removeAll(bench: Bench): void {
-  const { removal } = bench.machine;
-  while (removal.isDue) {
-    removal.gather((error) => expect(error).toBeUndefined());
+  const { gc } = bench.machine;
+  while (gc.isDue) {
+    gc.gather((error) => expect(error).toBeUndefined());
     bench.store.drain();
-    bench.store.writeBatch(removal.take(), () => removal.written());
+    bench.store.writeBatch(gc.take(), () => gc.written());
     bench.store.drain();
   }
 }

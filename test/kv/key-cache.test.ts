@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { KeyCache } from '../../src/kv/key-cache.js';
-import { milestoneCount } from '../../src/kv/records/skip-list.js';
+import { headLinkCount } from '../../src/kv/records/skip-list.js';
 import type { Head } from '../../src/kv/records/schema.js';
 
 const head: Head = {
@@ -17,7 +17,7 @@ const head: Head = {
   hashHigh: 1,
   hashLow: 2,
   historyLength: 2,
-  milestones: [],
+  headLinks: [],
 };
 
 /** Reads a key through the cache, as a get does. */
@@ -94,7 +94,7 @@ test('the size limit includes values', () => {
 
 test('an oversized value is not cached, and a cache of size 0 holds nothing', () => {
   const cache = new KeyCache(100_000);
-  expect(cache.valueOf('key', read(cache, 'key', new Uint8Array(5_000)))).toBeUndefined();
+  expect(cache.getValue('key', read(cache, 'key', new Uint8Array(5_000)))).toBeUndefined();
   const none = new KeyCache(0);
   read(none, 'key', new Uint8Array(1));
   expect(none.get('key')).toBeUndefined();
@@ -105,7 +105,7 @@ test('a large cache holds large values and reuses their space when they are gone
   const value = Buffer.alloc(100_000, 'large');
   const keys = names(30, 'key');
   for (const key of keys)
-    expect(value.equals(cache.valueOf(key, read(cache, key, value)) ?? Buffer.of())).toBe(true);
+    expect(value.equals(cache.getValue(key, read(cache, key, value)) ?? Buffer.of())).toBe(true);
   // From now on these keys are only written, and others are read.
   const others = names(30, 'other');
   let found = 0;
@@ -114,7 +114,7 @@ test('a large cache holds large values and reuses their space when they are gone
     for (const other of others) {
       for (const key of keys) cache.set(key, cache.get(key) ?? head);
       const state = cache.get(other);
-      if (state !== undefined && cache.valueOf(other, state) !== undefined) found++;
+      if (state !== undefined && cache.getValue(other, state) !== undefined) found++;
       else read(cache, other, value);
     }
   }
@@ -123,11 +123,11 @@ test('a large cache holds large values and reuses their space when they are gone
 
 test('a write updates the cached head and drops the old value', () => {
   const cache = new KeyCache(100_000);
-  const given = cache.valueOf('key', read(cache, 'key', Buffer.from('first')));
+  const given = cache.getValue('key', read(cache, 'key', Buffer.from('first')));
   const newer = { ...head, modRevision: 9 };
   cache.set('key', newer);
   expect(cache.get('key')).toEqual(newer);
-  expect(cache.valueOf('key', newer)).toBeUndefined();
+  expect(cache.getValue('key', newer)).toBeUndefined();
   expect(cache.get('other')).toBeUndefined();
   cache.setValue('key', newer, Buffer.from('other'));
   expect(given).toEqual(Buffer.from('first'));
@@ -162,10 +162,10 @@ test('the cache only ever returns the latest state of a key', () => {
       if (state === undefined || random.chance(0.3)) {
         const value = Buffer.alloc(random.pick([0, 3, 50, 400]), step);
         const historyLength = random.pick([1, 8, 600]);
-        const milestone = { revision: step, sub: 1, valueBytes: 2 };
-        const milestones = Array.from({ length: milestoneCount(historyLength) }, () => milestone);
+        const link = { revision: step, sub: 1, valueBytes: 2 };
+        const headLinks = Array.from({ length: headLinkCount(historyLength) }, () => link);
         const numbers = { modRevision: 2 ** 40 + step, hashLow: -step, valueBytes: value.length };
-        state = { head: { ...head, ...numbers, historyLength, milestones }, value };
+        state = { head: { ...head, ...numbers, historyLength, headLinks }, value };
         newest.set(key, state);
         cache.set(key, state.head);
         continue;
@@ -173,7 +173,7 @@ test('the cache only ever returns the latest state of a key', () => {
       const found = cache.get(key);
       if (found === undefined) cache.set(key, state.head);
       else expect(found).toEqual(state.head);
-      const value = cache.valueOf(key, state.head);
+      const value = cache.getValue(key, state.head);
       if (value === undefined) cache.setValue(key, state.head, state.value);
       else expect(state.value.equals(value), `value ${++valuesFound}`).toBe(true);
     }

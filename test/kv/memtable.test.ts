@@ -7,7 +7,7 @@ import { encodeLive, liveKey, versionKey, type Version } from '../../src/kv/reco
 import { encodeVersion } from '../../src/kv/records/version-record.js';
 
 function versionOf(key: string, number: number, valueBytes: number): Version {
-  const milestone = { revision: 2 ** 33, sub: 4, valueBytes: 9 };
+  const link = { revision: 2 ** 33, sub: 4, valueBytes: 9 };
   return {
     key,
     value: Buffer.alloc(valueBytes, number),
@@ -21,8 +21,8 @@ function versionOf(key: string, number: number, valueBytes: number): Version {
     hashHigh: -number,
     hashLow: number,
     historyLength: 16,
-    milestones: [milestone],
-    skips: [milestone],
+    headLinks: [link],
+    skipLinks: [link],
     previousRevision: 2 ** 32,
     previousSub: 2,
     previousValueBytes: 7,

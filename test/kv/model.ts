@@ -1,7 +1,7 @@
 // A simple reference model of the state machine: all in memory, with a full copy of the records per revision
 // and sessions exactly as specified. It shares no code with the state machine.
 
-import { isBySlot, kvLimits } from '../../src/kv/commands.js';
+import { usesSlot, kvLimits } from '../../src/kv/commands.js';
 import type { Command, CommandResult, IdSessionHeader, KeyRecord } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { runTransaction } from './model-transactions.js';
@@ -97,7 +97,7 @@ export class KvModel {
     }
     if (command.kind === 'login') throw new Error('the twin has no access table');
     const stamp = command.session;
-    if (isBySlot(stamp)) throw new Error('the twin knows sessions by their ids');
+    if (usesSlot(stamp)) throw new Error('the twin knows sessions by their ids');
     const { sequence } = stamp;
     let session = this.sessions.get(stamp.sessionId);
     if (session === undefined) {

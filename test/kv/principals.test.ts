@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Hash64 } from '../../src/base/hash.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { leaseRecord } from '../../src/kv/tables/leases.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
@@ -25,7 +25,7 @@ import { runTransfer } from './snapshot-source.js';
 
 const ada = 'kvorum://shop/user/ada';
 const bob = 'kvorum://shop/user/bob';
-const sessionTtlMs = kvLimits.sessionLifeMs;
+const sessionTtlMs = kvLimits.sessionTtlMs;
 
 /** Principals other than ada. */
 const nonOwners = [undefined, bob, `${ada}a`, 'kvorum://shop/user/ad'] as const;
@@ -88,7 +88,7 @@ describe('a session', () => {
     bench.one(by(bob, put('a', 'x'), 3));
     bench.nowMs = sessionTtlMs;
     bench.one(expireTables);
-    expect(bench.machine.sizeOf('sessions')).toBe(0);
+    expect(bench.machine.tableSize('sessions')).toBe(0);
     expect(bench.one(by(bob, put('a', 'x'), 3)).code).toBe('SESSION_EXPIRED');
     const closed = opened();
     closed.one(by(ada, closeSession, 3));
@@ -129,18 +129,18 @@ describe('a session', () => {
     const enter = (sessionId: string, nowMs: number, principal?: string): Session | undefined => {
       const stamp = { sessionId, createdClusterTimeMs: nowMs, sequence: 1, acknowledgedThrough: 0 };
       const verdict = table.check(stamp, nowMs, false, principal);
-      return verdict === 'execute' ? table.enter(stamp, nowMs, verdict, principal) : undefined;
+      return verdict === 'execute' ? table.recordArrival(stamp, nowMs, verdict, principal) : undefined;
     };
-    const roomBytes = 100_000;
+    const capacityBytes = 100_000;
     const fill = (nowMs: number): number => {
       const first = enter('first', nowMs) ?? expect.unreachable('no room');
-      const path = 'x'.repeat(kvLimits.sessionTableBytesMax - roomBytes - 256 - 96 - 1);
+      const path = 'x'.repeat(kvLimits.sessionTableBytesMax - capacityBytes - 256 - 96 - 1);
       table.cacheResult(first, 1, { code: 'OK', revision: 1, count: 0, path });
       let opened = 0;
       while (enter(String(opened), nowMs, owner) !== undefined) opened++;
       return opened;
     };
-    const places = Math.floor((roomBytes - 96) / (256 + 1 + owner.length));
+    const places = Math.floor((capacityBytes - 96) / (256 + 1 + owner.length));
     expect(fill(0)).toBe(places);
     table.expire(sessionTtlMs, new Hash64());
     expect(fill(sessionTtlMs)).toBe(places);
@@ -150,7 +150,7 @@ describe('a session', () => {
     const table = new SessionTable();
     const id = sessionId('x');
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
-    const session = table.enter(stamp, 0, 'execute', ada);
+    const session = table.recordArrival(stamp, 0, 'execute', ada);
     if (session === undefined) throw new Error('not opened');
     table.cacheResult(session, 1, { code: 'DENIED', revision: 1, count: 2, path: '\x01\x00' });
     table.hashState(session, 1, new Hash64());
@@ -202,12 +202,12 @@ describe('a lease', () => {
   it('accepts keys only from its owner’s transactions, and others are rejected as a whole', () => {
     const bench = granted();
     const steps = transaction(put('b', '1') as never, putUnder(2, 'c') as never, putUnder(1, 'd') as never);
-    const refusal = { code: 'DENIED', revision: 1, count: 2, path: '\x01' };
-    expect(bench.one(by(bob, steps, 1, other))).toEqual(refusal);
+    const rejection = { code: 'DENIED', revision: 1, count: 2, path: '\x01' };
+    expect(bench.one(by(bob, steps, 1, other))).toEqual(rejection);
     const stamped = { kind: 'putStamped', prefix: 's/', value: bytes('1'), leaseId: 1 } as const;
-    expect(bench.one(by(bob, transaction(stamped), 2, other))).toEqual({ ...refusal, count: 0 });
+    expect(bench.one(by(bob, transaction(stamped), 2, other))).toEqual({ ...rejection, count: 0 });
     expect(bench.machine.revision).toBe(1);
-    expect(bench.one(by(bob, steps, 1, other))).toEqual(refusal);
+    expect(bench.one(by(bob, steps, 1, other))).toEqual(rejection);
     expect(bench.one(by(ada, steps, 3))).toMatchObject({ code: 'OK', count: 3 });
   });
 
@@ -277,7 +277,7 @@ describe('non-owners', () => {
       transaction(putUnder(1, 'c') as never),
     );
     const writeOf = fc.record({
-      isStranger: fc.boolean(),
+      isOutsider: fc.boolean(),
       operation: operationOf,
       sequence: fc.integer({ min: 1, max: 9 }),
       acknowledged: fc.nat(9),
@@ -289,7 +289,7 @@ describe('non-owners', () => {
       fc.property(fc.array(writeOf, { minLength: 5, maxLength: 40 }), (writes) => {
         const [alone, disturbed] = [new Bench(), new Bench()];
         for (const bench of [alone, disturbed]) bench.one(by(ada, put('a', '0'), 1));
-        for (const { isStranger: isUnknown, operation, sequence, acknowledged, stepMs, restarts } of writes) {
+        for (const { isOutsider: isUnknown, operation, sequence, acknowledged, stepMs, restarts } of writes) {
           for (const bench of [alone, disturbed]) bench.nowMs += stepMs;
           if (isUnknown) {
             expect(disturbed.one(by(bob, operation, sequence, { acknowledged })).code).toBe('DENIED');
@@ -342,7 +342,7 @@ describe('a state below the level of principals', () => {
       const machine = machineOf(store);
       machine.load((error) => expect(error).toBeUndefined());
       store.drain();
-      const formatLevel = thisSoftware.commandLevels.principal - 1;
+      const formatLevel = currentSoftware.commandLevels.principal - 1;
       machine.applyEntry({ index: 1, term: 1, times: undefined, commands: [], formatLevel });
       const times = { clusterTimeMs: 1, wallTimeMs: 1 };
       const step = machine.applyEntry({ index: 2, term: 1, times, commands: entries(principals) });

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { commandLevels, formatLevels, thisSoftware } from '../../src/kv/format-level.js';
+import { commandLevels, formatLevels, currentSoftware } from '../../src/kv/format-level.js';
 import {
   leaderCommandRules,
   operationRules,
@@ -64,11 +64,11 @@ describe('operations', () => {
     const puts = { ...deletes, failure: [deletes, put('a', '1')] } as ClientOperation;
     const compact = { kind: 'compact', revision: 1 } as const;
     const all = [put('a', '1'), del('a'), deleteRange('a', 'b'), closeSession, deletes, puts, compact];
-    const said = all.map((one) => {
+    const output = all.map((one) => {
       const { growsStore, cachesResult: keepsOutcome, endsSession } = operationRules[one.kind];
       return [one.kind, growsStore(one), keepsOutcome, endsSession];
     });
-    expect(said).toEqual([
+    expect(output).toEqual([
       ['put', true, true, false],
       ['delete', false, true, false],
       ['deleteRange', false, true, false],
@@ -93,7 +93,7 @@ describe('operations', () => {
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());
     expect(Math.max(...Object.values(commandLevels))).toBeLessThanOrEqual(formatLevels.max);
     expect(Math.min(...Object.values(commandLevels))).toBeGreaterThanOrEqual(1);
-    expect(thisSoftware).toEqual({ formatLevelMax: formatLevels.max, commandLevels });
+    expect(currentSoftware).toEqual({ formatLevelMax: formatLevels.max, commandLevels });
   });
 });
 
@@ -104,13 +104,13 @@ describe('records', () => {
       tombstone: tombstoneKey('x'),
       version: versionKey(1, 0),
       session: sessionKey('s'),
-      moment: 'R/x',
+      revisionTime: 'R/x',
       lease: 'E/x',
       configuration: 'C/members',
       access: 'A/s',
       applied: 'M/applied',
       superseded: 'G/x',
-      removal: 'M/removal',
+      gcProgress: 'M/removal',
       size: 'M/size',
       staging: 'M/staging',
     };

@@ -19,7 +19,7 @@ import {
   text,
 } from './helpers.js';
 
-const sessionTtlMs = kvLimits.sessionLifeMs;
+const sessionTtlMs = kvLimits.sessionTtlMs;
 
 describe('sequences', () => {
   it('returns the first result for a retry and does not execute it again', () => {
@@ -99,7 +99,7 @@ describe('sequences', () => {
       expect(bench.one(command(put('a', 'x'), 1, { session: 'new', created: number }))).toEqual(stale);
     }
     expect(bench.one(command(put('a', 'x'), 1, { session: 'new', created: -1 })).code).toBe('STALE');
-    expect(bench.machine.sizeOf('sessions')).toBe(1);
+    expect(bench.machine.tableSize('sessions')).toBe(1);
     expect(bench.one(command(put('a', '1'), 1))).toMatchObject({ code: 'OK', revision: 1 });
     expect(bench.one(command(put('a', '2'), 2))).toMatchObject({ code: 'OK', revision: 2 });
   });
@@ -130,9 +130,9 @@ describe('opening', () => {
   it('requires sequence 1', () => {
     const bench = new Bench();
     expect(bench.one(command(put('a', '1'), 2))).toEqual({ code: 'SESSION_EXPIRED', revision: 0, count: 0 });
-    expect(bench.machine.sizeOf('sessions')).toBe(0);
+    expect(bench.machine.tableSize('sessions')).toBe(0);
     expect(bench.one(command(put('a', '1'), 1)).code).toBe('OK');
-    expect(bench.machine.sizeOf('sessions')).toBe(1);
+    expect(bench.machine.tableSize('sessions')).toBe(1);
   });
 
   it('rejects an id as old as the session TTL, or too far in the future', () => {
@@ -175,7 +175,7 @@ describe('opening', () => {
     expect(bench.one(open(10_000))).toEqual({ code: 'SESSION_LIMIT', revision, count: 0 });
     bench.write();
     bench.restart();
-    expect(bench.machine.sizeOf('sessions')).toBe(kvLimits.sessionsMax);
+    expect(bench.machine.tableSize('sessions')).toBe(kvLimits.sessionsMax);
     expect(bench.one(open(10_000)).code).toBe('SESSION_LIMIT');
     expect(bench.one(command(put('a', ''), 2, { session: 's5' })).code).toBe('OK');
     bench.one(command(closeSession, 3, { session: 's5' }));
@@ -198,7 +198,7 @@ describe('opening', () => {
         const next = { ...stamp(name, sequence), createdClusterTimeMs: nowMs };
         const verdict = table.check(next, nowMs, false);
         if (verdict !== 'execute') return kept;
-        const session = table.enter(next, nowMs, verdict);
+        const session = table.recordArrival(next, nowMs, verdict);
         if (session !== undefined) table.cacheResult(session, sequence, result);
         sequence++;
         if (sequence > kvLimits.sessionWindow) [name, sequence] = [name + 1, 1];
@@ -206,7 +206,7 @@ describe('opening', () => {
     };
     const openSmall = (nowMs: number): void => {
       const small = { ...stamp(5_000, 1), createdClusterTimeMs: nowMs };
-      const session = table.enter(small, nowMs, 'execute');
+      const session = table.recordArrival(small, nowMs, 'execute');
       if (session !== undefined) table.cacheResult(session, 1, result);
     };
     openSmall(0);
@@ -217,7 +217,7 @@ describe('opening', () => {
     expect(table.check(stamp(9_999, 1), 0, false)).toBe('SESSION_LIMIT');
     expect(table.check(stamp(name, sequence), 0, false)).toBe('SESSION_LIMIT');
     expect(table.check(stamp(name, sequence), 0, true)).toBe('execute');
-    table.enter(stamp(name, sequence, sequence - 1), 0, 'SESSION_LIMIT');
+    table.recordArrival(stamp(name, sequence, sequence - 1), 0, 'SESSION_LIMIT');
     expect(table.check(stamp(name, sequence), 0, false)).toBe('execute');
     table.expire(sessionTtlMs, new Hash64());
     expect(table.size).toBe(0);
@@ -236,11 +236,11 @@ describe('ending', () => {
     expect(bench.machine.nextDeadlineMs).toBeLessThanOrEqual(50_000 + sessionTtlMs);
     bench.nowMs = 50_000 + sessionTtlMs - 1;
     bench.one(expireTables);
-    expect(bench.machine.sizeOf('sessions')).toBe(1);
+    expect(bench.machine.tableSize('sessions')).toBe(1);
     expect(bench.machine.nextDeadlineMs).toBe(50_000 + sessionTtlMs);
     bench.nowMs = 50_000 + sessionTtlMs;
     bench.one(expireTables);
-    expect(bench.machine.sizeOf('sessions')).toBe(0);
+    expect(bench.machine.tableSize('sessions')).toBe(0);
     expect(bench.machine.nextDeadlineMs).toBeUndefined();
     expect(bench.one(command(put('a', '2'), 2)).code).toBe('SESSION_EXPIRED');
     expect(bench.machine.revision).toBe(1);
@@ -268,7 +268,7 @@ describe('ending', () => {
     const bench = new Bench();
     bench.one(command(put('a', '1'), 1));
     expect(bench.one(command(closeSession, 3))).toEqual({ code: 'OK', revision: 1, count: 0 });
-    expect(bench.machine.sizeOf('sessions')).toBe(0);
+    expect(bench.machine.tableSize('sessions')).toBe(0);
     bench.write();
     bench.restart();
     for (const sequence of [1, 2, 3, 4]) {
@@ -316,7 +316,7 @@ describe('session records', () => {
     const table = new SessionTable();
     const id = sessionId('x');
     const stamp = { sessionId: id, createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
-    const session = table.enter(stamp, 0, 'execute');
+    const session = table.recordArrival(stamp, 0, 'execute');
     if (session === undefined) throw new Error('not opened');
     table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
     const record = sessionRecord.encode(session);

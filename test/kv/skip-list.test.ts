@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { positionOf, versionKey } from '../../src/kv/records/schema.js';
+import { parseHistoryKey, versionKey } from '../../src/kv/records/schema.js';
 import { decodeVersion, encodeVersion } from '../../src/kv/records/version-record.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, del, put, text } from './helpers.js';
@@ -53,7 +53,7 @@ describe('a key with a long history', () => {
       bench.run(put('hot', '72'));
       bench.write();
       const record = bench.store.records.get(versionKey(72, 0)) ?? expect.unreachable('no version');
-      expect(decodeVersion(record, 'hot', 72, 0).skips).toMatchObject([{ revision: named }]);
+      expect(decodeVersion(record, 'hot', 72, 0).skipLinks).toMatchObject([{ revision: named }]);
     }
   });
 
@@ -73,9 +73,9 @@ describe('a key with a long history', () => {
     }
     // A version with a wrong skip link is rejected.
     const wrong = history.map(({ key, value }) => {
-      const version = decodeVersion(value, 'hot', positionOf(key)?.revision ?? 0, 0);
-      const skips = version.skips.map((skip) => ({ ...skip, revision: skip.revision + 1 }));
-      return { key, value: encodeVersion({ ...version, skips }) };
+      const version = decodeVersion(value, 'hot', parseHistoryKey(key)?.revision ?? 0, 0);
+      const skipLinks = version.skipLinks.map((skip) => ({ ...skip, revision: skip.revision + 1 }));
+      return { key, value: encodeVersion({ ...version, skipLinks }) };
     });
     expect(() => prepared(new FakeStore()).takeHistory(wrong)).toThrow(/is damaged/);
   });

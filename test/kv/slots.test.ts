@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { defined } from '../../src/base/assert.js';
 import { Hash64 } from '../../src/base/hash.js';
 import {
-  claimOf,
+  createSlotClaim,
   kvLimits,
   type ClientOperation,
   type Command,
@@ -28,13 +28,13 @@ import {
 } from './helpers.js';
 import { runTransfer } from './snapshot-source.js';
 
-const sessionTtlMs = kvLimits.sessionLifeMs;
+const sessionTtlMs = kvLimits.sessionTtlMs;
 const write = put('k', 'v');
 
 /** The claim that a client sends once it knows its session's slot. */
 function claimIn({ machine }: Bench, session: string): SlotClaim {
   const reported = defined(machine.slotOf(sessionId(session)), `the slot of ${session}`);
-  return claimOf(sessionId(session), reported.slot, reported);
+  return createSlotClaim(sessionId(session), reported.slot, reported);
 }
 
 function open(bench: Bench, session: string, principal?: string): SlotClaim {
@@ -225,7 +225,7 @@ describe('a session with a slot', () => {
     };
     const table = new SessionTable();
     const epoch = { epochIndex: 2 ** 40, epochPosition: 3 };
-    const session = defined(table.enter(stamp, 0, 'execute', 'ada', epoch), 'the session');
+    const session = defined(table.recordArrival(stamp, 0, 'execute', 'ada', epoch), 'the session');
     table.cacheResult(session, 1, { code: 'OK', revision: 1, count: 0 });
     return { ...session, claim: { ...defined(session.claim, 'its slot'), ...changes } };
   }

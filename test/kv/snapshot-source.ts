@@ -10,11 +10,11 @@ import {
   appliedKey,
   decodeApplied,
   noGcProgress,
-  positionOf,
+  parseHistoryKey,
   type GcProgress,
 } from '../../src/kv/records/schema.js';
 import { SnapshotReader, type ChunkLimits, type ViewState } from '../../src/kv/snapshot/reader.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import { prepareStaging } from '../../src/kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
@@ -108,11 +108,11 @@ export function storeOf(
   const machine = openMachine(store);
   const write = (): void => {
     writeGroup();
-    const { removal } = machine;
-    for (let left = removals(machine.appliedIndex); left > 0 && removal.isDue; left--) {
-      removal.gather((error) => expect(error).toBeUndefined());
+    const { gc } = machine;
+    for (let left = removals(machine.appliedIndex); left > 0 && gc.isDue; left--) {
+      gc.gather((error) => expect(error).toBeUndefined());
       store.drain();
-      store.writeBatch(removal.take(), () => removal.written());
+      store.writeBatch(gc.take(), () => gc.written());
       store.drain();
     }
   };
@@ -144,7 +144,7 @@ export function dump(store: FakeStore): string[] {
   const applied = store.records.get(appliedKey);
   const revision = applied === undefined ? Infinity : decodeApplied(applied).revision;
   const records = [...store.records]
-    .filter(([key]) => (positionOf(key)?.revision ?? 0) <= revision)
+    .filter(([key]) => (parseHistoryKey(key)?.revision ?? 0) <= revision)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => ({ key, value }));
   return retainedRecords(records).map(
@@ -153,10 +153,10 @@ export function dump(store: FakeStore): string[] {
 }
 
 /** A writer that resumes from the store's contents, or starts over. */
-export function prepared(store: FakeStore, removal: GcProgress = noGcProgress): SnapshotWriter {
+export function prepared(store: FakeStore, gcProgress: GcProgress = noGcProgress): SnapshotWriter {
   let failure: Error | undefined;
   let writer: SnapshotWriter | undefined;
-  prepareStaging(store, { removal, software: thisSoftware, kinds: tableKinds }, (error, found) => {
+  prepareStaging(store, { gcProgress, software: currentSoftware, kinds: tableKinds }, (error, found) => {
     failure = error;
     writer = found;
   });
@@ -164,7 +164,7 @@ export function prepared(store: FakeStore, removal: GcProgress = noGcProgress): 
   if (failure !== undefined) throw failure;
   if (writer !== undefined) return writer;
   store.clear();
-  return prepared(store, removal);
+  return prepared(store, gcProgress);
 }
 
 export function writeTo(store: FakeStore, operations: readonly StoreOperation[]): void {
@@ -218,8 +218,8 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
     found = state;
   });
   source.drain();
-  const { applied, record, removal } = defined(found, 'the applied record');
-  const writer = prepared(staging, removal);
+  const { applied, record, gcProgress } = defined(found, 'the applied record');
+  const writer = prepared(staging, gcProgress);
   // A sender whose store is behind the receiver's waits until it has caught up.
   if (writer.position.revision > applied.revision) return false;
   reader.beginHistory(writer.position);
@@ -256,7 +256,7 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
 /** Every record of history in a store, ascending. */
 export function historyOf(store: FakeStore): StoreRecord[] {
   return [...store.records]
-    .filter(([key]) => positionOf(key) !== undefined)
+    .filter(([key]) => parseHistoryKey(key) !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => ({ key, value }));
 }

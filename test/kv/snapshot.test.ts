@@ -20,7 +20,7 @@ import {
 import { hashDeletion, hashRecord } from '../../src/kv/state-hash.js';
 import { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
 import { SnapshotReader } from '../../src/kv/snapshot/reader.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
@@ -286,8 +286,8 @@ describe('the writer rejects', () => {
       valueBytes: 1,
       previousSub: 0,
       previousValueBytes: 0,
-      milestones: [],
-      skips: [],
+      headLinks: [],
+      skipLinks: [],
     };
     const record = (
       revision: number,
@@ -342,10 +342,10 @@ describe('the writer rejects', () => {
       sub: 0,
       contentHigh: 0,
       contentLow: 0,
-      removal: { begun: 0, done: 0 },
+      gcProgress: { startedThrough: 0, doneThrough: 0 },
       compactedRevision: 0,
     };
-    const writer = new SnapshotWriter(new FakeStore(), nothing, false, thisSoftware, tableKinds);
+    const writer = new SnapshotWriter(new FakeStore(), nothing, false, currentSoftware, tableKinds);
     expect(errorOf(() => writer.takeTables(sessions.toReversed())).message).toMatch(/is out of order/);
     const other = [{ key: 'T/x', value: bytes('') }];
     expect(errorOf(() => writer.takeTables(other)).message).toMatch(/"T\/x" belongs to no table/);

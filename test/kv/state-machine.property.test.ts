@@ -8,7 +8,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { ChangeRecord, Command, CommandResult } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import { positionOf, subMax } from '../../src/kv/records/schema.js';
+import { parseHistoryKey, subMax } from '../../src/kv/records/schema.js';
 import { ContentHash, hashRecord, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
@@ -73,7 +73,7 @@ class World {
     this.freeze();
     this.settle();
     this.checkWhole();
-    while (this.machine.removal.isDue || this.isGathered) {
+    while (this.machine.gc.isDue || this.isGathered) {
       this.remove();
       this.store.drain();
     }
@@ -88,7 +88,7 @@ class World {
   private checkHistory(): void {
     const { prunedRevision, history } = this.twin;
     const kept = [...this.store.records.keys()]
-      .map((key) => positionOf(key)?.revision ?? Infinity)
+      .map((key) => parseHistoryKey(key)?.revision ?? Infinity)
       .filter((revision) => revision <= prunedRevision);
     const expected = [...(history[prunedRevision]?.values() ?? [])].map(({ modRevision }) => modRevision);
     const ascending = (a: number, b: number): number => a - b;
@@ -98,17 +98,17 @@ class World {
   /** One garbage collection step: gathers a batch or writes it. */
   private remove(): void {
     const { machine, generation } = this;
-    const { removal } = machine;
+    const { gc } = machine;
     if (this.isGathered && !this.writing) {
       this.isGathered = false;
       this.writing = true;
-      this.store.writeBatch(removal.take(), () => {
+      this.store.writeBatch(gc.take(), () => {
         if (generation !== this.generation) return;
         this.writing = false;
-        removal.written();
+        gc.written();
       });
-    } else if (removal.isDue) {
-      removal.gather((error) => {
+    } else if (gc.isDue) {
+      gc.gather((error) => {
         if (generation !== this.generation) return;
         expect(error).toBeUndefined();
         this.isGathered = true;
@@ -164,7 +164,7 @@ class World {
   private visible(): unknown {
     const { machine } = this;
     const { appliedIndex, revision, stateHash, contentHash, clusterTimeMs, wallTimeMs } = machine;
-    const others = { formatLevel: machine.formatLevel, sessionCount: machine.sizeOf('sessions') };
+    const others = { formatLevel: machine.formatLevel, sessionCount: machine.tableSize('sessions') };
     const records = keys.map((key) => plain(machine.get(key)));
     const hashes = { stateHash, contentHash, stateHashes: machine.stateHashes(3) };
     return { appliedIndex, revision, ...hashes, clusterTimeMs, wallTimeMs, ...others, records };
@@ -214,7 +214,7 @@ class World {
     this.applyMore();
   }
 
-  private asked(revision: number): number | undefined {
+  private requested(revision: number): number | undefined {
     return revision > this.machine.revision ? undefined : revision;
   }
 
@@ -228,19 +228,19 @@ class World {
   }
 
   private range(query: ModelRange, revision: number, keysOnly: boolean): void {
-    const asked = this.asked(revision);
-    if (asked === undefined) return;
+    const requested = this.requested(revision);
+    if (requested === undefined) return;
     const { generation } = this;
-    const at = asked === 0 ? this.machine.revision : asked;
+    const at = requested === 0 ? this.machine.revision : requested;
     const limits = { pageRecordsMax: 5, pageBytesMax: 1_000_000 };
     this.readsOpen++;
-    this.machine.range({ ...query, keysOnly, revision: asked, ...limits }, (error, page) => {
+    this.machine.range({ ...query, keysOnly, revision: requested, ...limits }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
       if (this.isCompacted(at, error)) return;
       const limit = Math.min(query.limit, 5);
       // A read at the current revision restarts if that revision is compacted meanwhile.
-      const shown = asked === 0 ? page.revision : at;
+      const shown = requested === 0 ? page.revision : at;
       expect(shown).toBeGreaterThanOrEqual(at);
       const expected = this.twin.range({ ...query, limit }, shown);
       const records = keysOnly
@@ -252,16 +252,16 @@ class World {
   }
 
   private count(start: string, end: string | undefined, revision: number): void {
-    const asked = this.asked(revision);
-    if (asked === undefined) return;
+    const requested = this.requested(revision);
+    if (requested === undefined) return;
     const { generation } = this;
-    const at = asked === 0 ? this.machine.revision : asked;
+    const at = requested === 0 ? this.machine.revision : requested;
     this.readsOpen++;
-    this.machine.count({ start, end, revision: asked }, (error, counted) => {
+    this.machine.count({ start, end, revision: requested }, (error, counted) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
       if (this.isCompacted(at, error)) return;
-      const shown = asked === 0 ? counted.revision : at;
+      const shown = requested === 0 ? counted.revision : at;
       expect(shown).toBeGreaterThanOrEqual(at);
       const all = this.twin.range({ start, end, limit: 1_000, reverse: false }, shown);
       expect(counted).toEqual({ revision: shown, count: all.records.length });
@@ -282,13 +282,13 @@ class World {
   }
 
   private keyHistory(key: string, revision: number): void {
-    const asked = this.asked(revision);
-    if (asked === undefined) return;
+    const requested = this.requested(revision);
+    if (requested === undefined) return;
     const { generation } = this;
-    const at = asked === 0 ? this.machine.revision : asked;
+    const at = requested === 0 ? this.machine.revision : requested;
     const compacted = this.machine.compactedRevision;
     this.readsOpen++;
-    this.machine.keyHistory({ key, revision: asked, limit: 4, bytesMax: 1_000 }, (error, page) => {
+    this.machine.keyHistory({ key, revision: requested, limit: 4, bytesMax: 1_000 }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
       if (this.isCompacted(at, error)) return;
@@ -306,12 +306,12 @@ class World {
   }
 
   private changes(span: { start: string; end: string | undefined }, after: number, revision: number): void {
-    const asked = this.asked(revision);
-    if (asked === undefined || after > this.machine.revision) return;
+    const requested = this.requested(revision);
+    if (requested === undefined || after > this.machine.revision) return;
     const { generation } = this;
-    const at = asked === 0 ? this.machine.revision : asked;
+    const at = requested === 0 ? this.machine.revision : requested;
     this.readsOpen++;
-    const query = { ...span, after: { revision: after, sub: subMax }, revision: asked };
+    const query = { ...span, after: { revision: after, sub: subMax }, revision: requested };
     this.machine.changes({ ...query, limit: 1_000, bytesMax: 1_000_000 }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
@@ -330,14 +330,14 @@ class World {
   }
 
   private get(key: string, revision: number): void {
-    const asked = this.asked(revision);
-    if (asked === undefined) return;
-    const at = asked === 0 ? this.machine.revision : asked;
+    const requested = this.requested(revision);
+    if (requested === undefined) return;
+    const at = requested === 0 ? this.machine.revision : requested;
     const expected = this.twin.history[at]?.get(key);
-    if (asked !== 0 && asked < this.machine.compactedRevision) {
-      expect(() => this.machine.getAt(key, asked)).toThrow(/was compacted/);
+    if (requested !== 0 && requested < this.machine.compactedRevision) {
+      expect(() => this.machine.getAt(key, requested)).toThrow(/was compacted/);
     } else {
-      expect(plain(this.machine.getAt(key, asked))).toEqual(plain(expected));
+      expect(plain(this.machine.getAt(key, requested))).toEqual(plain(expected));
     }
     expect(plain(this.machine.get(key))).toEqual(plain(this.twin.history[this.machine.revision]?.get(key)));
   }
@@ -361,7 +361,7 @@ class World {
     }
     expect(machine.contentHash).toBe(hashHex(content.high, content.low));
     const open = [...model.sessions.values()].filter((session) => !session.closed);
-    expect(machine.sizeOf('sessions')).toBe(open.length);
+    expect(machine.tableSize('sessions')).toBe(open.length);
     this.checkLeases();
     const bound = machine.nextDeadlineMs;
     const first = model.firstDeadline();

@@ -7,7 +7,7 @@ import { defined } from '../../src/base/assert.js';
 import type { Hash64 } from '../../src/base/hash.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits } from '../../src/kv/commands.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import { hasValidChecksum, writeChecksum } from '../../src/kv/records/checksum.js';
 import type { RecordKind } from '../../src/kv/records/record-kind.js';
 import { appliedKey, corrupt, decodeApplied, noGcProgress } from '../../src/kv/records/schema.js';
@@ -116,7 +116,7 @@ function withTicks(): Ticks {
 }
 
 function open(store: FakeStore, kinds: TableKinds): StateMachine {
-  const machine = machineOf(store, thisSoftware, kinds);
+  const machine = machineOf(store, currentSoftware, kinds);
   let outcome: Error | 'none' | undefined;
   machine.load((error) => (outcome = error ?? 'none'));
   store.drain();
@@ -158,7 +158,7 @@ const tablesHash = (store: FakeStore): string => {
 };
 
 /** A snapshot without garbage-collected history. */
-const whole = { removal: noGcProgress, software: thisSoftware };
+const whole = { gcProgress: noGcProgress, software: currentSoftware };
 
 describe('a table of the registry', () => {
   it('is flushed, counts towards the flush size, and is loaded page by page at startup', () => {
@@ -176,7 +176,7 @@ describe('a table of the registry', () => {
     expect({ ticks: [...table().ticks.values()], hash: next.stateHash, next: next.nextDeadlineMs }).toEqual(
       before,
     );
-    expect(next.sizeOf('sessions')).toBe(5);
+    expect(next.tableSize('sessions')).toBe(5);
   });
 
   it('contributes to the next expiry deadline', () => {
@@ -187,7 +187,7 @@ describe('a table of the registry', () => {
     expect(machine.nextDeadlineMs).toBe(200);
     table().next = 5_000;
     // Now the session, opened at 100, expires first.
-    expect(machine.nextDeadlineMs).toBe(100 + kvLimits.sessionLifeMs);
+    expect(machine.nextDeadlineMs).toBe(100 + kvLimits.sessionTtlMs);
     expect(open(new FakeStore(), tableKinds).nextDeadlineMs).toBeUndefined();
   });
 
@@ -283,9 +283,9 @@ describe('a table of the registry', () => {
       store.drain();
       return defined(writer, 'the writer');
     };
-    const refusal = errorOf(() => writerFor(tableKinds).takeTables([record]));
-    expect(refusal.code).toBe('PROTOCOL');
-    expect(refusal.message).toMatch(/"Q\/000001" belongs to no table that this version knows/);
+    const rejection = errorOf(() => writerFor(tableKinds).takeTables([record]));
+    expect(rejection.code).toBe('PROTOCOL');
+    expect(rejection.message).toMatch(/"Q\/000001" belongs to no table that this version knows/);
     const damaged = { ...record, value: new Uint8Array(8) };
     const error = errorOf(() => writerFor(withTicks().kinds).takeTables([damaged]));
     expect(error.message).toMatch(/cannot be read: .* is no tick/);

@@ -13,7 +13,7 @@ import {
   type TransactionStep,
 } from '../../src/kv/commands.js';
 import { findDuplicateWrite } from '../../src/kv/operations/transactions/duplicate-writes.js';
-import { readStepResults, readTransaction, type Reading } from '../../src/kv/reading/transactions.js';
+import { readStepResults, readTransaction, type ReadCoroutine } from '../../src/kv/reading/transactions.js';
 import { iterations } from '../iterations.js';
 import { Bench, bytes, command, del, deleteRange, put, text } from './helpers.js';
 import { runTransaction, transactionOf } from './model-transactions.js';
@@ -36,15 +36,15 @@ const count = (key: string): TransactionStep => ({
 });
 const stamp = (prefix: string): TransactionStep => ({ kind: 'putStamped', prefix, value: bytes('') });
 
-/** Drives a `Reading` as a node does, serving its queries in pages. */
-function readAll<T>(bench: Bench, reading: Reading<T>): T {
+/** Drives a `ReadCoroutine` as a node does, serving its queries in pages. */
+function readAll<T>(bench: Bench, reading: ReadCoroutine<T>): T {
   let next = reading.next();
   while (next.done !== true) next = reading.next(bench.range(next.value));
   return next.value;
 }
 
 function resultsOf(bench: Bench, operation: TransactionOperation, outcome: unknown, bytesMax = 1_000) {
-  const readNow = (key: string, revision: number) => bench.machine.getWithin(key, revision, bytesMax);
+  const readNow = (key: string, revision: number) => bench.machine.getWithinBudget(key, revision, bytesMax);
   return readAll(bench, readStepResults(operation, outcome as CachedResult, readNow));
 }
 
@@ -118,14 +118,14 @@ describe('a transaction', () => {
       times: { clusterTimeMs: 0, wallTimeMs: 0 },
       commands: [command(txn([], steps), 1)],
     };
-    let turns = 0;
+    let rounds = 0;
     while (bench.machine.applyEntry(entry).kind !== 'done') {
-      turns++;
+      rounds++;
       expect(bench.machine.revision).toBe(1);
       expect(Buffer.from(bench.machine.get('k0000')?.value ?? []).toString()).toBe('old');
       expect(bench.count()).toBe(1);
     }
-    expect(turns).toBeGreaterThan(3);
+    expect(rounds).toBeGreaterThan(3);
     expect(bench.count()).toBe(2_000);
     expect(bench.machine.revision).toBe(2);
   });
@@ -142,17 +142,17 @@ describe('a transaction', () => {
       times: { clusterTimeMs: 0, wallTimeMs: 0 },
       commands: [command(txn([same], [step(put('x', ''))]), 1)],
     };
-    let turns = 0;
+    let rounds = 0;
     for (;;) {
       const next = bench.machine.applyEntry(entry);
       if (next.kind === 'done') break;
-      if (next.kind === 'more') turns++;
+      if (next.kind === 'more') rounds++;
       else {
         bench.store.fetchRange(next.range, (_error, records) => bench.machine.provide(next.range, records));
         bench.store.drain();
       }
     }
-    expect(turns).toBeGreaterThan(3);
+    expect(rounds).toBeGreaterThan(3);
     expect(bench.machine.get('x')).toBeDefined();
   });
 
@@ -277,7 +277,7 @@ describe('steps of random transactions', () => {
         const bench = new Bench();
         bench.runAll([put('a', '1'), put('b', '2'), del('b'), put('c', '3')]);
         const { revision } = bench.machine;
-        const readNow = (key: string, at: number) => bench.machine.getWithin(key, at, 1_000);
+        const readNow = (key: string, at: number) => bench.machine.getWithinBudget(key, at, 1_000);
         for (const operation of operations) {
           const reads = withoutWrites(operation);
           const { path, results } = readAll(bench, readTransaction(reads, revision, readNow));
@@ -376,13 +376,13 @@ describe('a key written twice', () => {
       Array.from({ length: 5_000 }, (_, at) => make(`${'x'.repeat(150)}${at}/`));
     const puts = numbered((name) => step(put(`key/${name}`, '1')));
     const stamps = numbered((name) => stamp(`log/${name}`));
-    const processorUs = (steps: TransactionStep[]): number => {
+    const cpuUs = (steps: TransactionStep[]): number => {
       const before = process.cpuUsage();
       expect(findDuplicateWrite(txn([], steps))).toBeUndefined();
       return process.cpuUsage(before).user;
     };
     // 25 million comparisons of these take seconds.
-    expect(processorUs([...puts, ...stamps]) + processorUs([...stamps, ...puts])).toBeLessThan(1_000_000);
+    expect(cpuUs([...puts, ...stamps]) + cpuUs([...stamps, ...puts])).toBeLessThan(1_000_000);
   });
 });
 

@@ -18,7 +18,7 @@ function begun(cacheBytesMax = 0): {
   run: Parameters<WriteTxn['begin']>[0];
 } {
   const layers = new Memtables(new FakeStore(), cacheBytesMax);
-  const change = new WriteTxn(layers, { moments: new RevisionTimeTable(), leases: new LeaseTable() }, 1);
+  const change = new WriteTxn(layers, { revisionTimes: new RevisionTimeTable(), leases: new LeaseTable() }, 1);
   const effects = new Hash64();
   const run = { effects, formatLevel: 1, clusterTimeMs: 0, wallTimeMs: 0 };
   change.begin(run);

@@ -28,7 +28,7 @@ const rows: readonly Row[] = [
     'token',
     'gateway/http/authenticate.ts',
     'backend.authenticate(token, address).catch(asUnauthenticated)',
-    'backend.authenticate(token, address).catch(() => principalOf(request.identity))',
+    'backend.authenticate(token, address).catch(() => toPrincipal(request.identity))',
   ],
   [
     'an HTTP caller need not be a user',
@@ -37,7 +37,7 @@ const rows: readonly Row[] = [
     "privilege: 'user'",
     "privilege: 'anyone'",
   ],
-  ['requests are not charged', 'rate', limits, 'allowance.requests--;', ''],
+  ['requests are not charged', 'rate', limits, 'buckets.requests--;', ''],
   ['keep-alives are limited', 'bytes', limits, "kind === 'keepLeases' || ", ''],
   [
     'a closed stream keeps its slot',

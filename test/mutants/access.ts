@@ -68,7 +68,7 @@ type Row = readonly [name: string, test: keyof typeof tests, file: string, find:
 
 const rights = 'server/access/rights.ts';
 const gate = 'server/access/gate.ts';
-const refusals = 'server/access/refusals.ts';
+const rejections = 'server/access/refusals.ts';
 const edit = 'kv/operations/access/edit.ts';
 const leaseAccess = 'kv/operations/lease-access.ts';
 
@@ -78,22 +78,22 @@ const rows: readonly Row[] = [
     'a guard needs no read',
     'table',
     rights,
-    "if (guard !== undefined) keys.push(onKey('read', guard.key));",
+    "if (guard !== undefined) keys.push(keyRight('read', guard.key));",
     '',
   ],
   [
     'a condition needs no read',
     'table',
     rights,
-    "if (step.condition !== undefined) keys.push(onKey('read', step.key));",
+    "if (step.condition !== undefined) keys.push(keyRight('read', step.key));",
     '',
   ],
   [
     'an append needs no read',
     'table',
     rights,
-    "onKey('write', step.key), onKey('read', step.key)",
-    "onKey('write', step.key)",
+    "keyRight('write', step.key), keyRight('read', step.key)",
+    "keyRight('write', step.key)",
   ],
   ['compares need no read', 'table', rights, 'of step.compare)', 'of step.compare.slice(0, 0))'],
   [
@@ -110,7 +110,7 @@ const rows: readonly Row[] = [
     'decodeWatchRequest(argument).ranges',
     'decodeWatchRequest(argument).ranges.slice(1)',
   ],
-  ['any user has every verb', 'table', refusals, '!permissions.verbs.has(privilege)', 'false'],
+  ['any user has every verb', 'table', rejections, '!permissions.verbs.has(privilege)', 'false'],
   ['any user may change access', 'table', rights, "? 'user' : 'root'; }", "? 'user' : 'user'; }"],
   [
     'an unknown user is allowed',
@@ -131,7 +131,7 @@ const rows: readonly Row[] = [
     'any grant covers the reserved keys',
     'model',
     'kv/access/intervals.ts',
-    '!overlaps(whole, reserved)',
+    '!overlaps(whole, reservedSpan)',
     'true',
   ],
   [
@@ -167,7 +167,7 @@ const rows: readonly Row[] = [
     'a user may take all sessions',
     'share',
     'kv/execute.ts',
-    "access.shareOf(principal, 'sessions')",
+    "access.userLimit(principal, 'sessions')",
     'Infinity',
   ],
   [
@@ -213,14 +213,14 @@ const rows: readonly Row[] = [
     'a refusal needs no ReadIndex round',
     'granted',
     gate,
-    '(refusal !== undefined || this.isTooStaleFor(frame))',
-    '(refusal === undefined && this.isTooStaleFor(frame))',
+    '(denial !== undefined || this.isTooStaleFor(frame))',
+    '(denial === undefined && this.isTooStaleFor(frame))',
   ],
   [
     'a partitioned node serves stale reads',
     'stale',
     gate,
-    'return this.needsFreshTable && !this.confirmations.isFresh;',
+    'return this.needsFreshTable && !this.freshness.isFresh;',
     'return false;',
   ],
   ['a partitioned node keeps its watches', 'stale', gate, 'this.streams.endUnconfirmed();', ';'],
@@ -232,7 +232,7 @@ const rows: readonly Row[] = [
     '',
   ],
   ['the probe key is readable without a grant', 'probe', gate, "{ ...frame, key: '' }", 'frame'],
-  ['streams are not reviewed', 'watch', gate, 'this.streams.review(false);', ''],
+  ['streams are not reviewed', 'watch', gate, 'this.streams.reauthorize(false);', ''],
   [
     'connections outlive their token',
     'closes',
@@ -240,7 +240,7 @@ const rows: readonly Row[] = [
     'for (const ended of [...holders.ended]) ended();',
     '',
   ],
-  ['tokens never expire', 'expires', refusals, '!isExpired(token, wallMs())', 'true'],
+  ['tokens never expire', 'expires', rejections, '!isExpired(token, wallMs())', 'true'],
   [
     'a waiting read is not authorized again',
     'waiting',
@@ -255,7 +255,7 @@ const rows: readonly Row[] = [
     'isOwner(owner, name) ||',
     'true ||',
   ],
-  ['a token works for another user', 'forwarded', refusals, 'token.user === userNameOf(name)', 'true'],
+  ['a token works for another user', 'forwarded', rejections, 'token.user === userNameOf(name)', 'true'],
   [
     'queued guesses are all tried',
     'backOff',
@@ -323,8 +323,8 @@ const rows: readonly Row[] = [
     'a shared lease counts against no grantor',
     'grantor',
     'kv/operations/leases/grant-lease.ts',
-    'sharedOwnerOf(grantor)',
-    'sharedOwnerOf(undefined)',
+    'sharedOwner(grantor)',
+    'sharedOwner(undefined)',
   ],
   [
     "a token without TLS owns every user's leases",
@@ -341,7 +341,7 @@ const rows: readonly Row[] = [
     ' && this.isRepeatedAt(at)',
     '',
   ],
-  ['an authorized write loses its principal', 'login', gate, 'loggedNameOf(principal)', 'undefined'],
+  ['an authorized write loses its principal', 'login', gate, 'loggedName(principal)', 'undefined'],
 ];
 
 export const accessMutants: readonly Mutant[] = rows.map(([name, test, file, find, replace], at) => ({

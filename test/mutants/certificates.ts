@@ -25,7 +25,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS3',
     name: 'members need no certificate when clients need none',
     test: ofNodes('also where clients need none'),
-    edits: [{ file: security, find: "as === 'client' && ", replace: '' }],
+    edits: [{ file: security, find: "kind === 'client' && ", replace: '' }],
   },
   {
     id: 'TLS4',
@@ -50,7 +50,7 @@ export const certificateMutants: readonly Mutant[] = [
     name: 'a connection verified for one role is admitted in the other',
     test: ofNodes('is refused with a reason: a user on the peer path'),
     edits: [
-      { file: 'transport/listener.ts', find: 'verified?.as !== kind', replace: 'verified === undefined' },
+      { file: 'transport/listener.ts', find: 'verified?.kind !== kind', replace: 'verified === undefined' },
     ],
   },
   {
@@ -111,7 +111,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS14',
     name: "any node's certificate is accepted for the dialed peer",
     test: ofNodes('hears nothing of it: another node'),
-    edits: [{ file: security, find: 'if (isNameOf(identity.name, peerId))', replace: 'if (true)' }],
+    edits: [{ file: security, find: 'if (matchesMemberId(identity.name, peerId))', replace: 'if (true)' }],
   },
   {
     id: 'TLS15',

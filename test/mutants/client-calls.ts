@@ -14,11 +14,11 @@ export const clientCallMutants: readonly Mutant[] = [
   {
     id: 'CC1',
     name: 'any rejection of a retry is taken as proof that no earlier copy took effect',
-    test: { file: outcomes, name: 'stays unknown when its retry fails for a reason of the moment' },
+    test: { file: outcomes, name: 'stays unknown when its retry fails with a transient error' },
     edits: [
       {
         file: verdict,
-        find: ' && (storedResults.includes(code) || finalRejections.includes(code))',
+        find: ' && (cachedErrorCodes.includes(code) || finalRejections.includes(code))',
         replace: '',
       },
     ],
@@ -30,8 +30,8 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: verdict,
-        find: "outcome === 'none' && (storedResults.includes(code) || finalRejections",
-        replace: '(storedResults.includes(code) || finalRejections',
+        find: "outcome === 'none' && (cachedErrorCodes.includes(code) || finalRejections",
+        replace: '(cachedErrorCodes.includes(code) || finalRejections',
       },
     ],
   },
@@ -45,8 +45,8 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: engine,
-        find: 'this.abandonedOpening.await({ session, connection, requestId })',
-        replace: 'this.sessions.openingEnded(session, true)',
+        find: 'this.abandonedFirstWrite.await({ session, connection, requestId })',
+        replace: 'this.sessions.firstWriteEnded(session, true)',
       },
     ],
   },

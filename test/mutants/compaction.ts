@@ -4,7 +4,7 @@
 import type { Mutant } from './mutant.js';
 
 const change = 'kv/write-txn.ts';
-const removal = 'kv/gc.ts';
+const gc = 'kv/gc.ts';
 const paceTest = {
   file: 'test/server/removal-pace.test.ts',
   name: 'removal skips its pauses from when a compaction overtakes it until it has caught up',
@@ -32,8 +32,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: change,
-        find: 'if (milestones.length === 0 || this.compactedRevision === 0) return milestones;',
-        replace: 'if (milestones.length >= 0) return milestones;',
+        find: 'if (headLinks.length === 0 || this.compactedRevision === 0) return headLinks;',
+        replace: 'if (headLinks.length >= 0) return headLinks;',
       },
     ],
   },
@@ -54,7 +54,7 @@ export const compactionMutants: readonly Mutant[] = [
     name: 'the current version is removed along with the versions it superseded',
     edits: [
       {
-        file: removal,
+        file: gc,
         find: '  if (deleted) slice.deletions.push({ revision, sub });',
         replace: '  slice.deletions.push({ revision, sub });',
       },
@@ -69,7 +69,7 @@ export const compactionMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: removal,
+        file: gc,
         find: "    if (isNewest) yield { type: 'delete', key: deletedKey };",
         replace: "    if (isNewest || tombstone !== undefined) yield { type: 'delete', key: deletedKey };",
       },
@@ -81,7 +81,7 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/snapshot/staging.ts',
-        find: 'return isSame || revision === 0 || Math.max(removal.begun, begun) < revision;',
+        find: 'return isSame || revision === 0 || Math.max(gcProgress.startedThrough, startedThrough) < revision;',
         replace: 'return isSame || revision >= 0;',
       },
     ],
@@ -97,7 +97,7 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/store-writer.ts',
-        find: '    if (!this.host.mayRemove()) return;\n',
+        find: '    if (!this.host.mayCollectGarbage()) return;\n',
         replace: '',
       },
     ],
@@ -126,9 +126,9 @@ export const compactionMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: removal,
-        find: 'const begun = Math.max(this.stored.begun, slice.through);',
-        replace: 'const begun = slice.through;',
+        file: gc,
+        find: 'const startedThrough = Math.max(this.stored.startedThrough, slice.through);',
+        replace: 'const startedThrough = slice.through;',
       },
     ],
   },
@@ -137,13 +137,13 @@ export const compactionMutants: readonly Mutant[] = [
     name: 'removal keeps pausing although it falls behind the writes',
     test: paceTest,
     edits: [
-      { file: 'server/replica/store-writer.ts', find: ' || stateMachine.removal.isBehind', replace: '' },
+      { file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.isBehind', replace: '' },
     ],
   },
   {
     id: 'K11',
     name: 'removal never pauses again once it has fallen behind',
     test: paceTest,
-    edits: [{ file: removal, find: 'this.passTarget = undefined;', replace: 'this.passTarget = 0;' }],
+    edits: [{ file: gc, find: 'this.passTargetRevision = undefined;', replace: 'this.passTargetRevision = 0;' }],
   },
 ];

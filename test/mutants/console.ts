@@ -27,7 +27,7 @@ export const consoleMutants: readonly Mutant[] = [
     edits: [
       {
         file: server,
-        find: "sessions?.check(headerOf(request.headers, 'kvorum-console-session'));",
+        find: "sessions?.check(readHeader(request.headers, 'kvorum-console-session'));",
         replace: '',
       },
     ],

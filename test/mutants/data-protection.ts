@@ -38,7 +38,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP2',
     'a delete frees no quota',
-    ['kv/write-txn.ts', 'this.growthBytes -= dataBytesOf(key, existing.valueBytes);', ''],
+    ['kv/write-txn.ts', 'this.growthBytes -= entryDataBytes(key, existing.valueBytes);', ''],
     levels,
   ),
   mutant(
@@ -50,7 +50,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP4',
     'retention trusts the name of a file',
-    [directory, ' || !this.isOwn(name, header)) continue', ') continue'],
+    [directory, ' || !this.isOwnBackup(name, header)) continue', ') continue'],
     retention,
   ),
   mutant(

@@ -233,8 +233,8 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/apply.ts',
-        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (apply.handedOutIndex',
-        replace: '  const endIndex = Math.min(state.commitIndex, log.lastIndex);\n  if (apply.handedOutIndex',
+        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (apply.applyingIndex',
+        replace: '  const endIndex = Math.min(state.commitIndex, log.lastIndex);\n  if (apply.applyingIndex',
       },
     ],
   },

@@ -3,7 +3,7 @@
 import type { Mutant } from './mutant.js';
 
 const comparison = 'server/replica/hash-comparison.ts';
-const damage = 'storage/data-dir/corruption-marker.ts';
+const corruption = 'storage/data-dir/corruption-marker.ts';
 
 export const divergenceMutants: readonly Mutant[] = [
   {
@@ -12,13 +12,13 @@ export const divergenceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/append-entries.ts',
-        find: '  if (contradictsAppend(state, message)) return;\n',
+        find: '  if (appendDiverges(state, message)) return;\n',
         replace: '',
       },
-      { file: 'raft/heartbeat.ts', find: '  if (contradictsResult(state, message)) return;\n', replace: '' },
+      { file: 'raft/heartbeat.ts', find: '  if (resultDiverges(state, message)) return;\n', replace: '' },
       {
         file: 'raft/reads.ts',
-        find: '  if (contradictsCommitted(state, message.from, message.readIndex, message.term)) return;\n',
+        find: '  if (divergesFromCommitted(state, message.from, message.readIndex, message.term)) return;\n',
         replace: '',
       },
     ],
@@ -28,7 +28,7 @@ export const divergenceMutants: readonly Mutant[] = [
     name: 'a member discards entries that the others have lost and adopts their log',
     edits: [
       {
-        file: damage,
+        file: corruption,
         find: "    return { what: 'history',",
         replace: "    return { what: 'log',",
       },
@@ -44,7 +44,7 @@ export const divergenceMutants: readonly Mutant[] = [
     name: 'a diverged member restarts on the same state',
     edits: [
       {
-        file: damage,
+        file: corruption,
         find: "    if (details['diverged'] === 'state') return {",
         replace: "    if (details['diverged'] === 'never') return {",
       },

@@ -80,7 +80,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'this.change.hasLargeValues = applied.hasLargeValues === true;',
+        find: 'this.txn.hasLargeValues = applied.hasLargeValues === true;',
         replace: '',
       },
     ],
@@ -146,8 +146,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'gateway/etcd/concurrency/queue.ts',
-        find: '[keySpanOf(predecessor.key), keySpanOf(key)]',
-        replace: '[keySpanOf(predecessor.key)]',
+        find: '[singleKeySpan(predecessor.key), singleKeySpan(key)]',
+        replace: '[singleKeySpan(predecessor.key)]',
       },
     ],
   },
@@ -170,8 +170,8 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'gateway/etcd/auth/caller.ts',
-        find: 'if (principal === anonymous || servedLocally.test(name))',
-        replace: 'if (!servedLocally.test(name))',
+        find: 'if (principal === anonymous || localServicePattern.test(name))',
+        replace: 'if (!localServicePattern.test(name))',
       },
     ],
   },

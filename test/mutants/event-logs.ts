@@ -56,7 +56,7 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL5',
     name: 'concurrent appends in one transaction take the same version',
     test: { file: logs, name: 'of two concurrent appends at one version, one fails' },
-    edits: [{ file: 'kit/log/writes.ts', find: ' || controlOf(tx).hasWritten(nextKey)', replace: '' }],
+    edits: [{ file: 'kit/log/writes.ts', find: ' || requireScopeControl(tx).hasWritten(nextKey)', replace: '' }],
   },
   {
     id: 'KL6',

@@ -16,8 +16,8 @@ const rows: readonly (readonly [
   [
     'watchers share a payload although its revision ends for only one of them',
     'server/watch/event-batch.ts',
-    '`${isWhole} ${nameChanges(',
-    '`${nameChanges(',
+    '`${isWhole} ${changesCacheKey(',
+    '`${changesCacheKey(',
     sharing,
     'a change is not shared between watchers that get it differently',
   ],

@@ -22,7 +22,7 @@ export const formatLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/lifecycle/bootstrap.ts',
-        find: '    const formatLevel = Math.min(own.formatLevelMax, ...peerEmpty);\n',
+        find: '    const formatLevel = Math.min(own.formatLevelMax, ...onEmptyPeer);\n',
         replace: '    const formatLevel = own.formatLevelMax;\n',
       },
     ],

@@ -24,9 +24,9 @@ export const gatewayMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'gateway/gateway.ts',
-        find: 'if (result instanceof KvorumError) reject(withoutClosed(result));',
+        find: 'if (result instanceof KvorumError) reject(closedToUnavailable(result));',
         replace: `if (result instanceof KvorumError && result.outcome === 'unknown') resolve(this.execute(command, call));
-        else if (result instanceof KvorumError) reject(withoutClosed(result));`,
+        else if (result instanceof KvorumError) reject(closedToUnavailable(result));`,
       },
     ],
     test: { file: backendTests, name: 'a forwarded write that gets no response has the outcome unknown' },
@@ -62,7 +62,7 @@ export const gatewayMutants: readonly Mutant[] = [
     id: 'GW6',
     name: 'all principals share one engine',
     edits: [
-      { file: 'gateway/engine-pool.ts', find: 'const key = keyOf(principal);', replace: "const key = '';" },
+      { file: 'gateway/engine-pool.ts', find: 'const key = principalKey(principal);', replace: "const key = '';" },
     ],
     test: { file: backendTests, name: 'a forwarded write acts as its own principal' },
   },

@@ -52,7 +52,7 @@ export const httpMutants: readonly Mutant[] = [
   mutant(
     'HT6',
     'the sweeper deletes the records of the previous hour',
-    ['request-sweeper', 'hourOf(clock.wallMs() - clockSkewMs) - 1', 'hourOf(clock.wallMs() - clockSkewMs)'],
+    ['request-sweeper', 'epochHour(clock.wallMs() - clockSkewMs) - 1', 'epochHour(clock.wallMs() - clockSkewMs)'],
     ['idempotency', 'the leader deletes the records of old hours, and keeps those that still count'],
   ),
   mutant(
@@ -66,8 +66,8 @@ export const httpMutants: readonly Mutant[] = [
     'after overrides Last-Event-ID',
     [
       'routes/watch',
-      'lastEventIdOf(request.headers) ?? parameters.after',
-      'parameters.after ?? lastEventIdOf(request.headers)',
+      'parseLastEventId(request.headers) ?? parameters.after',
+      'parameters.after ?? parseLastEventId(request.headers)',
     ],
     ['watch', 'resume from Last-Event-ID on another node, whatever the query says'],
   ),

@@ -12,7 +12,7 @@ export const intermediateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'transport/tls-policy.ts',
-        find: 'return verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf))',
+        find: 'return verifyCertificate(leaf, this.policy.rules, this.verifyChain(leaf))',
         replace: 'return verifyCertificate(leaf, this.policy.rules)',
       },
     ],
@@ -24,7 +24,7 @@ export const intermediateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'transport/tls-policy.ts',
-        find: '= verifyCertificate(leaf, this.policy.rules, this.validChainOf(leaf))',
+        find: '= verifyCertificate(leaf, this.policy.rules, this.verifyChain(leaf))',
         replace: '= verifyCertificate(leaf, this.policy.rules)',
       },
     ],

@@ -33,7 +33,7 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterClock,
-        find: 'this.currentMs = this.newestLoggedMs + this.witnessedMs;',
+        find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;',
         replace: 'this.currentMs = Math.max(this.newestLoggedMs, this.clock.nowMs());',
       },
     ],
@@ -46,7 +46,7 @@ export const leaseMutants: readonly Mutant[] = [
       name: 'a timestamp that was truncated from the log does not count',
     },
     edits: [
-      { file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.witnessedMs;', replace: '' },
+      { file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;', replace: '' },
     ],
   },
   {
@@ -56,7 +56,7 @@ export const leaseMutants: readonly Mutant[] = [
       file: 'test/server/cluster-clock.test.ts',
       name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
     },
-    edits: [{ file: clusterClock, find: '    this.witnessedMs = 0;\n', replace: '' }],
+    edits: [{ file: clusterClock, find: '    this.leaderActiveMs = 0;\n', replace: '' }],
   },
   {
     id: 'M34c',

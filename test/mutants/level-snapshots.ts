@@ -95,8 +95,8 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'a prepared removal is written under an open view',
     ofPins('stays if its removal was being prepared when the view was opened'),
     writer,
-    'this.hasGathered && !this.pins.isPinned',
-    'this.hasGathered',
+    'this.isGcBatchReady && !this.pins.isPinned',
+    'this.isGcBatchReady',
   ),
   mutant(
     'LS10',

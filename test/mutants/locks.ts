@@ -63,7 +63,7 @@ export const lockMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/recipes/elections.ts',
-        find: 'term.lose(aborted(cause))',
+        find: 'term.markLost(aborted(cause))',
         replace: 'void term.release().catch(() => cause)',
       },
     ],

@@ -85,7 +85,7 @@ export const memberCommandMutants: readonly Mutant[] = [
       name: 'a voter with an apply backlog lets the others campaign first, for a limited time',
     },
     edits: [
-      { file: 'raft/election.ts', find: 'state.yieldsUntilMs ??= ', replace: 'state.yieldsUntilMs = ' },
+      { file: 'raft/election.ts', find: 'state.deferCampaignUntilMs ??= ', replace: 'state.deferCampaignUntilMs = ' },
     ],
   },
   {
@@ -98,7 +98,7 @@ export const memberCommandMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/members/names.ts',
-        find: 'return memberNamed(members, name)?.id ?? name;',
+        find: 'return findMemberByName(members, name)?.id ?? name;',
         replace: 'return name;',
       },
     ],

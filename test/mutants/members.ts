@@ -113,7 +113,7 @@ export const memberMutants: readonly Mutant[] = [
       {
         file: clusterView,
         find: 'return this.applied?.removed.includes(nodeId) ?? false;',
-        replace: 'return this.known?.members.every((member) => member.nodeId !== nodeId) ?? false;',
+        replace: 'return this.effectiveMembers?.members.every((member) => member.nodeId !== nodeId) ?? false;',
       },
     ],
   },
@@ -206,8 +206,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterView,
-        find: 'for (const members of [this.known, this.isReportedNewer ? this.reported?.members : undefined]) {',
-        replace: 'for (const members of [this.known]) {',
+        find: 'for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reported?.members : undefined]) {',
+        replace: 'for (const members of [this.effectiveMembers]) {',
       },
     ],
   },

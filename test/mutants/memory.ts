@@ -14,8 +14,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'ring.records[at + hasValueAt] = value === undefined ? 0 : 1;',
-        replace: 'if (value !== undefined) ring.records[at + hasValueAt] = 1;',
+        find: 'ring.records[at + hasValueOffset] = value === undefined ? 0 : 1;',
+        replace: 'if (value !== undefined) ring.records[at + hasValueOffset] = 1;',
       },
     ],
   },
@@ -70,7 +70,7 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'if (hasByteString(records, key, at + keyAt)) return slot;',
+        find: 'if (hasByteString(records, key, at + keyOffset)) return slot;',
         replace: 'return slot;',
       },
     ],

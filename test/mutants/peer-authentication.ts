@@ -83,7 +83,7 @@ export const peerAuthenticationMutants: readonly Mutant[] = [
         replace:
           'const frames: HandshakeFrame[] = [proof instanceof Uint8Array ? { ...response, proof } : response];\n' +
           '    const { handshake } = inbound;\n' +
-          "    if (handshake && own.kind === 'member') frames.push(proofOf(own, 'acceptor', handshake));",
+          "    if (handshake && own.kind === 'member') frames.push(buildProof(own, 'acceptor', handshake));",
       },
     ],
   },

@@ -44,7 +44,7 @@ const rows: readonly Row[] = [
   [
     'a flush does not save the size',
     'kv/state-machine.ts',
-    'this.dataSize.save(operations, this.change.content);',
+    'this.dataSize.save(operations, this.txn.content);',
     '',
     quotaTests,
     'the quota holds from the first write after a restart',

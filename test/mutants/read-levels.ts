@@ -12,8 +12,8 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/heartbeat.ts',
-        find: 'progress.promises.promised(message.round);',
-        replace: 'progress.promises.fromMs = state.now;',
+        find: 'progress.leaseAcks.recordPromise(message.round);',
+        replace: 'progress.leaseAcks.fromMs = state.now;',
       },
     ],
   },
@@ -62,7 +62,7 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/lease-guard.ts',
-        find: 'return nowMs >= this.steadyFromMs && raft',
+        find: 'return nowMs >= this.clockSteadySinceMs && raft',
         replace: 'return raft',
       },
     ],

@@ -16,14 +16,14 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR1',
     name: 'a raise to a lower revision moves the revision',
     test: model,
-    edits: [{ file: operation, find: 'if (revision > change.revision) ', replace: '' }],
+    edits: [{ file: operation, find: 'if (revision > txn.revision) ', replace: '' }],
   },
   {
     id: 'DR2',
     name: 'a store that ends in a raise is taken for corrupt',
     test: model,
     edits: [
-      { file: 'kv/state-machine.ts', find: 'if (mayEndGap(revision)) return done(undefined);', replace: '' },
+      { file: 'kv/state-machine.ts', find: 'if (mayFollowGap(revision)) return done(undefined);', replace: '' },
     ],
   },
   {
@@ -43,7 +43,7 @@ export const recoveryMutants: readonly Mutant[] = [
     name: 'a switch-over raises only to the last mirrored revision',
     test: mirror('revisions and fencing tokens do not fall at a switch-over'),
     edits: [
-      { file: 'mirror/raise-revision.ts', find: ' + marginAfterLoss(lastKnown, Date.now())', replace: '' },
+      { file: 'mirror/raise-revision.ts', find: ' + revisionMarginAfterLoss(lastKnown, Date.now())', replace: '' },
     ],
   },
   {

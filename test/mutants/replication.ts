@@ -179,11 +179,11 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/read-rounds.ts',
-        find: '    this.joining.push(request);\n',
+        find: '    this.nextRoundReads.push(request);\n',
         replace:
           '    const open = this.batches.at(-1);\n' +
           '    if (open !== undefined) open.requests.push(request);\n' +
-          '    else this.joining.push(request);\n',
+          '    else this.nextRoundReads.push(request);\n',
       },
     ],
   },
@@ -219,8 +219,8 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/quorum.ts',
-        find: 'return values[majorityOf(voters) - 1] as number;',
-        replace: 'return values[Math.max(0, majorityOf(voters) - 2)] as number;',
+        find: 'return values[majoritySize(voters) - 1] as number;',
+        replace: 'return values[Math.max(0, majoritySize(voters) - 2)] as number;',
       },
     ],
   },

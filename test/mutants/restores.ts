@@ -5,7 +5,7 @@ import type { KillingTest, Mutant } from './mutant.js';
 const writer = 'kv/backup/writer.ts';
 const saved = (name: string): KillingTest => ({ file: 'test/kv/backup.test.ts', name });
 /** A test that restores a backup. */
-const story: KillingTest = {
+const scenario: KillingTest = {
   file: 'test/sim/restored.slow.test.ts',
   name: 'has each saved write once, and notifies every client: seed 4',
 };
@@ -23,7 +23,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'marginAfterLoss(saved.revision, wallTimeMs);',
+        find: 'revisionMarginAfterLoss(saved.revision, wallTimeMs);',
         replace: '0;',
       },
     ],
@@ -59,7 +59,7 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [
       {
         file: writer,
-        find: 'this.compactedRevision = saved.compactedRevision + this.raisedBy;',
+        find: 'this.compactedRevision = saved.compactedRevision + this.revisionOffset;',
         replace: 'this.compactedRevision = saved.compactedRevision;',
       },
     ],
@@ -81,7 +81,7 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'BR6',
     name: "clients are not notified of the restored cluster's origin",
-    test: story,
+    test: scenario,
     edits: [
       {
         file: 'client/engine/connections.ts',

@@ -20,7 +20,7 @@ export const scrubMutants: readonly Mutant[] = [
     'the Bloom filter of a table is not verified',
     [
       'storage/leveldb/tables.ts',
-      'metaindex, { ...options, problemOfRecord: undefined })',
+      'metaindex, { ...options, findRecordProblem: undefined })',
       'metaindex, undefined)',
     ],
     [blocks, 'a flipped bit is found anywhere in a table but in the padding of its footer'],
@@ -44,7 +44,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC4',
     'a scrub trusts every record whose block has the right checksum',
-    ['server/scrub/verify.ts', '{ problemOfRecord, pace }', '{ pace }'],
+    ['server/scrub/verify.ts', '{ findRecordProblem, pace }', '{ pace }'],
     [scrub, 'a corrupt record is found after a compaction gave its block a fresh checksum'],
   ),
   mutant(

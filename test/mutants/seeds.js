@@ -3,13 +3,13 @@
 //
 //   node seeds.js <dist directory> <first seed> <number of seeds>
 
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as round } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 
-const [folder, first, count] = process.argv.slice(2);
+const [directory, first, count] = process.argv.slice(2);
 process.on('disconnect', () => process.exit());
 
-const load = (path) => import(pathToFileURL(`${folder}/${path}`).href);
+const load = (path) => import(pathToFileURL(`${directory}/${path}`).href);
 const [{ planOf }, { runSimulation }] = await Promise.all([
   load('sim/plan/generate.js'),
   load('sim/run/simulator.js'),
@@ -19,7 +19,7 @@ for (let seed = Number(first); seed < Number(first) + Number(count); seed++) {
   const violation = runOne(seed);
   process.send({ seed, violation });
   // Yield to the event loop, above all to notice that the parent has exited.
-  await turn();
+  await round();
   if (violation !== undefined) break;
 }
 process.disconnect();

@@ -56,7 +56,7 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: sessions,
-        find: "operations.push({ type: 'put', key, value });\n      this.noteStored(session, key, value);",
+        find: "operations.push({ type: 'put', key, value });\n      this.markStored(session, key, value);",
         replace: 'void [key, value];',
       },
     ],
@@ -132,8 +132,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/operations/keys/put.ts',
-        find: "if (!holds(condition, existingOf(previous))) return change.result('CONFLICT', 0);",
-        replace: 'void [condition, holds, existingOf];',
+        find: "if (!conditionHolds(condition, liveHead(previous))) return txn.result('CONFLICT', 0);",
+        replace: 'void [condition, conditionHolds, liveHead];',
       },
     ],
   },
@@ -143,8 +143,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/apply.ts',
-        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (apply.handedOutIndex',
-        replace: '  const endIndex = log.durableIndex;\n  if (apply.handedOutIndex',
+        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (apply.applyingIndex',
+        replace: '  const endIndex = log.durableIndex;\n  if (apply.applyingIndex',
       },
     ],
   },

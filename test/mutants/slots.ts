@@ -54,7 +54,7 @@ export const slotMutants: readonly Mutant[] = [
   {
     id: 'SL6',
     name: 'a client keeps the slot for its next session',
-    test: ofEngine('are not kept for the next session, and learned from any of its answers'),
+    test: ofEngine('are not kept for the next session, and learned from any of its responses'),
     edits: [
       {
         file: 'client/engine/sessions.ts',
@@ -97,7 +97,7 @@ export const slotMutants: readonly Mutant[] = [
       file: 'test/server/requests.test.ts',
       name: 'the session slot is returned with an applied write, to clients that support it and lack it',
     },
-    edits: [{ file: 'server/api/requests.ts', find: ' || !caller.knowsSlots', replace: '' }],
+    edits: [{ file: 'server/api/requests.ts', find: ' || !caller.supportsSlots', replace: '' }],
   },
   {
     id: 'SL10',

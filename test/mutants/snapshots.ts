@@ -42,9 +42,9 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: install,
-        find: '      formation: bootstrap,\n      current,\n',
+        find: '      bootstrap,\n      current,\n',
         replace:
-          '      formation: bootstrap,\n      current,\n' +
+          '      bootstrap,\n      current,\n' +
           '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
       },
     ],
@@ -168,7 +168,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: receiver,
-        find: 'queue.slice(incoming.acknowledged - written, aheadChunks)',
+        find: 'queue.slice(incoming.acknowledged - written, batchChunksMax)',
         replace: 'queue.slice(incoming.acknowledged - written)',
       },
     ],
@@ -214,12 +214,12 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/records/checksum.ts',
-        find: 'return end >= 0 && signedWordAt(record, end) === checksumOf(record, end);',
+        find: 'return end >= 0 && int32At(record, end) === computeChecksum(record, end);',
         replace: 'return end >= 0;',
       },
       {
         file: 'kv/records/version-record.ts',
-        find: 'signedWordAt(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)',
+        find: 'int32At(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)',
         replace: 'false',
       },
     ],
@@ -302,7 +302,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: rebuild,
-        find: 'const currentTerm = Math.max(floor, base?.term ?? bootstrapTerm);',
+        find: 'const currentTerm = Math.max(termFloor, base?.term ?? bootstrapTerm);',
         replace: 'const currentTerm = base?.term ?? bootstrapTerm;',
       },
     ],
@@ -368,12 +368,12 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/peers/incarnations.ts',
-        find: "    if (challengedAt < processes.provedAt) return 'late';\n",
+        find: "    if (challengedAt < processes.authenticatedAt) return 'late';\n",
         replace: '',
       },
       {
         file: 'server/peers/peers.ts',
-        find: '        this.closeOthers(nodeId, incarnation);\n',
+        find: '        this.closeOtherIncarnations(nodeId, incarnation);\n',
         replace: '',
       },
       {

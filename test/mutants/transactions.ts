@@ -14,7 +14,7 @@ export const transactionMutants: readonly Mutant[] = [
       {
         file: rule,
         find: '      const { key, value, leaseId = 0 } = write;\n',
-        replace: '      const { key, value, leaseId = 0 } = write;\n      change.begin(context);\n',
+        replace: '      const { key, value, leaseId = 0 } = write;\n      txn.begin(context);\n',
       },
     ],
   },

@@ -38,8 +38,8 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: hub,
-        find: 'const revision = isLive ? this.liveThrough : deliveredThrough(watcher.progress);',
-        replace: 'const revision = this.liveThrough;',
+        find: 'const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.progress);',
+        replace: 'const revision = this.syncedRevision;',
       },
     ],
   },
@@ -48,16 +48,16 @@ export const watchMutants: readonly Mutant[] = [
     name: 'the position of all watchers advances only after delivery',
     test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
-      { file: hub, find: 'this.liveThrough = found?.through ?? stateMachine.revision;', replace: '' },
+      { file: hub, find: 'this.syncedRevision = found?.through ?? stateMachine.revision;', replace: '' },
       {
         file: hub,
         find: 'this.unsyncAll(before);',
-        replace: 'this.unsyncAll(before); this.liveThrough = stateMachine.revision;',
+        replace: 'this.unsyncAll(before); this.syncedRevision = stateMachine.revision;',
       },
       {
         file: hub,
         find: 'this.deliverToSynced(found, before);',
-        replace: 'this.deliverToSynced(found, before); this.liveThrough = found.through;',
+        replace: 'this.deliverToSynced(found, before); this.syncedRevision = found.through;',
       },
     ],
   },
@@ -115,8 +115,8 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: fromHistory,
-        find: 'if (revision === liveThrough && sub === subMax) {',
-        replace: 'if (revision >= liveThrough - 1 && sub === subMax) {',
+        find: 'if (revision === syncedRevision && sub === subMax) {',
+        replace: 'if (revision >= syncedRevision - 1 && sub === subMax) {',
       },
     ],
   },
@@ -125,11 +125,11 @@ export const watchMutants: readonly Mutant[] = [
     name: 'a watch from a future revision receives earlier revisions',
     test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
-      { file: fromHistory, find: 'if (revision > liveThrough) {', replace: 'if (revision < 0) {' },
+      { file: fromHistory, find: 'if (revision > syncedRevision) {', replace: 'if (revision < 0) {' },
       {
         file: fromHistory,
-        find: 'if (revision === liveThrough && sub === subMax) {',
-        replace: 'if (revision >= liveThrough && sub === subMax) {',
+        find: 'if (revision === syncedRevision && sub === subMax) {',
+        replace: 'if (revision >= syncedRevision && sub === subMax) {',
       },
     ],
   },

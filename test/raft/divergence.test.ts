@@ -19,8 +19,8 @@ function rollBack(preset: PresetLogs): VirtualCluster {
 
 function divergencesIn(cluster: VirtualCluster): unknown[] {
   const found: unknown[] = [];
-  cluster.onStep = ({ nodeId }, _, { contradiction }) => {
-    if (contradiction !== undefined) found.push([nodeId, contradiction]);
+  cluster.onStep = ({ nodeId }, _, { divergence }) => {
+    if (divergence !== undefined) found.push([nodeId, divergence]);
   };
   return found;
 }
@@ -31,7 +31,7 @@ describe('a member with entries that a later majority never had', () => {
   it('detects a different term at its commit index, and acknowledges nothing', () => {
     const cluster = rollBack({ n1: { terms: [1, 1, 2, 2], currentTerm: 2, commitIndex: 4 } });
     const output = cluster.step('n1', append([2, 1], [3, 3, 3]));
-    expect(output.contradiction).toEqual({
+    expect(output.divergence).toEqual({
       term: 5,
       leaderId: 'n2',
       memberId: 'n1',
@@ -47,7 +47,7 @@ describe('a member with entries that a later majority never had', () => {
   it('detects it below its commit index, at the end or the start of the message', () => {
     for (const message of [append([2, 1], [3]), append([3, 3], []), append([4, 3], [3, 3])]) {
       const cluster = rollBack({ n1: { terms: [1, 1, 2, 2], currentTerm: 2, commitIndex: 4 } });
-      expect(cluster.step('n1', message).contradiction).toMatchObject({ memberTerm: 2, leaderTerm: 3 });
+      expect(cluster.step('n1', message).divergence).toMatchObject({ memberTerm: 2, leaderTerm: 3 });
     }
   });
 
@@ -91,7 +91,7 @@ describe('a member with entries that a later majority never had', () => {
     cluster.step('n1', { kind: 'readIndex', requestId: 7 });
     const response = { ...envelope, kind: 'readIndexResult', requestId: 7, readIndex: 4 } as const;
     const output = cluster.step('n1', { kind: 'message', message: response });
-    expect(output.contradiction).toMatchObject({ index: 4, memberTerm: 2, leaderTerm: 3 });
+    expect(output.divergence).toMatchObject({ index: 4, memberTerm: 2, leaderTerm: 3 });
     expect(output.reads).toEqual([]);
   });
 });
@@ -138,7 +138,7 @@ describe('no divergence is reported', () => {
       { ...notice, from: 'n3', leaderTerm: 1 },
       { ...notice, term: 4, leaderTerm: 1 },
     ]) {
-      expect(cluster.step('n1', { kind: 'message', message }).contradiction).toBeUndefined();
+      expect(cluster.step('n1', { kind: 'message', message }).divergence).toBeUndefined();
     }
   });
 

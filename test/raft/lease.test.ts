@@ -188,12 +188,12 @@ describe('a member that has heard from a leader', () => {
 test('a promise in response to a resent heartbeat counts from the first copy', () => {
   const times = new LeaseAcks();
   times.sent(1, 100);
-  times.promised(1);
+  times.recordPromise(1);
   times.sent(1, 150);
-  times.promised(1);
+  times.recordPromise(1);
   expect(times.fromMs).toBe(100);
   times.sent(2, 200);
   times.sent(3, 250);
-  times.promised(3);
+  times.recordPromise(3);
   expect(times.fromMs).toBe(200);
 });

@@ -52,7 +52,7 @@ describe('limits', () => {
     const cluster = led({ uncommittedBytesMax: 100 });
     cluster.passes = () => false;
     expect(cluster.propose('n1', 'x'.repeat(500)).proposal?.accepted).toBe(true);
-    expect(cluster.propose('n1', 'x').proposal).toEqual({ accepted: false, reason: 'tooMuch' });
+    expect(cluster.propose('n1', 'x').proposal).toEqual({ accepted: false, reason: 'uncommittedLimit' });
     expect(cluster.raft('n1').lastIndex).toBe(2);
     cluster.passes = () => true;
     cluster.pass(100);
@@ -68,7 +68,7 @@ describe('limits', () => {
     expect(toApply.length).toBe(2);
     cluster.apply('n1', 1);
     expect(toApply.length).toBe(2);
-    expect(cluster.raft('n1').handedOutIndex - cluster.raft('n1').appliedIndex).toBe(2);
+    expect(cluster.raft('n1').applyingIndex - cluster.raft('n1').appliedIndex).toBe(2);
     cluster.stabilize();
     expect(cluster.member('n1').applied.length).toBe(11);
   });
@@ -166,7 +166,7 @@ describe('entries read from disk', () => {
     const cluster = lagging();
     cluster.step('n1', { kind: 'message', message: { kind: 'timeoutNow', from: 'n2', to: 'n1', term: 2 } });
     expect(cluster.raft('n1').role).toBe('follower');
-    cluster.answerRead('n1');
+    cluster.completeRead('n1');
     cluster.pass(2_000);
     expect(cluster.running.map((raft) => raft.commitIndex)).toEqual([22, 22, 22]);
   });

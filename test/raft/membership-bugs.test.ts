@@ -37,9 +37,9 @@ function expectAgreement(cluster: VirtualCluster, voters: readonly NodeId[]): vo
 
 // Two leaders each change a four-voter configuration by one, and the majorities of the results are disjoint.
 describe.each([
-  { story: 'one comes, one goes', first: five, second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
-  { story: 'two come', first: five, second: [...four, 'n6'], withSecond: ['n2', 'n3', 'n6'] },
-  { story: 'two go', first: ['n1', 'n3', 'n4'], second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
+  { scenario: 'one comes, one goes', first: five, second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
+  { scenario: 'two come', first: five, second: [...four, 'n6'], withSecond: ['n2', 'n3', 'n6'] },
+  { scenario: 'two go', first: ['n1', 'n3', 'n4'], second: ['n2', 'n3', 'n4'], withSecond: ['n2', 'n3'] },
 ])('raft-dev, July 2015: $story', ({ first, second, withSecond }) => {
   it.each([
     { how: 'in one step, as published', to: (voters: NodeId[]) => ({ voters, learners: [] }) },
@@ -67,7 +67,7 @@ describe.each([
     cluster.pass(5_000);
     cluster.passes = () => true;
     cluster.pass(5_000);
-    expect([proposal, committed]).toEqual([{ accepted: false, reason: 'changing' }, commitIndex]);
+    expect([proposal, committed]).toEqual([{ accepted: false, reason: 'changeInProgress' }, commitIndex]);
     const voters = cluster.leader?.configuration.voters ?? [];
     expect([four, first]).toContainEqual(voters);
     expectAgreement(cluster, voters);
@@ -168,12 +168,12 @@ describe('a removed member', () => {
     cluster.change('n1', joint(three, ['n1', 'n2']));
     // Long enough for the leader to stop notifying it.
     cluster.pass(11_000);
-    let asked = 0;
+    let requested = 0;
     cluster.onStep = (_, input) => {
-      if (input.kind === 'message' && input.message.from === 'n3') asked++;
+      if (input.kind === 'message' && input.message.from === 'n3') requested++;
     };
     expectAgreement(cluster, ['n1', 'n2']);
-    expect(asked).toBeGreaterThan(10);
+    expect(requested).toBeGreaterThan(10);
     expect(cluster.raft('n1')).toMatchObject({ role: 'leader', currentTerm });
   });
 

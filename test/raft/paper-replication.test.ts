@@ -98,8 +98,8 @@ describe('AppendEntries at the follower', () => {
   it('stops rather than remove a committed entry that conflicts with the leader', () => {
     const cluster = follower([1, 1, 2], 3);
     cluster.mayContradict = true;
-    const { contradiction } = cluster.step('n1', append([1, 1], [1, 3, 5]));
-    expect(contradiction).toMatchObject({ index: 3, memberTerm: 2, leaderTerm: 3 });
+    const { divergence } = cluster.step('n1', append([1, 1], [1, 3, 5]));
+    expect(divergence).toMatchObject({ index: 3, memberTerm: 2, leaderTerm: 3 });
     expect(termsOf(cluster, 'n1')).toEqual([1, 1, 2]);
   });
 
@@ -133,9 +133,9 @@ describe('replication by the leader', () => {
     for (const nodeId of ['n2', 'n3']) while (cluster.persist(nodeId));
     cluster.stabilize();
     expect(raft.commitIndex, 'two followers are a majority').toBe(3);
-    expect(raft.handedOutIndex, 'but what is not on its own disk is not applied').toBe(2);
+    expect(raft.applyingIndex, 'but what is not on its own disk is not applied').toBe(2);
     while (cluster.persist('n1'));
-    expect(raft.handedOutIndex).toBe(3);
+    expect(raft.applyingIndex).toBe(3);
   });
 
   it('§5.3: an entry is sent to all followers at once, and resent until it is acknowledged', () => {
@@ -194,7 +194,7 @@ describe('replication by the leader', () => {
     const wrong = { kind: 'message', message: { ...acknowledgement, hintIndex: 0, hintTerm: 0 } } as const;
     cluster.mayContradict = true;
     const output = cluster.step('n1', wrong);
-    expect(output.contradiction).toEqual({
+    expect(output.divergence).toEqual({
       term: 1,
       leaderId: 'n1',
       memberId: 'n2',
@@ -219,8 +219,8 @@ describe('replication by the leader', () => {
     for (const term of [1, 2]) {
       const before = cluster.raft('n1').currentTerm;
       const heartbeat = { kind: 'heartbeat', from: 'n2', to: 'n1', term, leaderCommit: 9, round: 1 } as const;
-      const hear = (): unknown => cluster.step('n1', { kind: 'message', message: heartbeat });
-      expect(hear).toThrow(/entry 9 was acknowledged, but the local log ends at/);
+      const receive = (): unknown => cluster.step('n1', { kind: 'message', message: heartbeat });
+      expect(receive).toThrow(/entry 9 was acknowledged, but the local log ends at/);
       expect(cluster.raft('n1').currentTerm).toBe(before);
     }
   });

@@ -132,7 +132,7 @@ describe('truncation of the prefix', () => {
       cluster.persist('n3');
     }
     cluster.truncate('n1', 3);
-    cluster.answerRead('n1');
+    cluster.completeRead('n1');
     cluster.pass(100);
     expect(progressOf(cluster, 'n3').mode).toBe('snapshot');
     expect(cluster.raft('n1').cacheBytes).toBe(0);
@@ -182,22 +182,22 @@ describe("AppendEntries that starts before the base of the follower's log", () =
   it('stops if the leader has a different entry at the base', () => {
     const cluster = follower([1, 1, 2, 3, 3], 3);
     cluster.mayContradict = true;
-    const { contradiction } = cluster.step('n1', append([2, 1], [4, 5]));
-    expect(contradiction).toMatchObject({ index: 3, memberTerm: 2, leaderTerm: 4 });
+    const { divergence } = cluster.step('n1', append([2, 1], [4, 5]));
+    expect(divergence).toMatchObject({ index: 3, memberTerm: 2, leaderTerm: 4 });
   });
 });
 
 describe('a follower that needs truncated entries', () => {
   it('§5.3: is listed for a snapshot once, after its own rejection, and then gets only heartbeats', () => {
     const cluster = withLaggard();
-    let asked = 0;
-    cluster.onStep = (_member, _input, output) => (asked += output.sendSnapshots.length);
+    let requested = 0;
+    cluster.onStep = (_member, _input, output) => (requested += output.sendSnapshots.length);
     cluster.pass(200);
     expect(cluster.sendings.map(({ to }) => to)).toEqual(['n3']);
     expect(progressOf(cluster, 'n3')).toMatchObject({ mode: 'snapshot', matchIndex: 2, nextIndex: 3 });
     cluster.propose('n1', 'f');
     expect(kindsToN3(cluster, 200)).toEqual(new Set(['heartbeat']));
-    expect(asked).toBe(1);
+    expect(requested).toBe(1);
     expect(cluster.raft('n3').commitIndex, 'told through what it has acknowledged').toBe(2);
   });
 
@@ -490,14 +490,14 @@ describe('a member that has lost its log', () => {
     cluster.step('n3', { kind: 'message', message: preVote });
     expect(lastSent(cluster, 'n3')).toMatchObject([{ voteGranted: false, term: 1 }]);
     for (const leadershipTransfer of [false, true]) {
-      const ask = { kind: 'requestVote', from: 'n2', to: 'n3', term: 9, ...log, leadershipTransfer } as const;
-      cluster.step('n3', { kind: 'message', message: ask });
+      const request = { kind: 'requestVote', from: 'n2', to: 'n3', term: 9, ...log, leadershipTransfer } as const;
+      cluster.step('n3', { kind: 'message', message: request });
       expect(lastSent(cluster, 'n3').at(-1)).toMatchObject({ voteGranted: false, term: 9 });
       expect(cluster.raft('n3').votedFor).toBeUndefined();
     }
     cluster.step('n3', { kind: 'caughtUp' });
-    const ask = { kind: 'requestVote', from: 'n2', to: 'n3', term: 9, ...log } as const;
-    cluster.step('n3', { kind: 'message', message: { ...ask, leadershipTransfer: false } });
+    const request = { kind: 'requestVote', from: 'n2', to: 'n3', term: 9, ...log } as const;
+    cluster.step('n3', { kind: 'message', message: { ...request, leadershipTransfer: false } });
     expect(lastSent(cluster, 'n3')).toMatchObject([{ voteGranted: true, term: 9 }]);
   });
 
@@ -506,8 +506,8 @@ describe('a member that has lost its log', () => {
     cluster.step('n3', { kind: 'caughtUp' });
     cluster.now += 10_000;
     const log = { lastLogIndex: 9, lastLogTerm: 1, leadershipTransfer: true };
-    const ask = { kind: 'requestVote', from: 'n2', to: 'n3', term: 1, ...log } as const;
-    cluster.step('n3', { kind: 'message', message: ask });
+    const request = { kind: 'requestVote', from: 'n2', to: 'n3', term: 1, ...log } as const;
+    cluster.step('n3', { kind: 'message', message: request });
     expect(lastSent(cluster, 'n3')).toMatchObject([{ voteGranted: false }]);
   });
 

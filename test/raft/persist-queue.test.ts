@@ -30,7 +30,7 @@ describe('the disk', () => {
   test('counts a disk as slow only after two slow writes in a row', () => {
     const syncs = new SlowestSync();
     const sustained = [3_000, 10, 2_400, 2_500, 10].map((tookMs) => {
-      syncs.note(0, tookMs);
+      syncs.record(0, tookMs);
       return syncs.sustainedMs;
     });
     expect(sustained).toEqual([0, 10, 10, 2_400, 10]);

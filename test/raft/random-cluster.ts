@@ -14,7 +14,7 @@ export interface Coverage extends SnapshotCoverage {
   elections: number;
   truncations: number;
   commits: number;
-  readsAnswered: number;
+  readsCompleted: number;
   readsFromDisk: number;
   transfers: number;
   crashes: number;
@@ -30,7 +30,7 @@ export function emptyCoverage(): Coverage {
     elections: 0,
     truncations: 0,
     commits: 0,
-    readsAnswered: 0,
+    readsCompleted: 0,
     readsFromDisk: 0,
     transfers: 0,
     crashes: 0,
@@ -105,7 +105,7 @@ class RandomRun {
     this.cluster.onStep = (member, input, output) => {
       if (output.truncateSuffix !== undefined) coverage.truncations++;
       coverage.commits += output.committed.length;
-      coverage.readsAnswered += output.reads.length;
+      coverage.readsCompleted += output.reads.length;
       if (output.reads[0]?.isByLease === true) coverage.readsByLease++;
       if (input.kind === 'entriesRead') coverage.readsFromDisk++;
       const isNoop = output.entries[0]?.kind === 'noop';
@@ -150,7 +150,7 @@ class RandomRun {
     } else if (!isUp) {
       if (prng.chance(0.05)) this.restart(nodeId);
     } else if (rng < 76) cluster.apply(nodeId, prng.integer(1, 5));
-    else if (rng < 79) cluster.answerRead(nodeId);
+    else if (rng < 79) cluster.completeRead(nodeId);
     else if (rng < 84) this.propose();
     else if (rng < 88) this.read(nodeId);
     else if (rng < 98) this.pass(prng.integer(0, this.tempoMs));

@@ -62,7 +62,7 @@ class ChangingRun {
       if (prng.chance(0.1)) cluster.restart(nodeId);
     } else if (rng < 76) while (cluster.persist(nodeId));
     else if (rng < 82) cluster.apply(nodeId);
-    else if (rng < 85) cluster.answerRead(nodeId);
+    else if (rng < 85) cluster.completeRead(nodeId);
     else if (rng < 90) this.pass(prng.integer(0, 60));
     else if (rng < 96) cluster.propose(cluster.leader?.nodeId ?? nodeId, `${++this.payloads}`);
     else if (rng < 99) this.change();

@@ -10,7 +10,7 @@ import type { VirtualCluster, VirtualSnapshot } from './virtual-cluster.js';
 /** Situations, counted; see `Coverage`. */
 export interface SnapshotCoverage {
   prefixTruncations: number;
-  snapshotsAsked: number;
+  snapshotsRequested: number;
   snapshotsInstalled: number;
   /** Arrived at a member that did not need it any more. */
   snapshotsKept: number;
@@ -26,7 +26,7 @@ export interface SnapshotCoverage {
 export function emptySnapshotCoverage(): SnapshotCoverage {
   return {
     prefixTruncations: 0,
-    snapshotsAsked: 0,
+    snapshotsRequested: 0,
     snapshotsInstalled: 0,
     snapshotsKept: 0,
     snapshotsLost: 0,
@@ -118,7 +118,7 @@ export class SnapshotFaults {
     const sending = cluster.sendings[position];
     if (sending === undefined) return;
     if (sending.view === undefined || prng.chance(0.2)) {
-      if (sending.view === undefined) coverage.snapshotsAsked++;
+      if (sending.view === undefined) coverage.snapshotsRequested++;
       sending.view = cluster.view(sending.from.nodeId);
       return;
     }

@@ -129,11 +129,11 @@ export class SafetyChecker {
     }
   }
 
-  noteReadAsked(nodeId: NodeId, requestId: number): void {
+  noteReadRequested(nodeId: NodeId, requestId: number): void {
     this.readFloors.set(`${nodeId} ${requestId}`, this.committedIndex);
   }
 
-  noteReadAnswered(nodeId: NodeId, requestId: number, readIndex: LogIndex): void {
+  noteReadCompleted(nodeId: NodeId, requestId: number, readIndex: LogIndex): void {
     const floor = this.readFloors.get(`${nodeId} ${requestId}`);
     if (floor === undefined)
       this.fail(`${nodeId} answered read ${requestId}, which was not asked or was answered`);

@@ -39,7 +39,7 @@ export function runScenario(text: string): string {
 class ScenarioRunner {
   private readonly presets: Record<NodeId, PresetLogs[NodeId]> = {};
   private readonly cuts = new Set<string>();
-  private readonly standings = new Map<NodeId, string>();
+  private readonly lastStates = new Map<NodeId, string>();
   private current: VirtualCluster | undefined;
   private isQuiet = false;
   private lines: string[] = [];
@@ -92,7 +92,7 @@ class ScenarioRunner {
       drop: () => this.onMessages(words, (position) => this.cluster.network.splice(position, 1)),
       persist: () => this.persist(first, second === 'all' ? Infinity : Number(second || 1)),
       apply: () => this.cluster.apply(first),
-      fetch: () => this.cluster.answerRead(first),
+      fetch: () => this.cluster.completeRead(first),
       truncate: () => this.cluster.truncate(first, Number(second)),
       snapshots: () => (this.cluster.slowSendings = first === 'slow'),
       snapshot: () => this.snapshot(first, second === 'lost'),
@@ -192,8 +192,8 @@ class ScenarioRunner {
     if (raft === undefined) return;
     const state = `${raft.role} in term ${raft.currentTerm}`;
     const lines = outputLines(output);
-    if (state !== this.standings.get(nodeId)) lines.unshift(`is ${state}`);
-    this.standings.set(nodeId, state);
+    if (state !== this.lastStates.get(nodeId)) lines.unshift(`is ${state}`);
+    this.lastStates.set(nodeId, state);
     if (this.isQuiet || (input.kind === 'applied' && lines.length === 0)) return;
     this.lines.push(`${nodeId} ${inputText(input)}`, ...lines.map((line) => `  ${line}`));
   }

@@ -62,7 +62,7 @@ export function inputText(input: VirtualInput): string {
       return `is asked to append ${input.proposals.length}`;
     case 'persisted':
       return `unit ${input.sequence} is durable`;
-    case 'unitHeldUp':
+    case 'walWriteDelayed':
       return 'its oldest unit had to wait for the log itself';
     case 'applied':
       return `applied through ${input.index}`;

@@ -3,7 +3,7 @@
 
 import type { RaftConfig } from '../../src/raft/config.js';
 import { defaultRaftConfig } from '../../src/raft/config.js';
-import { checkInvariants, snapshotOf } from '../../src/raft/invariants.js';
+import { checkInvariants, captureState } from '../../src/raft/invariants.js';
 import type { EntryReader, Input, Output, ReadEntriesRequest } from '../../src/raft/io.js';
 import type { Message } from '../../src/raft/messages.js';
 import { Raft } from '../../src/raft/raft.js';
@@ -151,12 +151,12 @@ export class VirtualCluster {
   step(nodeId: NodeId, input: VirtualInput): Output {
     const member = this.member(nodeId);
     const raft = this.raft(nodeId);
-    const before = snapshotOf(raft);
-    if (input.kind === 'readIndex') this.checker.noteReadAsked(nodeId, input.requestId);
+    const before = captureState(raft);
+    if (input.kind === 'readIndex') this.checker.noteReadRequested(nodeId, input.requestId);
     const output = raft.step({ ...input, now: this.now } as Input);
-    checkInvariants(before, snapshotOf(raft));
-    if (output.contradiction !== undefined && !this.mayContradict) {
-      throw new Error(`a contradiction that is none: ${JSON.stringify(output.contradiction)}`);
+    checkInvariants(before, captureState(raft));
+    if (output.divergence !== undefined && !this.mayContradict) {
+      throw new Error(`a contradiction that is none: ${JSON.stringify(output.divergence)}`);
     }
     this.onStep(member, input, output);
     this.execute(member, output, before.commitIndex);
@@ -187,7 +187,7 @@ export class VirtualCluster {
   }
 
   /** Completes the oldest `readEntries`. */
-  answerRead(nodeId: NodeId): boolean {
+  completeRead(nodeId: NodeId): boolean {
     const member = this.member(nodeId);
     const request = member.toRead.shift();
     if (request === undefined) return false;
@@ -211,7 +211,7 @@ export class VirtualCluster {
       if (this.deliver() !== undefined) continue;
       const isBusy = [...this.members.values()].some(({ nodeId, raft }) => {
         if (raft === undefined) return false;
-        return (!this.slowDisks && this.persist(nodeId)) || this.answerRead(nodeId) || this.apply(nodeId);
+        return (!this.slowDisks && this.persist(nodeId)) || this.completeRead(nodeId) || this.apply(nodeId);
       });
       if (isBusy || (!this.slowSendings && this.finishSending(0) !== undefined)) continue;
       return;
@@ -418,7 +418,7 @@ export class VirtualCluster {
       return recovering === undefined ? disk : undefined;
     });
     for (const { requestId, readIndex } of output.reads) {
-      checker.noteReadAnswered(member.nodeId, requestId, readIndex);
+      checker.noteReadCompleted(member.nodeId, requestId, readIndex);
       member.reads.set(requestId, readIndex);
     }
     for (const requestId of output.readsFailed) {

@@ -13,7 +13,7 @@ import type {
   TermRun,
 } from '../../src/raft/types.js';
 
-interface Unit {
+interface WalUnit {
   readonly persist: Persist;
   readonly hardState: HardState | undefined;
   readonly truncateSuffix: LogIndex | undefined;
@@ -33,13 +33,13 @@ export class VirtualDisk {
   baseTerm: Term = 0;
   /** Entry i is at i-1-baseIndex. */
   entries: LogEntry[] = [];
-  private writes: Unit[] = [];
+  private writes: WalUnit[] = [];
 
   get lastIndex(): LogIndex {
     return this.baseIndex + this.entries.length;
   }
 
-  get unitsUnderWay(): number {
+  get writesInFlight(): number {
     return this.writes.length;
   }
 

@@ -8,7 +8,7 @@ import { listenWhenResolvable } from '../../src/server/listen-address.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import {
   encodeMembers,
-  membersOf,
+  initialMembers,
   type ClusterMember,
   type ClusterMembers,
 } from '../../src/wire/commands/members.js';
@@ -62,7 +62,7 @@ describe('member addresses', () => {
   });
 
   test('a joining node dials the replacement, not the member it replaced', () => {
-    const formation = {
+    const bootstrap = {
       clusterId: 'c',
       formatLevel: 1,
       members: ['n1', 'n2'].map((id) => ({
@@ -71,9 +71,9 @@ describe('member addresses', () => {
         address: `${id}:1`,
       })),
     };
-    const began = membersOf(formation);
+    const began = initialMembers(bootstrap);
     const view = new ClusterView('n4', [{ nodeId: 'n4', address: 'n4:1' }]);
-    view.follow(view.firstConfiguration(formation, undefined), 0);
+    view.setConfiguration(view.firstConfiguration(bootstrap, undefined), 0);
     expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
     const members = began.members.map((member) =>
       member.nodeId === 'n2'
@@ -89,8 +89,8 @@ describe('membership', () => {
   const founders = ['n1', 'n2'].map((nodeId) => {
     return { nodeId, instanceId: '0'.repeat(32), address: `${nodeId}:1` };
   });
-  const formation = { clusterId: 'c', members: founders, formatLevel: 1 };
-  const first = membersOf(formation);
+  const bootstrap = { clusterId: 'c', members: founders, formatLevel: 1 };
+  const first = initialMembers(bootstrap);
   const joined = { ...first.members[0], nodeId: 'n3', address: 'n3:1', isMoved: true } as ClusterMember;
 
   /** The view of n1, whose cluster file has n2 at n2:2. */
@@ -99,12 +99,12 @@ describe('membership', () => {
       { nodeId: 'n1', address: 'n1:1' },
       { nodeId: 'n2', address: 'n2:2' },
     ]);
-    view.follow(view.firstConfiguration(formation, undefined), 0);
+    view.setConfiguration(view.firstConfiguration(bootstrap, undefined), 0);
     return view;
   }
 
   const follow = (view: ClusterView, members: ClusterMembers, index: number): void =>
-    view.follow(view.readConfiguration(encodeMembers(members)), index);
+    view.setConfiguration(view.readConfiguration(encodeMembers(members)), index);
 
   test('comes from the log, with addresses from the file until an entry sets them', () => {
     const view = formed();
@@ -149,8 +149,8 @@ describe('membership', () => {
 
   test('an uncommitted membership hides no member once its sender has retracted it', () => {
     const view = formed();
-    const heir = { ...joined, address: 'n2:2', role: 'newcomer' as const, replaces: 'n2' };
-    view.recordClaim('n4', claimOf({ ...first, members: [...first.members, heir] }, 100, false));
+    const replacement = { ...joined, address: 'n2:2', role: 'newcomer' as const, replaces: 'n2' };
+    view.recordClaim('n4', claimOf({ ...first, members: [...first.members, replacement] }, 100, false));
     expect(view.others).toEqual([{ nodeId: 'n3', address: 'n2:2' }]);
     // Another leader overwrote its entry, and it has repeated the handshake.
     expect(view.recordClaim('n4', claimOf(first, 8, false))).toBe(true);

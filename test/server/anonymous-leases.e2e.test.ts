@@ -61,26 +61,26 @@ test('anonymous leases are revoked with their keys, and those of users stay', as
 });
 
 interface Bench {
-  readonly told: NodeEvent[];
+  readonly reported: NodeEvent[];
   /** The kinds of the requests sent to the leader. */
-  readonly asked: string[];
+  readonly requested: string[];
   readonly table: LeaseTable;
-  readonly look: () => void;
+  readonly poll: () => void;
   readonly leases: AnonymousLeases;
 }
 
 /** A leader with three leases, two of them anonymous. */
-function bench(directory: string, areLetIn: boolean, facts: { level?: number; role?: string } = {}): Bench {
+function bench(directory: string, allowsAnonymous: boolean, facts: { level?: number; role?: string } = {}): Bench {
   const { level = commandLevels.principal, role = 'leader' } = facts;
   const table = new LeaseTable();
   for (const id of [1, 2, 3]) table.grant(id, 1_000, 0, id === 2 ? 'kvorum://shop/user/orders' : undefined);
-  const asked: string[] = [];
+  const requested: string[] = [];
   const reported: NodeEvent[] = [];
-  let look = (): void => undefined;
+  let poll = (): void => undefined;
   const stateMachine = { formatLevel: level, appliedTerm: 3, clusterTimeMs: 5 };
   const leases = new AnonymousLeases({
     entropy: systemEntropy,
-    timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
+    timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
     report: (event: NodeEvent) => void reported.push(event),
     disk: new NodeDisk(directory),
     node: {
@@ -89,46 +89,46 @@ function bench(directory: string, areLetIn: boolean, facts: { level?: number; ro
       local: {
         request: (_caller: unknown, { command }: { command: Uint8Array }) => {
           const { operation } = decodeClientCommand(command);
-          asked.push(operation.kind);
+          requested.push(operation.kind);
           if (operation.kind === 'revokeLease') table.remove(operation.leaseId);
         },
       },
     },
-    areLetIn,
+    allowsAnonymous,
   } as unknown as AnonymousLeasesOptions);
-  return { told: reported, asked, table, look: () => look(), leases };
+  return { reported, requested, table, poll: () => poll(), leases };
 }
 
 test('the log warns in advance, and the leases are revoked once', () => {
   const directory = newDirectory();
   const open = bench(directory, true);
-  open.look();
+  open.poll();
   open.leases.warnBeforeRestart();
-  expect(open.told).toEqual([{ kind: 'anonymousLeasesEnd', leases: 2, isAtRestart: true }]);
+  expect(open.reported).toEqual([{ kind: 'anonymousLeasesEnd', leases: 2, isAtRestart: true }]);
   const follower = bench(directory, false, { role: 'follower' });
-  follower.look();
-  expect([follower.told.length, follower.asked]).toEqual([1, []]);
+  follower.poll();
+  expect([follower.reported.length, follower.requested]).toEqual([1, []]);
   const closed = bench(directory, false);
-  expect(closed.told).toEqual([{ kind: 'anonymousLeasesEnd', leases: 2, isAtRestart: false }]);
-  expect(closed.asked).toEqual([]);
-  closed.look();
-  expect(closed.asked).toEqual(['revokeLease', 'revokeLease', 'closeSession']);
-  closed.look();
+  expect(closed.reported).toEqual([{ kind: 'anonymousLeasesEnd', leases: 2, isAtRestart: false }]);
+  expect(closed.requested).toEqual([]);
+  closed.poll();
+  expect(closed.requested).toEqual(['revokeLease', 'revokeLease', 'closeSession']);
+  closed.poll();
   // A lease without an owner was now granted to an authenticated caller.
   closed.table.grant(4, 1_000, 0, undefined);
-  closed.look();
-  expect([closed.told.length, closed.asked.length]).toEqual([1, 3]);
+  closed.poll();
+  expect([closed.reported.length, closed.requested.length]).toEqual([1, 3]);
 });
 
 test('no lease is revoked if certificates were always required, or if leases have no owners yet', () => {
   const directory = newDirectory();
   const always = bench(directory, false);
-  always.look();
-  expect([always.told, always.asked]).toEqual([[], []]);
+  always.poll();
+  expect([always.reported, always.requested]).toEqual([[], []]);
   bench(directory, true);
   const early = bench(directory, false, { level: commandLevels.principal - 1 });
-  early.look();
+  early.poll();
   const raised = bench(directory, false);
-  raised.look();
-  expect([early, raised].flatMap(({ told: reported, asked }) => [...reported, ...asked])).toEqual([]);
+  raised.poll();
+  expect([early, raised].flatMap(({ reported, requested }) => [...reported, ...requested])).toEqual([]);
 });

@@ -2,14 +2,14 @@
 
 import { describe, expect, test } from 'vitest';
 import { Backups } from '../../src/server/backup/backups.js';
-import type { StreamOut, StreamSource } from '../../src/server/api/streams.js';
+import type { StreamSink, StreamSource } from '../../src/server/api/streams.js';
 import { encodeBackupRequest } from '../../src/wire/clients/backups.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
 import { Bench, put } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
 /** A reader that pulls frames on demand. */
-class Reader implements StreamOut {
+class Reader implements StreamSink {
   readonly frames: Uint8Array[] = [];
   source: StreamSource | undefined;
   isDry = false;
@@ -39,9 +39,9 @@ class World {
   readonly bench = new Bench();
   readonly failures: Error[] = [];
   /** How often an immediate flush was requested. */
-  hastened = 0;
+  flushRequests = 0;
   readonly backups: Backups;
-  private asked: (() => void)[] = [];
+  private requested: (() => void)[] = [];
 
   constructor() {
     const { bench, time } = this;
@@ -49,18 +49,18 @@ class World {
       {
         env: time,
         nodeId: 'n1',
-        formation: { clusterId: 'c', members: [], formatLevel: 4 },
+        bootstrap: { clusterId: 'c', members: [], formatLevel: 4 },
         fail: (error) => void this.failures.push(error),
         stateMachine: bench.machine,
       },
       {
         await: (reached) => {
-          const ask = (): void => reached(0);
-          this.asked.push(ask);
-          return () => (this.asked = this.asked.filter((other) => other !== ask));
+          const request = (): void => reached(0);
+          this.requested.push(request);
+          return () => (this.requested = this.requested.filter((other) => other !== request));
         },
       },
-      { flushSoon: () => void this.hastened++, openView: () => bench.store.openView() },
+      { flushSoon: () => void this.flushRequests++, openView: () => bench.store.openView() },
       'shop',
     );
   }
@@ -73,7 +73,7 @@ class World {
 
   /** Confirms the pending read barrier. */
   confirm(): void {
-    for (const ask of this.asked.splice(0)) ask();
+    for (const request of this.requested.splice(0)) request();
   }
 
   settle(): void {
@@ -108,9 +108,9 @@ describe('an online backup', () => {
     world.settle();
     expect(reader.take()).toBe(false);
     world.bench.run(put('b', '1'));
-    expect(world.hastened).toBe(0);
+    expect(world.flushRequests).toBe(0);
     world.confirm();
-    expect(world.hastened).toBe(1);
+    expect(world.flushRequests).toBe(1);
     world.settle();
     reader.wake();
     expect(reader.take()).toBe(false);

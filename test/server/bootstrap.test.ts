@@ -2,11 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { Bootstrapper } from '../../src/server/lifecycle/bootstrap.js';
 import {
-  outdatedBy,
+  outdatedSoftwareError,
   checkBootstrap,
   checkPeerLevel,
   checkPeer,
-  fatalErrorOf,
+  toFatalError,
   type LocalIdentity,
 } from '../../src/server/cluster/identity.js';
 import { encodeBootstrap, type BootstrapRecord } from '../../src/wire/commands/entry-codec.js';
@@ -23,18 +23,18 @@ const own = (nodeId: string): LocalIdentity => ({
   memberIds,
   formatLevelMax: 1,
 });
-const formation: BootstrapRecord = {
+const bootstrap: BootstrapRecord = {
   clusterId: 'c'.repeat(32),
   members: memberIds.map((nodeId) => ({ nodeId, instanceId: instanceOf(nodeId), address: `${nodeId}:1` })),
   formatLevel: 1,
 };
 
 const secret = new ClusterSecret(new Uint8Array(32).fill(7));
-const joined = { kind: 'join', membership: { formation, secret } };
+const joined = { kind: 'join', membership: { bootstrap, secret } };
 
 function frameOf(reported: BootstrapRecord, formatLevel: number): PeerBootstrap {
   const bytes = encodeBootstrap(reported);
-  return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel, echoes: [] };
+  return { kind: 'bootstrap', bootstrap: bytes, secret: secret.forMember(), formatLevel, echoes: [] };
 }
 
 function hello(nodeId: string, change: Partial<PeerHello> = {}): PeerHello {
@@ -72,17 +72,17 @@ describe('first start', () => {
   test('the smallest id bootstraps only after every member has reported that it is empty', () => {
     const first = forming('n1');
     expect(first.begin().kind).toBe('wait');
-    expect(first.peerEmpty(hello('n2')).kind).toBe('wait');
+    expect(first.onEmptyPeer(hello('n2')).kind).toBe('wait');
     expect(first.missing).toEqual(['n3']);
-    expect(first.peerEmpty(hello('n2')).kind).toBe('wait');
-    expect(first.peerEmpty(hello('n3'))).toEqual(joined);
+    expect(first.onEmptyPeer(hello('n2')).kind).toBe('wait');
+    expect(first.onEmptyPeer(hello('n3'))).toEqual(joined);
   });
 
   test('a member wiped before bootstrap takes part with its newest instance', () => {
     const first = forming('n1');
-    first.peerEmpty(hello('n2', { instanceId: 'a'.repeat(32) }));
-    first.peerEmpty(hello('n2'));
-    expect(first.peerEmpty(hello('n3'))).toEqual(joined);
+    first.onEmptyPeer(hello('n2', { instanceId: 'a'.repeat(32) }));
+    first.onEmptyPeer(hello('n2'));
+    expect(first.onEmptyPeer(hello('n3'))).toEqual(joined);
   });
 
   test('the cluster starts at the highest level that all members support', () => {
@@ -92,17 +92,17 @@ describe('first start', () => {
       newClusterId: () => 'c'.repeat(32),
       newSecret: () => secret,
     });
-    first.peerEmpty(hello('n2', { formatLevelMax: 2 }));
+    first.onEmptyPeer(hello('n2', { formatLevelMax: 2 }));
     // The process that responded last counts, here an upgraded one.
-    first.peerEmpty(hello('n2', { formatLevelMax: 4 }));
-    const step = first.peerEmpty(hello('n3', { formatLevelMax: 3 }));
-    expect(step).toMatchObject({ kind: 'join', membership: { formation: { formatLevel: 3 } } });
+    first.onEmptyPeer(hello('n2', { formatLevelMax: 4 }));
+    const step = first.onEmptyPeer(hello('n3', { formatLevelMax: 3 }));
+    expect(step).toMatchObject({ kind: 'join', membership: { bootstrap: { formatLevel: 3 } } });
   });
 
   test('a node that is too old for the cluster does not join it', () => {
-    const raised = frameOf(formation, 2);
-    const formedSo = frameOf({ ...formation, formatLevel: 2 }, 1);
-    for (const reported of [raised, formedSo]) {
+    const raised = frameOf(bootstrap, 2);
+    const bootstrapped = frameOf({ ...bootstrap, formatLevel: 2 }, 1);
+    for (const reported of [raised, bootstrapped]) {
       const step = forming('n2').receiveMembership('n3', reported);
       expect(step).toMatchObject({ kind: 'stop', error: { code: 'FORMAT' } });
       const message =
@@ -120,13 +120,13 @@ describe('first start', () => {
 
   test('no other id ever bootstraps', () => {
     const second = forming('n2');
-    expect(second.peerEmpty(hello('n1')).kind).toBe('wait');
-    expect(second.peerEmpty(hello('n3')).kind).toBe('wait');
+    expect(second.onEmptyPeer(hello('n1')).kind).toBe('wait');
+    expect(second.onEmptyPeer(hello('n3')).kind).toBe('wait');
   });
 
   test('every node joins the cluster that a bootstrapped node reports', () => {
-    const step = forming('n2').receiveMembership('n3', frameOf(formation, 1));
-    expect(step).toMatchObject({ kind: 'join', membership: { formation } });
+    const step = forming('n2').receiveMembership('n3', frameOf(bootstrap, 1));
+    expect(step).toMatchObject({ kind: 'join', membership: { bootstrap } });
     const reported = step.kind === 'join' ? step.membership.secret : expect.unreachable();
     expect(reported.forRecord()).toBe(secret.forRecord());
   });
@@ -138,7 +138,7 @@ describe('first start', () => {
       newClusterId: () => '',
       newSecret: () => secret,
     });
-    const step = emptied.receiveMembership('n3', frameOf(formation, 1));
+    const step = emptied.receiveMembership('n3', frameOf(bootstrap, 1));
     expect(step.kind).toBe('stop');
     expect(step.kind === 'stop' && step.error.message).toMatch(
       /n2 is a member, but was started with a different data directory/,
@@ -147,19 +147,19 @@ describe('first start', () => {
 
   test('a node that disconnects is not counted, since it may return as part of a cluster', () => {
     const first = forming('n1');
-    first.peerEmpty(hello('n2'));
-    first.peerGone('n2');
-    expect(first.peerEmpty(hello('n3')).kind).toBe('wait');
+    first.onEmptyPeer(hello('n2'));
+    first.onPeerDisconnected('n2');
+    expect(first.onEmptyPeer(hello('n3')).kind).toBe('wait');
     expect(first.missing).toEqual(['n2']);
-    expect(first.peerEmpty(hello('n2'))).toEqual(joined);
+    expect(first.onEmptyPeer(hello('n2'))).toEqual(joined);
   });
 
   test('a rejection stops an empty node only if it concerns that node itself', () => {
     const of = (code: PeerRejection['code']): PeerRejection => ({ kind: 'refusal', code, message: code });
-    expect(fatalErrorOf(of('otherData'))).toMatchObject({ code: 'IDENTITY', message: 'otherData' });
-    expect(fatalErrorOf(of('noMember'))).toMatchObject({ code: 'IDENTITY' });
+    expect(toFatalError(of('otherData'))).toMatchObject({ code: 'IDENTITY', message: 'otherData' });
+    expect(toFatalError(of('noMember'))).toMatchObject({ code: 'IDENTITY' });
     for (const code of ['PROTOCOL', 'IDENTITY', 'FORMAT'] as const)
-      expect(fatalErrorOf(of(code))).toBeUndefined();
+      expect(toFatalError(of(code))).toBeUndefined();
   });
 
   test('a single-node cluster bootstraps alone', () => {
@@ -190,8 +190,8 @@ describe('format levels', () => {
   });
 
   test('a node is outdated if the store of a peer is above the level it supports', () => {
-    expect(outdatedBy(own('n1'), { nodeId: 'n2', formatLevel: 1 })).toBeUndefined();
-    const error = outdatedBy(own('n1'), { nodeId: 'n2', formatLevel: 2 });
+    expect(outdatedSoftwareError(own('n1'), { nodeId: 'n2', formatLevel: 1 })).toBeUndefined();
+    const error = outdatedSoftwareError(own('n1'), { nodeId: 'n2', formatLevel: 2 });
     expect(error).toMatchObject({ code: 'FORMAT', details: { formatLevel: 2, formatLevelMax: 1 } });
     expect(error?.message).toMatch(/: upgrade node n1$/);
   });
@@ -203,24 +203,24 @@ describe('identity', () => {
   test.each([
     [
       'a newer protocol',
-      formation,
+      bootstrap,
       hello('n2', { protocolMin: 90, protocolMax: 99 }),
       'PROTOCOL',
       /^node n2 speaks protocol versions 90 \.\. 99, node n1 \d+ \.\. \d+; upgrade node n1$/,
     ],
     [
       'an older protocol',
-      formation,
+      bootstrap,
       hello('n2', { protocolMin: 1, protocolMax: 2 }),
       'PROTOCOL',
       /^node n2 speaks protocol versions 1 \.\. 2, node n1 \d+ \.\. \d+; upgrade node n2$/,
     ],
-    ['the own name', formation, hello('n1'), 'IDENTITY', /two nodes have the id n1/],
-    ['a stranger', formation, hello('n9'), 'noMember', /not a member/],
-    ['an empty stranger', formation, hello('n9'), 'noMember', /not a member/],
+    ['the own name', bootstrap, hello('n1'), 'IDENTITY', /two nodes have the id n1/],
+    ['a stranger', bootstrap, hello('n9'), 'noMember', /not a member/],
+    ['an empty stranger', bootstrap, hello('n9'), 'noMember', /not a member/],
     [
       'a known name with other data',
-      formation,
+      bootstrap,
       hello('n2', { instanceId: 'd'.repeat(32) }),
       'otherData',
       /different data directory/,
@@ -238,25 +238,25 @@ describe('identity', () => {
     expect(rejection?.code).toBe(code);
     expect(rejection?.message).toMatch(message);
     // The rejection is sent without authentication.
-    for (const { instanceId } of formation.members) expect(rejection?.message).not.toContain(instanceId);
-    expect(rejection?.message).not.toContain(formation.clusterId);
+    for (const { instanceId } of bootstrap.members) expect(rejection?.message).not.toContain(instanceId);
+    expect(rejection?.message).not.toContain(bootstrap.clusterId);
   });
 
   test('accepts a member with the right data, before or after bootstrap', () => {
-    expect(checkPeer(own('n1'), formation, hello('n2', formed))).toBeUndefined();
-    expect(checkPeer(own('n1'), formation, hello('n2'))).toBeUndefined();
+    expect(checkPeer(own('n1'), bootstrap, hello('n2', formed))).toBeUndefined();
+    expect(checkPeer(own('n1'), bootstrap, hello('n2'))).toBeUndefined();
     // It may have joined later, which it must prove.
-    expect(checkPeer(own('n1'), formation, hello('n9', formed))).toBeUndefined();
+    expect(checkPeer(own('n1'), bootstrap, hello('n9', formed))).toBeUndefined();
     expect(checkPeer(own('n1'), undefined, hello('n2'))).toBeUndefined();
     expect(checkPeer(own('n1'), undefined, hello('n2', formed))).toBeUndefined();
   });
 
   test('in a restored cluster, only the restoring node permanently rejects a node that may be about to join', () => {
-    const restored = { ...formation, members: formation.members.slice(0, 1), earlierIds: ['b'.repeat(32)] };
-    const check = (asked: string, view: ClusterView): string | undefined => {
-      view.follow(view.firstConfiguration(restored, undefined), 0);
-      const rejection = checkPeer(own(view.nodeId), restored, hello(asked, { to: view.nodeId }), view);
-      return rejection && (fatalErrorOf(rejection) === undefined ? 'goes on trying' : 'stops');
+    const restored = { ...bootstrap, members: bootstrap.members.slice(0, 1), earlierIds: ['b'.repeat(32)] };
+    const check = (requested: string, view: ClusterView): string | undefined => {
+      view.setConfiguration(view.firstConfiguration(restored, undefined), 0);
+      const rejection = checkPeer(own(view.nodeId), restored, hello(requested, { to: view.nodeId }), view);
+      return rejection && (toFatalError(rejection) === undefined ? 'goes on trying' : 'stops');
     };
     const first = viewOf('n1');
     first.admit(['n2', 'n3']);
@@ -268,8 +268,8 @@ describe('identity', () => {
 
   test('a node that the bootstrap left out reports that', () => {
     const reported = { nodeId: 'n2', formatLevel: 1 };
-    const left = checkBootstrap({ ...own('n1'), nodeId: 'n4' }, formation, reported);
+    const left = checkBootstrap({ ...own('n1'), nodeId: 'n4' }, bootstrap, reported);
     expect(left?.message).toMatch(/bootstrapped without node n4/);
-    expect(checkBootstrap(own('n1'), formation, reported)).toBeUndefined();
+    expect(checkBootstrap(own('n1'), bootstrap, reported)).toBeUndefined();
   });
 });

@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { fingerprintOf } from '../../src/certificates/verify.js';
-import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from '../../src/server/config/tls.js';
+import { loadDenied, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from '../../src/server/config/tls.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
 import { systemClock } from '../../src/server/platform.js';
@@ -29,16 +29,16 @@ afterEach(() => {
 });
 
 /**
- * The certificate files of n1 and their reloader, which polls when `look` is called. `meanwhile` runs during
+ * The certificate files of n1 and their reloader, which polls when `poll` is called. `meanwhile` runs during
  * startup, after the files were read.
  */
 function watched(meanwhile = (_certs: string): void => undefined): {
   certs: string;
-  told: NodeEvent['kind'][];
+  reported: NodeEvent['kind'][];
   used: () => number;
   /** The deny list in use. */
   denied: readonly string[];
-  look: () => void;
+  poll: () => void;
   own: CertificateReloader;
   /** Sets the clock to this many days before the certificate expires, and polls. */
   leave: (days: number) => void;
@@ -60,18 +60,18 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
   const load = (): ReturnType<typeof loadTlsPolicy> => loadTlsPolicy(tls, 'n1', Date.now(), undefined);
   const reported: NodeEvent['kind'][] = [];
-  let look = (): void => undefined;
+  let poll = (): void => undefined;
   let used = 0;
   let wallMs = Date.now();
   const denied: string[] = [];
   const options = {
     clock: { ...systemClock, wallMs: () => wallMs },
-    timers: { set: (_delayMs: number, callback: () => void) => (look = callback), clear: () => undefined },
+    timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
     report: ({ kind }: NodeEvent) => void reported.push(kind),
     load,
     loadDenied: () => loadDenied(tls, 'n1'),
-    version: () => versionOf(tls, 'n1'),
-    use: (policy: TlsPolicy) => {
+    version: () => tlsFilesVersion(tls, 'n1'),
+    applyPolicy: (policy: TlsPolicy) => {
       used++;
       denied.splice(0, Infinity, ...policy.rules.denied);
     },
@@ -79,69 +79,69 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   const [version, proofs] = [options.version(), load()];
   meanwhile(certs);
   const own = new CertificateReloader(options as never, proofs, version);
-  expect(own.trouble).toBe('');
+  expect(own.warnings).toBe('');
   const leave = (days: number): void => {
     wallMs += own.leftMs - days * dayMs;
-    look();
+    poll();
   };
-  return { leave, certs, told: reported, used: () => used, denied, look: () => look(), own };
+  return { leave, certs, reported, used: () => used, denied, poll: () => poll(), own };
 }
 
 test('inaccessible files change nothing, and are reported once', () => {
-  const { certs, told: reported, look } = watched();
-  look();
+  const { certs, reported, poll } = watched();
+  poll();
   expect(reported).toEqual([]);
   // As if the directory's owner had changed.
   renameSync(certs, `${certs}.old`);
   symlinkSync(certs, certs);
-  look();
-  look();
+  poll();
+  poll();
   expect(reported).toEqual(['certificatesRefused']);
   rmSync(certs);
   renameSync(`${certs}.old`, certs);
-  look();
+  poll();
   expect(reported).toEqual(['certificatesRefused', 'certificatesRead']);
 });
 
 test('a half-written file is not used by any part of the node', () => {
-  const { certs, told: reported, used, look } = watched();
+  const { certs, reported, used, poll } = watched();
   appendFileSync(join(certs, 'node-n1.crt'), '-----BEGIN CERTIFICATE-----\nMIIBxT');
-  look();
+  poll();
   expect(reported).toEqual(['certificatesRefused']);
   expect(used()).toBe(0);
 });
 
 test('a change during startup is picked up', () => {
-  const { told: reported, look } = watched((certs) =>
+  const { reported, poll } = watched((certs) =>
     writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'),
   );
-  look();
+  poll();
   expect(reported).toEqual(['certificatesRead']);
 });
 
 test('an unreadable deny list is not treated as empty', () => {
-  const { certs, told: reported, used, look } = watched();
+  const { certs, reported, used, poll } = watched();
   writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost');
-  look();
+  poll();
   rmSync(join(certs, 'denied'));
   symlinkSync('nowhere', join(certs, 'denied'));
-  look();
+  poll();
   expect(reported).toEqual(['certificatesRead', 'certificatesRefused']);
   expect(used()).toBe(1);
 });
 
 test('the deny list takes effect even if other files are broken, and no extra client is admitted', () => {
-  const { certs, told: reported, denied, look } = watched();
+  const { certs, reported, denied, poll } = watched();
   const [first, second] = ['kvorum://shop/user/first', 'kvorum://shop/user/second'];
   writeFileSync(join(certs, 'denied'), first);
-  look();
+  poll();
   writeFileSync(join(certs, 'node-n1.key'), 'no key');
   writeFileSync(join(certs, 'denied'), second);
-  look();
+  poll();
   expect(reported).toEqual(['certificatesRead', 'certificatesRefused']);
   expect(denied).toEqual([first, second]);
   writeFileSync(join(certs, 'denied'), 'nobody');
-  look();
+  poll();
   expect(denied).toEqual([first, second]);
 });
 
@@ -157,19 +157,19 @@ test('the certificate of another node is rejected, with advice that works', () =
 });
 
 test('the trusted CAs have distinct labels in the metrics', () => {
-  const { certs, own, look } = watched();
-  const before = own.authorities.map(({ label }) => label);
+  const { certs, own, poll } = watched();
+  const before = own.caExpiries.map(({ label }) => label);
   const next = caOf();
   appendFileSync(join(certs, 'ca.crt'), next.pem);
-  look();
-  expect(own.authorities.map(({ label }) => label)).toEqual([...before, fingerprintOf(next.certificate)]);
-  expect(own.authorities[1]?.leftMs).toBeGreaterThan(29 * dayMs);
+  poll();
+  expect(own.caExpiries.map(({ label }) => label)).toEqual([...before, fingerprintOf(next.certificate)]);
+  expect(own.caExpiries[1]?.leftMs).toBeGreaterThan(29 * dayMs);
 });
 
 test('the log warns once at 30, 7 and 1 days before expiry, and the status during the last week', () => {
-  const { told: reported, own, leave } = watched();
+  const { reported, own, leave } = watched();
   const ends = (days: string): string => `the certificate of this node expires in ${days} days`;
-  for (const [days, isWarned, trouble] of [
+  for (const [days, isWarned, warning] of [
     [30.1, false, ''],
     [30, true, ''],
     [7.1, false, ''],
@@ -179,10 +179,10 @@ test('the log warns once at 30, 7 and 1 days before expiry, and the status durin
     [-0.1, false, 'the certificate of this node has expired: run kvorum cert renew'],
   ] as const) {
     leave(days);
-    expect([days, reported.splice(0), own.trouble]).toEqual([
+    expect([days, reported.splice(0), own.warnings]).toEqual([
       days,
       isWarned ? ['certificateEnds'] : [],
-      trouble,
+      warning,
     ]);
   }
   // The warnings restart after a reload.

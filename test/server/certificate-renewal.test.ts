@@ -9,7 +9,7 @@ import type { Validity } from '../../src/certificates/issue.js';
 import { fingerprintOf } from '../../src/certificates/verify.js';
 import { connect } from '../../src/client/index.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
-import { loadDenied, loadTlsPolicy, versionOf, type TlsConfig } from '../../src/server/config/tls.js';
+import { loadDenied, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from '../../src/server/config/tls.js';
 import { loadTls } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
@@ -59,8 +59,8 @@ function watch(tls: TlsConfig): Watched {
     report: (event: NodeEvent) => events.push(event),
     load: () => load(tls, nowMs),
     loadDenied: () => loadDenied(tls, 'n1'),
-    version: () => versionOf(tls, 'n1'),
-    use: (policy: TlsPolicy) => used.push(policy),
+    version: () => tlsFilesVersion(tls, 'n1'),
+    applyPolicy: (policy: TlsPolicy) => used.push(policy),
   };
   const own = new CertificateReloader(options as never, load(tls), options.version());
   const pollAt = (elapsedMs: number): void => {
@@ -98,11 +98,11 @@ describe('a renewal', () => {
     write(tls, { 'tls.crt': `${renewed.pem}\n` });
     for (const elapsedMs of [0, 5_000, 45_000]) pollAt(elapsedMs);
     expect(used).toEqual([]);
-    expect(own.trouble).toMatch('is not valid until');
+    expect(own.warnings).toMatch('is not valid until');
     for (const elapsedMs of [50_000, 55_000]) pollAt(elapsedMs);
     expect(used.map(({ credentials }) => credentials.certificate?.toString())).toEqual([renewed.pem]);
     expect(events.map(({ kind }) => kind)).toEqual(['certificatesRefused', 'certificatesRead']);
-    expect(own.trouble).toBe('');
+    expect(own.warnings).toBe('');
   });
 
   test('that is seconds early does not keep a node or a client from starting', async () => {
@@ -123,7 +123,7 @@ describe('a renewal', () => {
     const { own, used, pollAt } = watch(tls);
     write(tls, { 'tls.crt': `${pem}\n`, 'tls.key': keyPem });
     pollAt(0);
-    expect([used, own.trouble]).toEqual([[], expect.stringContaining(cause)]);
+    expect([used, own.warnings]).toEqual([[], expect.stringContaining(cause)]);
   });
 });
 
@@ -133,7 +133,7 @@ test('a mistyped line of the deny list does not delay the others', () => {
   write(tls, { denied: 'orders\nkvorum://shop/user/stock\n' });
   pollAt(0);
   expect(used.map(({ rules }) => [...rules.denied])).toEqual([['kvorum://shop/user/stock']]);
-  expect(own.trouble).toMatch('line 1 must be');
+  expect(own.warnings).toMatch('line 1 must be');
 });
 
 test('a node whose own CA is denied does not start', () => {
@@ -156,14 +156,14 @@ describe('the expiry of a CA', () => {
     const fingerprint = fingerprintOf(certificate);
     const warning = { kind: 'certificateEnds', authority: 'CN=ending', fingerprint };
     expect(events).toEqual([29, 6, 0].map((daysLeft) => ({ ...warning, daysLeft })));
-    expect(own.trouble).toBe('the CA certificate CN=ending expires in 0.5 days');
-    expect(own.authorities.find(({ label }) => label === fingerprint)?.leftMs).toBeCloseTo(dayMs / 2, -4);
+    expect(own.warnings).toBe('the CA certificate CN=ending expires in 0.5 days');
+    expect(own.caExpiries.find(({ label }) => label === fingerprint)?.leftMs).toBeCloseTo(dayMs / 2, -4);
   });
 
   test('is not announced for a replaced or long expired CA that the node does not depend on', () => {
     const { own, events } = watch(
       secretOf([root, makeCa('root', lasting(1)), makeCa('old', lasting(-5))], n1),
     );
-    expect([events, own.trouble]).toEqual([[], '']);
+    expect([events, own.warnings]).toEqual([[], '']);
   });
 });

@@ -41,22 +41,22 @@ describe('cluster time', () => {
     cluster.log(2, { clusterTimeMs: 900, wallTimeMs: 0 });
     cluster.log(3, { clusterTimeMs: 5_000, wallTimeMs: 0 });
     cluster.settle(1);
-    cluster.cut(2);
+    cluster.truncateFrom(2);
     cluster.startLeading();
     expect(cluster.stamp().clusterTimeMs).toBe(700);
-    cluster.cut(1);
+    cluster.truncateFrom(1);
     expect(cluster.unloggedMs).toBe(0);
   });
 
   test('a new leader adds only the time it heard its predecessor after the newest timestamp', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
-    const hear = (afterMs: number): void => cluster.advance((clock.now += afterMs));
-    hear(100);
+    const receive = (afterMs: number): void => cluster.advance((clock.now += afterMs));
+    receive(100);
     clock.now += 60;
     cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
-    hear(40);
-    hear(100);
+    receive(40);
+    receive(100);
     const lastContactMs = clock.now;
     clock.now += 5_000;
     cluster.advance(lastContactMs);

@@ -7,7 +7,7 @@ import { nextMembers, type MemberChange, type LeaderView } from '../../src/serve
 import {
   decodeMembers,
   encodeMembers,
-  votersOf,
+  toRaftConfiguration,
   type ClusterMember,
   type ClusterMembers,
 } from '../../src/wire/commands/members.js';
@@ -56,7 +56,7 @@ const rolesIn = (members: ClusterMembers | undefined): string =>
 /** The membership after a change has completed. */
 function settled(members: ClusterMembers | undefined): ClusterMembers {
   if (members === undefined) return expect.unreachable('nothing changes');
-  const { successor } = votersOf(members);
+  const { successor } = toRaftConfiguration(members);
   return successor === undefined ? members : decodeMembers(successor);
 }
 
@@ -187,7 +187,7 @@ describe('a voter', () => {
   test('is added or removed through a joint configuration', () => {
     const now = of(...three.members, member('n4', 'newcomer'), member('n5', 'newcomer'));
     const next = nextMembers(now, { kind: 'promote', nodeIds: ['n4', 'n5'] }, around());
-    const { voters, outgoingVoters } = votersOf(next as ClusterMembers);
+    const { voters, outgoingVoters } = toRaftConfiguration(next as ClusterMembers);
     expect([voters, outgoingVoters]).toEqual([
       ['n1', 'n2', 'n3', 'n4', 'n5'],
       ['n1', 'n2', 'n3'],
@@ -286,19 +286,19 @@ describe('the membership entry', () => {
 describe('a joining learner', () => {
   test('has caught up when a round takes less than an election timeout', () => {
     const rounds = new CatchUpRounds(1_000);
-    rounds.note('n4', 0, 5_000, 0);
-    rounds.note('n4', 4_000, 6_000, 2_000);
+    rounds.recordProgress('n4', 0, 5_000, 0);
+    rounds.recordProgress('n4', 4_000, 6_000, 2_000);
     expect(rounds.isReady('n4')).toBe(false);
     // The first round was long …
-    rounds.note('n4', 5_000, 7_000, 3_000);
+    rounds.recordProgress('n4', 5_000, 7_000, 3_000);
     expect(rounds.isReady('n4')).toBe(false);
     // … and the second one is not.
-    rounds.note('n4', 7_000, 7_500, 3_500);
+    rounds.recordProgress('n4', 7_000, 7_500, 3_500);
     expect(rounds.isReady('n4')).toBe(true);
-    rounds.note('n4', 7_100, 9_000, 6_000);
+    rounds.recordProgress('n4', 7_100, 9_000, 6_000);
     expect(rounds.isReady('n4'), 'it fell behind again').toBe(false);
     rounds.keep([]);
-    rounds.note('n4', 9_000, 9_000, 7_000);
+    rounds.recordProgress('n4', 9_000, 9_000, 7_000);
     expect(rounds.isReady('n4')).toBe(false);
   });
 });

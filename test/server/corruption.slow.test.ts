@@ -17,13 +17,13 @@ function planOfThree(seed: number, faults: readonly Fault[]): Plan {
   return { ...plan, core, families: ['by hand'], faults, knobs: { ...plan.knobs, ...shortLog } };
 }
 
-function run(plan: Plan): { said: (message: string) => number; marks: Readonly<Record<string, number>> } {
+function run(plan: Plan): { output: (message: string) => number; marks: Readonly<Record<string, number>> } {
   const { violations, trace, coverage } = runSimulation(plan);
   expect(violations).toEqual([]);
-  return { said: (message) => trace.filter((line) => line.includes(message)).length, marks: coverage };
+  return { output: (message) => trace.filter((line) => line.includes(message)).length, marks: coverage };
 }
 
-const damage = (kind: CorruptionKind, atMs: number, node: number, position = 0.4): Fault => {
+const corruption = (kind: CorruptionKind, atMs: number, node: number, position = 0.4): Fault => {
   return { kind: 'damage', atMs, node, downMs: 300, damage: kind, position };
 };
 
@@ -32,18 +32,18 @@ describe('a corrupt disk in a cluster', () => {
     ['log', 'bitFlip', 3],
     ['store', 'storeOpen', 4],
   ] as const)('is repaired from the other members: the %s', (what, kind, seed) => {
-    const { said } = run(planOfThree(seed, [damage(kind, 4_000, 1), damage(kind, 8_000, 1, 0.6)]));
-    expect(said(`recovering from corruption: the ${what}`)).toBe(2);
-    expect(said('all required members responded')).toBe(2);
-    expect(said('repair complete')).toBeGreaterThan(0);
+    const { output } = run(planOfThree(seed, [corruption(kind, 4_000, 1), corruption(kind, 8_000, 1, 0.6)]));
+    expect(output(`recovering from corruption: the ${what}`)).toBe(2);
+    expect(output('all required members responded')).toBe(2);
+    expect(output('repair complete')).toBeGreaterThan(0);
   });
 
   it('is not repaired while another member is down', () => {
     const away = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
     const crash: Fault = { kind: 'crash', atMs: 3_900, node: 2, downMs: 4_000, ...away };
-    const { said } = run(planOfThree(5, [crash, damage('storeOpen', 4_000, 1)]));
-    expect(said('recovering from corruption')).toBe(1);
-    expect(said('all required members responded')).toBe(1);
+    const { output } = run(planOfThree(5, [crash, corruption('storeOpen', 4_000, 1)]));
+    expect(output('recovering from corruption')).toBe(1);
+    expect(output('all required members responded')).toBe(1);
   });
 });
 
@@ -53,7 +53,7 @@ describe('a member that was down', () => {
     const crashes = [0, 1, 2].map((node): Fault => {
       return { kind: 'crash', atMs: 1_500 + 3_500 * node, node, downMs: 2_500, ...away };
     });
-    const { said } = run(planOfThree(6, crashes));
-    expect(said('snapshot installed')).toBeGreaterThan(0);
+    const { output } = run(planOfThree(6, crashes));
+    expect(output('snapshot installed')).toBeGreaterThan(0);
   });
 });

@@ -3,10 +3,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { planDescriptors, type DescriptorPlan } from '../../src/server/resources/descriptor-plan.js';
-import { openFilesOfProcess, softLimitIn } from '../../src/server/resources/open-files.js';
+import { openFilesOfProcess, parseSoftLimit } from '../../src/server/resources/open-files.js';
 
-const plan = (limit: number, openNow = 20, otherMembers = 2, clientsMax = 10_000) =>
-  planDescriptors({ openFiles: { limit, source: 'the system', openNow }, otherMembers, clientsMax });
+const plan = (limit: number, openCount = 20, otherMembers = 2, clientsMax = 10_000) =>
+  planDescriptors({ openFiles: { limit, source: 'the system', openCount }, otherMembers, clientsMax });
 
 describe('descriptors', () => {
   it('are never overcommitted, and go to the node itself first', () => {
@@ -26,7 +26,7 @@ describe('descriptors', () => {
             expect(plan(least, openNow, otherMembers, clientsMax).clientsMax).toBeGreaterThan(0);
             return;
           }
-          expect(made.reserved + made.strangersMax + made.clientsMax).toBeLessThanOrEqual(limit);
+          expect(made.reserved + made.unauthenticatedMax + made.clientsMax).toBeLessThanOrEqual(limit);
           expect(made.clientsMax).toBeLessThanOrEqual(clientsMax);
           expect(made.reserved).toBeGreaterThan(openNow + 2 * otherMembers);
           expect(made.membersMax).toBeGreaterThanOrEqual(2 * otherMembers);
@@ -57,7 +57,7 @@ describe('descriptors', () => {
   });
 
   it('are budgeted conservatively when the limit is unknown', () => {
-    const openFiles = { limit: 1_024, source: 'the system', openNow: undefined } as const;
+    const openFiles = { limit: 1_024, source: 'the system', openCount: undefined } as const;
     const uncounted = planDescriptors({ openFiles, otherMembers: 2, clientsMax: 10_000 });
     expect(uncounted.clientsMax).toBeLessThan(plan(1_024).clientsMax);
   });
@@ -68,13 +68,13 @@ describe('the limit of open files', () => {
     const line = (soft: string): string =>
       `Limit                     Soft Limit           Hard Limit           Units\n` +
       `Max open files            ${soft.padEnd(21)}524288               files\n`;
-    expect(softLimitIn(line('1024'))).toBe(1_024);
-    expect(softLimitIn(line('unlimited'))).toBe(1_048_576);
-    expect(softLimitIn('nothing of that')).toBeUndefined();
+    expect(parseSoftLimit(line('1024'))).toBe(1_024);
+    expect(parseSoftLimit(line('unlimited'))).toBe(1_048_576);
+    expect(parseSoftLimit('nothing of that')).toBeUndefined();
   });
 
   it('is known for this process', () => {
-    const { limit, openNow } = openFilesOfProcess();
-    expect(limit).toBeGreaterThan(openNow ?? 0);
+    const { limit, openCount } = openFilesOfProcess();
+    expect(limit).toBeGreaterThan(openCount ?? 0);
   });
 });

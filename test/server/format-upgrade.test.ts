@@ -2,7 +2,7 @@
 // incoming commands and entries.
 
 import { describe, expect, test } from 'vitest';
-import { thisSoftware, type Software } from '../../src/kv/format-level.js';
+import { currentSoftware, type Software } from '../../src/kv/format-level.js';
 import type { Message } from '../../src/raft/messages.js';
 import type { LogEntry } from '../../src/raft/types.js';
 import { checkLogLevels, checkPayloads } from '../../src/server/replica/entry-checks.js';
@@ -10,7 +10,7 @@ import { checkCommandLevel } from '../../src/server/api/level-check.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { Expiry } from '../../src/server/replica/expiry.js';
 import { FormatUpgrade } from '../../src/server/api/format-upgrade.js';
-import { levelOfState } from '../../src/server/replica/format-level.js';
+import { stateFormatLevel } from '../../src/server/replica/format-level.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { LoopInput } from '../../src/server/replica/loop.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
@@ -19,7 +19,7 @@ import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
 import { VirtualTime } from './snapshot-world.js';
 
-const newer: Software = { ...thisSoftware, formatLevelMax: 3 };
+const newer: Software = { ...currentSoftware, formatLevelMax: 3 };
 const times = { clusterTimeMs: 5, wallTimeMs: 6 };
 
 /** Node n1 of three leads at level 1. All three support levels up to 3. */
@@ -42,7 +42,7 @@ class Bench {
     const members = ids.map((nodeId) => ({ nodeId, address: `${nodeId}:1` }));
     const step = (input: LoopInput): unknown => {
       if (input.kind !== 'propose') return expect.unreachable(input.kind);
-      if (this.isFull) return { proposal: { accepted: false, reason: 'tooMuch' } };
+      if (this.isFull) return { proposal: { accepted: false, reason: 'uncommittedLimit' } };
       this.proposed.push(...input.proposals.map(({ payload }) => payload));
       return { proposal: { accepted: true, term: 7, firstIndex: 40 } };
     };
@@ -62,14 +62,14 @@ class Bench {
     this.raise = new FormatUpgrade(context, { stamp: () => times });
   }
 
-  ask(level: number): void {
+  request(level: number): void {
     const requestId = ++this.requestId;
     this.raise.request(this.caller, { kind: 'raiseFormat', requestId, timeoutMs: 1_000, level });
   }
 
   /** The responses so far: the level, or an error's code and message. */
   take(): string[] {
-    return this.caller.answers.splice(0).map((frame) => {
+    return this.caller.responses.splice(0).map((frame) => {
       if (frame.kind === 'formatRaised') return `${frame.requestId} at ${frame.formatLevel}`;
       return frame.kind === 'error' ? `${frame.code} ${frame.outcome}: ${frame.message}` : frame.kind;
     });
@@ -79,7 +79,7 @@ class Bench {
 describe('a format upgrade', () => {
   test('is proposed as an entry of the new level, and confirmed once it is applied', () => {
     const bench = new Bench();
-    bench.ask(3);
+    bench.request(3);
     const [payload] = bench.proposed;
     if (payload === undefined) return expect.unreachable();
     expect(decodeEntryPayload(payload, newer)).toEqual({
@@ -97,23 +97,23 @@ describe('a format upgrade', () => {
 
   test('is rejected while another is pending', () => {
     const bench = new Bench();
-    bench.ask(2);
-    bench.ask(3);
+    bench.request(2);
+    bench.request(3);
     expect(bench.take()).toEqual([
       expect.stringMatching(/^UNAVAILABLE none: another format upgrade .* wait for it to finish$/),
     ]);
     expect(bench.proposed).toHaveLength(1);
     bench.raise.applied(40, 7);
-    bench.ask(3);
+    bench.request(3);
     expect(bench.proposed).toHaveLength(2);
   });
 
   test('fails when its entry is overwritten or leadership is lost', () => {
     const bench = new Bench();
-    bench.ask(2);
+    bench.request(2);
     bench.raise.applied(40, 8);
     expect(bench.take()).toEqual([expect.stringMatching(/^NOT_LEADER none: .*the leader changed/)]);
-    bench.ask(2);
+    bench.request(2);
     bench.raise.leadershipEnded();
     bench.raise.leadershipEnded();
     bench.raise.applied(40, 7);
@@ -123,7 +123,7 @@ describe('a format upgrade', () => {
   test('to the current level succeeds, since it may be a retry', () => {
     const bench = new Bench();
     bench.state.formatLevel = 2;
-    bench.ask(2);
+    bench.request(2);
     expect(bench.take()).toEqual(['1 at 2']);
     expect(bench.proposed).toEqual([]);
   });
@@ -171,7 +171,7 @@ describe('a format upgrade', () => {
   test.each(refused)('is rejected %s', (_name, message, prepare, level) => {
     const bench = new Bench();
     prepare(bench);
-    bench.ask(level);
+    bench.request(level);
     expect(bench.take()).toEqual([expect.stringMatching(message)]);
     expect(bench.proposed).toEqual([]);
     const code = message.source.match(/^\^([A-Z_]+)/)?.[1] ?? 'UNSUPPORTED';
@@ -185,14 +185,14 @@ describe('a format upgrade', () => {
 });
 
 test('the level of a state is at least the bootstrap level, even before that entry is applied', () => {
-  expect(levelOfState({ formatLevel: 2 }, { formatLevel: 1 })).toBe(2);
-  expect(levelOfState({ formatLevel: 2 }, { formatLevel: 3 })).toBe(3);
-  expect(levelOfState({ formatLevel: 2 }, undefined)).toBe(2);
+  expect(stateFormatLevel({ formatLevel: 2 }, { formatLevel: 1 })).toBe(2);
+  expect(stateFormatLevel({ formatLevel: 2 }, { formatLevel: 3 })).toBe(3);
+  expect(stateFormatLevel({ formatLevel: 2 }, undefined)).toBe(2);
 });
 
 describe('a command of a higher level', () => {
-  const ahead: Software = { formatLevelMax: 2, commandLevels: { ...thisSoftware.commandLevels, put: 2 } };
-  const older: Software = { ...thisSoftware, formatLevelMax: 1 };
+  const ahead: Software = { formatLevelMax: 2, commandLevels: { ...currentSoftware.commandLevels, put: 2 } };
+  const older: Software = { ...currentSoftware, formatLevelMax: 1 };
   const bytes = encodeCommand(command(put('k', 'v'), 1));
   const entriesOf = (level: number): LogEntry[] => [
     { index: 1, term: 1, kind: 'noop', payload: new Uint8Array() },
@@ -235,7 +235,7 @@ describe('a command of a higher level', () => {
   test('is not proposed by the leader itself', () => {
     const software: Software = {
       formatLevelMax: 2,
-      commandLevels: { ...thisSoftware.commandLevels, expireTables: 2 },
+      commandLevels: { ...currentSoftware.commandLevels, expireTables: 2 },
     };
     const state = { formatLevel: 1 };
     const levels: (number | undefined)[] = [];

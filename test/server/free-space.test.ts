@@ -5,7 +5,7 @@ import { mebibyte } from '../../src/base/settings.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { ServerEnv } from '../../src/server/events.js';
 import { FreeSpace } from '../../src/server/resources/free-space.js';
-import { spareSegmentsMaxOf } from '../../src/server/resources/log-retention.js';
+import { spareSegmentLimit } from '../../src/server/resources/log-retention.js';
 
 const { segmentBytes } = defaultNodeConfig.wal;
 
@@ -39,9 +39,9 @@ test.each([
 );
 
 test('the log keeps as many spares as a truncation frees, plus one', () => {
-  expect(spareSegmentsMaxOf(defaultNodeConfig)).toBe(3);
+  expect(spareSegmentLimit(defaultNodeConfig)).toBe(3);
   const wal = { ...defaultNodeConfig.wal, segmentBytes: 16 * mebibyte };
-  expect(spareSegmentsMaxOf({ ...defaultNodeConfig, wal })).toBe(9);
+  expect(spareSegmentLimit({ ...defaultNodeConfig, wal })).toBe(9);
 });
 
 test.each([

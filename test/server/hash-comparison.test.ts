@@ -20,7 +20,7 @@ interface Member {
   stopped: HashDifference | undefined;
 }
 
-class Stage {
+class Fixture {
   nowMs = 0;
   leaderId = 'n1';
   sent: { from: string; to: string; frame: StateHashFrame }[] = [];
@@ -75,8 +75,8 @@ class Stage {
       },
       termAt: (index) => (index >= member.ownTermFrom ? 2 : 1),
       send: (to, frame) => this.sent.push({ from: nodeId, to, frame }),
-      differ: ({ index }) => member.alarms.push(index),
-      agree: (index) => member.agreed.push(index),
+      onDifference: ({ index }) => member.alarms.push(index),
+      onAgreement: (index) => member.agreed.push(index),
       diverged: (difference) => {
         member.stopped = difference;
       },
@@ -99,116 +99,116 @@ class Stage {
 
 describe('members with the same state', () => {
   it('send their hash once per index, and nothing while idle', () => {
-    const stage = new Stage();
-    stage.round(10);
-    stage.nowMs += 1_000;
-    for (const { comparison } of stage.members.values()) comparison.tick();
-    expect(stage.sent).toEqual([]);
-    stage.round(11);
-    for (const { alarms, agreed } of stage.members.values()) expect([alarms, agreed]).toEqual([[], []]);
+    const fixture = new Fixture();
+    fixture.round(10);
+    fixture.nowMs += 1_000;
+    for (const { comparison } of fixture.members.values()) comparison.tick();
+    expect(fixture.sent).toEqual([]);
+    fixture.round(11);
+    for (const { alarms, agreed } of fixture.members.values()) expect([alarms, agreed]).toEqual([[], []]);
   });
 
   it('respond once they have applied the index, and never with the hash of another index', () => {
-    const stage = new Stage();
-    stage.round(10, ['n1', 'n2']);
-    stage.apply('n3', 9);
-    expect(stage.sent).toEqual([]);
-    stage.apply('n3', 12);
-    expect(stage.sent.map(({ to, frame: { index, hash } }) => [to, index, hash])).toEqual([
+    const fixture = new Fixture();
+    fixture.round(10, ['n1', 'n2']);
+    fixture.apply('n3', 9);
+    expect(fixture.sent).toEqual([]);
+    fixture.apply('n3', 12);
+    expect(fixture.sent.map(({ to, frame: { index, hash } }) => [to, index, hash])).toEqual([
       ['n1', 10, 'hash10'],
       ['n2', 10, 'hash10'],
     ]);
-    stage.deliver();
-    for (const { alarms } of stage.members.values()) expect(alarms).toEqual([]);
+    fixture.deliver();
+    for (const { alarms } of fixture.members.values()) expect(alarms).toEqual([]);
   });
 
   it('send nothing for a hash that is no longer kept, and respond at the next index', () => {
-    const stage = new Stage();
-    stage.round(10, ['n1', 'n2']);
-    stage.apply('n3', 5_000);
-    expect(stage.sent).toEqual([]);
-    stage.round(5_000);
-    expect(stage.stopped).toEqual([]);
+    const fixture = new Fixture();
+    fixture.round(10, ['n1', 'n2']);
+    fixture.apply('n3', 5_000);
+    expect(fixture.sent).toEqual([]);
+    fixture.round(5_000);
+    expect(fixture.stopped).toEqual([]);
   });
 });
 
 describe('a member that differs from a majority', () => {
   it.each(['n2', 'n1'])('%s stops, all raise the alarm, and the others continue', (wrong) => {
-    const stage = new Stage();
-    stage.member(wrong).wrongFrom = 20;
-    stage.round(10);
-    expect(stage.stopped).toEqual([]);
-    stage.round(25);
-    expect(stage.stopped).toEqual([wrong]);
-    expect(stage.member(wrong).stopped?.index).toBe(25);
-    for (const { alarms } of stage.members.values()) expect(alarms).toEqual([25]);
+    const fixture = new Fixture();
+    fixture.member(wrong).wrongFrom = 20;
+    fixture.round(10);
+    expect(fixture.stopped).toEqual([]);
+    fixture.round(25);
+    expect(fixture.stopped).toEqual([wrong]);
+    expect(fixture.member(wrong).stopped?.index).toBe(25);
+    for (const { alarms } of fixture.members.values()) expect(alarms).toEqual([25]);
   });
 
   it('clears the alarm once it agrees with the others at a later index', () => {
-    const stage = new Stage();
-    stage.member('n3').wrongFrom = 20;
-    stage.round(25);
-    stage.member('n3').isUp = false;
-    stage.round(30, ['n1', 'n2']);
-    expect(stage.member('n1').comparison.difference?.index).toBe(25);
+    const fixture = new Fixture();
+    fixture.member('n3').wrongFrom = 20;
+    fixture.round(25);
+    fixture.member('n3').isUp = false;
+    fixture.round(30, ['n1', 'n2']);
+    expect(fixture.member('n1').comparison.difference?.index).toBe(25);
     for (const nodeId of ['n1', 'n2']) {
-      stage.member(nodeId).comparison.peerUp('n3');
+      fixture.member(nodeId).comparison.peerUp('n3');
       // Its next process, with the same state as the others.
       const report = { index: 30, term: 1, formatLevel: 1, hash: 'hash30' };
-      stage.member(nodeId).comparison.receive('n3', { kind: 'stateHash', ...report, asks: false });
-      expect(stage.member(nodeId).agreed).toEqual([30]);
-      expect(stage.member(nodeId).comparison.difference).toBeUndefined();
+      fixture.member(nodeId).comparison.receive('n3', { kind: 'stateHash', ...report, asks: false });
+      expect(fixture.member(nodeId).agreed).toEqual([30]);
+      expect(fixture.member(nodeId).comparison.difference).toBeUndefined();
     }
   });
 
   it('is checked when it reconnects, even if nothing was applied since', () => {
-    const stage = new Stage();
-    stage.round(10);
-    stage.member('n3').wrongFrom = 5;
-    stage.member('n1').comparison.peerUp('n3');
-    stage.round(10);
-    expect(stage.sent).toEqual([]);
-    expect(stage.member('n1').alarms).toEqual([]);
+    const fixture = new Fixture();
+    fixture.round(10);
+    fixture.member('n3').wrongFrom = 5;
+    fixture.member('n1').comparison.peerUp('n3');
+    fixture.round(10);
+    expect(fixture.sent).toEqual([]);
+    expect(fixture.member('n1').alarms).toEqual([]);
   });
 });
 
 describe('without a majority', () => {
   it('two against two raises the alarm everywhere, and no member stops', () => {
-    const stage = new Stage(4);
-    stage.member('n3').wrongFrom = 5;
-    stage.member('n4').wrongFrom = 5;
-    stage.round(10);
-    stage.round(11);
-    expect(stage.stopped).toEqual([]);
-    for (const { alarms } of stage.members.values()) expect(alarms).toEqual([10, 11]);
+    const fixture = new Fixture(4);
+    fixture.member('n3').wrongFrom = 5;
+    fixture.member('n4').wrongFrom = 5;
+    fixture.round(10);
+    fixture.round(11);
+    expect(fixture.stopped).toEqual([]);
+    for (const { alarms } of fixture.members.values()) expect(alarms).toEqual([10, 11]);
   });
 
   it('one against one of three raises the alarm until the third decides', () => {
-    const stage = new Stage();
-    stage.member('n1').wrongFrom = 5;
-    stage.member('n3').isUp = false;
-    stage.round(10);
-    expect(stage.stopped).toEqual([]);
-    expect(stage.member('n2').alarms).toEqual([10]);
-    stage.member('n3').isUp = true;
-    stage.round(10);
-    expect(stage.stopped).toEqual(['n1']);
+    const fixture = new Fixture();
+    fixture.member('n1').wrongFrom = 5;
+    fixture.member('n3').isUp = false;
+    fixture.round(10);
+    expect(fixture.stopped).toEqual([]);
+    expect(fixture.member('n2').alarms).toEqual([10]);
+    fixture.member('n3').isUp = true;
+    fixture.round(10);
+    expect(fixture.stopped).toEqual(['n1']);
   });
 });
 
 it('hashes of another format level are not compared', () => {
-  const stage = new Stage();
-  stage.member('n2').formatLevel = 2;
-  stage.member('n2').wrongFrom = 5;
-  stage.round(10);
-  for (const { alarms } of stage.members.values()) expect(alarms).toEqual([]);
+  const fixture = new Fixture();
+  fixture.member('n2').formatLevel = 2;
+  fixture.member('n2').wrongFrom = 5;
+  fixture.round(10);
+  for (const { alarms } of fixture.members.values()) expect(alarms).toEqual([]);
 });
 
 it('a state after a different entry is a different history, not a wrong state', () => {
-  const stage = new Stage();
-  stage.member('n3').wrongFrom = 5;
-  stage.member('n3').ownTermFrom = 5;
-  stage.round(10);
-  expect(stage.stopped).toEqual([]);
-  for (const { alarms, agreed } of stage.members.values()) expect([alarms, agreed]).toEqual([[], []]);
+  const fixture = new Fixture();
+  fixture.member('n3').wrongFrom = 5;
+  fixture.member('n3').ownTermFrom = 5;
+  fixture.round(10);
+  expect(fixture.stopped).toEqual([]);
+  for (const { alarms, agreed } of fixture.members.values()) expect([alarms, agreed]).toEqual([[], []]);
 });

@@ -12,12 +12,12 @@ function world() {
     isCatchingUp: false,
     diskBusySinceMs: undefined as number | undefined,
     slowestSyncMs: 0,
-    answers: new Map<string, string>(),
+    responses: new Map<string, string>(),
     roundTripMs: 1,
     down: new Set<string>(),
     from: new Map<string, string>(),
     addresses: new Map<string, string>(),
-    voteResponseOf: (peer: string) => state.answers.get(peer),
+    lastVoteResponse: (peer: string) => state.responses.get(peer),
     progress: () => [{ peer: 'n2', roundTripMs: state.roundTripMs }],
   };
   const events: NodeEvent[] = [];
@@ -39,43 +39,43 @@ function world() {
   } as unknown as HealthMonitorContext;
   const monitor = new HealthMonitor(context, (message) => reported.push(message));
   const kinds = (): string[] => events.splice(0).map(({ kind }) => kind);
-  return { state, events, told: reported, vigil: monitor, kinds };
+  return { state, events, reported, monitor, kinds };
 }
 
 describe('the health monitor', () => {
   test('reports once each that a disk is slow, hung and fast again', () => {
-    const { state, vigil: monitor, kinds } = world();
+    const { state, monitor, kinds } = world();
     monitor.check();
-    expect([kinds(), monitor.trouble]).toEqual([[], '']);
+    expect([kinds(), monitor.warnings]).toEqual([[], '']);
     state.slowestSyncMs = 201;
     monitor.check();
     monitor.check();
     expect(kinds()).toEqual(['diskSlow']);
-    expect(monitor.trouble).toBe('a sync took 201 ms: the disk is slow, or the CPU is busy');
+    expect(monitor.warnings).toBe('a sync took 201 ms: the disk is slow, or the CPU is busy');
     state.diskBusySinceMs = state.now - 5_001;
     monitor.check();
     monitor.check();
     expect(kinds()).toEqual(['diskHung']);
-    expect(monitor.trouble).toMatch(/the disk is hung: a sync has taken 5001 ms/);
+    expect(monitor.warnings).toMatch(/the disk is hung: a sync has taken 5001 ms/);
     state.diskBusySinceMs = undefined;
     state.slowestSyncMs = 5;
     monitor.check();
-    expect([kinds(), monitor.trouble]).toEqual([['diskQuick'], '']);
+    expect([kinds(), monitor.warnings]).toEqual([['diskQuick'], '']);
   });
 
   test('reports high latency to a follower, with the timeout setting', () => {
-    const { state, vigil: monitor, events } = world();
+    const { state, monitor, events } = world();
     Object.assign(state, { role: 'leader', leaderId: 'n1', roundTripMs: 334 });
     monitor.check();
     monitor.check();
     expect(events).toEqual([
       { kind: 'roundTripLong', peer: 'n2', roundTripMs: 334, electionTimeoutMsMin: 1_000 },
     ]);
-    expect(monitor.trouble).toMatch(/high latency to node n2/);
+    expect(monitor.warnings).toMatch(/high latency to node n2/);
   });
 
   test('reports both addresses of a member that connects but cannot be dialed', () => {
-    const { state, vigil: monitor, events } = world();
+    const { state, monitor, events } = world();
     const pass = (ms: number): void => {
       state.now += ms;
       monitor.check();
@@ -84,29 +84,29 @@ describe('the health monitor', () => {
     state.down.add('n2');
     monitor.check();
     pass(9_999);
-    expect([events, monitor.trouble]).toEqual([[], '']);
+    expect([events, monitor.warnings]).toEqual([[], '']);
     pass(1);
     pass(60_000);
     const message = 'node n2 is unreachable at n2:1, but connects from 10.0.0.7';
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
-    expect(monitor.trouble).toBe(message);
+    expect(monitor.warnings).toBe(message);
     // The cluster file was reloaded, so the member is dialed at a new address and soon reached.
     state.addresses.set('n2', 'n2:2');
     pass(1);
-    expect(monitor.trouble).toBe('');
+    expect(monitor.warnings).toBe('');
     state.down.clear();
     pass(60_000);
     expect(events).toHaveLength(1);
   });
 
   test('keeps reporting a member that repeats its handshake', () => {
-    const { state, vigil: monitor, events } = world();
+    const { state, monitor, events } = world();
     const pass = (ms: number): void => {
       state.now += ms;
       monitor.check();
     };
     state.down.add('n2');
-    for (let greetings = 0; greetings < 6; greetings++) {
+    for (let handshakes = 0; handshakes < 6; handshakes++) {
       state.from.set('n2', '10.0.0.7');
       for (let looks = 0; looks < 98; looks++) pass(100);
       state.from.delete('n2');
@@ -114,24 +114,24 @@ describe('the health monitor', () => {
       pass(100);
     }
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
-    expect(monitor.trouble).toContain('n2 is unreachable');
+    expect(monitor.warnings).toContain('n2 is unreachable');
     pass(6_000);
-    expect(monitor.trouble).toBe('');
+    expect(monitor.warnings).toBe('');
   });
 
   test('does not report a wrong address for a member that is simply down', () => {
-    const { state, vigil: monitor, events } = world();
+    const { state, monitor, events } = world();
     state.down.add('n2');
     monitor.check();
     state.now += 60_000;
     monitor.check();
-    expect([events, monitor.trouble]).toEqual([[], '']);
+    expect([events, monitor.warnings]).toEqual([[], '']);
   });
 
   test('explains a missing leader after an election timeout, and again when the reasons change', () => {
-    const { state, vigil: monitor, events, told: reported } = world();
+    const { state, monitor, events, reported } = world();
     state.leaderId = undefined;
-    state.answers.set('n2', 'logBehind');
+    state.responses.set('n2', 'logBehind');
     state.down.add('n3');
     monitor.check();
     state.now += 1_999;
@@ -142,7 +142,7 @@ describe('the health monitor', () => {
     const reasons = 'n2 rejects the vote (its log is more up to date), n3 is not connected';
     expect(events).toEqual([{ kind: 'noLeader', forMs: 2_000, reasons }]);
     expect(reported).toEqual([reasons]);
-    expect(monitor.trouble).toBe(`no leader: ${reasons}`);
+    expect(monitor.warnings).toBe(`no leader: ${reasons}`);
     state.now += 60_000;
     monitor.check();
     expect(reported).toHaveLength(1);

@@ -40,14 +40,14 @@ describe('conflicts on a large value', () => {
     caller.writableBytes = 0;
     for (let id = 1; id <= 32_000; id++)
       world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
-    world.turns(10);
+    world.ticks(10);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
-    expect(caller.answers).toEqual([]);
+    expect(caller.responses).toEqual([]);
     // A client that does not read in time gets a retryable error, and no value is read for it.
     world.time.run(5_100);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
-    expect(caller.answers.length).toBe(32_000);
-    expect(caller.answers[0]).toMatchObject({ kind: 'error', code: 'OVERLOADED', outcome: 'none' });
+    expect(caller.responses.length).toBe(32_000);
+    expect(caller.responses[0]).toMatchObject({ kind: 'error', code: 'OVERLOADED', outcome: 'none' });
     expect(world.machine.pinnedMemtables).toBe(0);
   });
 
@@ -83,15 +83,15 @@ describe('conflicts on a large value', () => {
     world.apply(bigPut(2, 'big', 10));
     const caller = new FakeCaller();
     for (let id = 1; id <= 100; id++) world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
-    for (let before = 0; caller.answers.length < 100;) {
-      world.turn();
-      expect(caller.answers.length - before).toBeLessThanOrEqual(4);
-      before = caller.answers.length;
+    for (let before = 0; caller.responses.length < 100;) {
+      world.tick();
+      expect(caller.responses.length - before).toBeLessThanOrEqual(4);
+      before = caller.responses.length;
     }
-    for (const [at, answer] of caller.answers.entries()) {
-      expect(answer).toMatchObject({ kind: 'written', requestId: at + 1, code: 'CONFLICT' });
+    for (const [at, response] of caller.responses.entries()) {
+      expect(response).toMatchObject({ kind: 'written', requestId: at + 1, code: 'CONFLICT' });
       // The value at the time the condition was evaluated.
-      expect(answer.kind === 'written' && answer.current?.value.length).toBe(mebibyte);
+      expect(response.kind === 'written' && response.current?.value.length).toBe(mebibyte);
     }
   });
 
@@ -100,9 +100,9 @@ describe('conflicts on a large value', () => {
     world.apply(bigPut(1, 'big', 16_384));
     const caller = new FakeCaller();
     for (let id = 1; id <= 100; id++) world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
-    expect(caller.answers.length).toBe(64);
-    world.turns(200);
-    expect(caller.answers.length).toBe(100);
+    expect(caller.responses.length).toBe(64);
+    world.ticks(200);
+    expect(caller.responses.length).toBe(100);
   });
 });
 
@@ -115,14 +115,14 @@ describe('reads of large values', () => {
     for (let id = 1; id <= 1_000; id++) world.requests.receive(slow, get(id, 'big'));
     world.requests.receive(quick, get(1, 'small'));
     world.requests.receive(quick, get(2, 'big'));
-    world.turns(10);
-    expect(slow.answers).toEqual([]);
-    expect(quick.answers.map(({ requestId }) => requestId)).toEqual([1, 2]);
+    world.ticks(10);
+    expect(slow.responses).toEqual([]);
+    expect(quick.responses.map(({ requestId }) => requestId)).toEqual([1, 2]);
     expect(world.store.bytesRead).toBeLessThan(2 * mebibyte);
     slow.writableBytes = 1;
     world.reads.drained();
-    world.turns(5);
-    expect(slow.answers.length).toBeGreaterThan(0);
+    world.ticks(5);
+    expect(slow.responses.length).toBeGreaterThan(0);
   });
 
   const cacheBytesMax = 48 * mebibyte;
@@ -131,9 +131,9 @@ describe('reads of large values', () => {
   function lengthOf(world: HeavyWorld, revision = 0): number | string | undefined {
     const caller = new FakeCaller();
     world.requests.receive(caller, get(1, 'big', revision));
-    world.turns(10);
-    const [answer] = caller.answers;
-    return answer?.kind === 'got' ? answer.record?.value.length : (answer as ErrorResponse).code;
+    world.ticks(10);
+    const [response] = caller.responses;
+    return response?.kind === 'getResponse' ? response.record?.value.length : (response as ErrorResponse).code;
   }
 
   test('are served from the cache the next time, at revisions that had the value', () => {
@@ -148,16 +148,16 @@ describe('reads of large values', () => {
   });
 
   test('are not cached if their key was written during the read', () => {
-    for (let turns = 1; turns < 6; turns++) {
+    for (let rounds = 1; rounds < 6; rounds++) {
       const world = new HeavyWorld(cacheBytesMax);
       world.apply(bigPut(1, 'big', mebibyte));
       world.requests.receive(new FakeCaller(), get(1, 'big'));
-      for (let turn = 0; turn < turns; turn++) {
+      for (let round = 0; round < rounds; round++) {
         world.store.drain();
         world.time.run(0);
       }
       world.apply(command({ kind: 'put', key: 'big', value: Buffer.alloc(100_000, 1) }, 2));
-      world.turns(10);
+      world.ticks(10);
       expect(world.machine.get('big')?.value.every((byte) => byte === 1)).toBe(true);
     }
   });
@@ -171,14 +171,14 @@ describe('reads of large values', () => {
     lengthOf(world);
     const caller = new FakeCaller();
     // Like a real connection, it counts responses only at the end of their tick.
-    const answer = caller.respond.bind(caller);
+    const response = caller.respond.bind(caller);
     caller.respond = (frame) => {
-      answer(frame);
+      response(frame);
       world.time.timers.defer(() => (caller.writableBytes = 0));
     };
     for (let id = 1; id <= 100; id++) world.requests.receive(caller, requestOf(id));
-    world.turns(10);
-    expect(caller.answers.length).toBe(4);
+    world.ticks(10);
+    expect(caller.responses.length).toBe(4);
   });
 });
 
@@ -200,16 +200,16 @@ describe('a read at an old revision', () => {
     const world = history();
     const caller = new FakeCaller();
     world.requests.receive(caller, count(1, keys));
-    let turns = 0;
-    for (; caller.answers.length === 0; turns++) {
-      world.turn();
+    let rounds = 0;
+    for (; caller.responses.length === 0; rounds++) {
+      world.tick();
       // Applied meanwhile: its memtable is freed once flushed, despite reads in progress.
-      world.apply(command(put('other', 'v'), 1_000 + turns));
+      world.apply(command(put('other', 'v'), 1_000 + rounds));
       expect(world.machine.pinnedMemtables).toBe(0);
     }
-    expect(turns).toBeGreaterThan(10);
+    expect(rounds).toBeGreaterThan(10);
     expect(world.store.bytesAtOnceMax).toBeLessThanOrEqual(mebibyte + valueBytes);
-    expect(caller.answers).toEqual([{ kind: 'counted', requestId: 1, revision: keys, count: keys }]);
+    expect(caller.responses).toEqual([{ kind: 'counted', requestId: 1, revision: keys, count: keys }]);
   });
 
   test('shares a byte budget with concurrent reads', () => {
@@ -220,14 +220,14 @@ describe('a read at an old revision', () => {
       world.requests.receive(caller, count(2, keys));
     }
     let atOnceMax = 0;
-    while (callers.some(({ answers: responses }) => responses.length < 2)) {
+    while (callers.some(({ responses }) => responses.length < 2)) {
       const { bytesRead } = world.store;
-      world.turn();
+      world.tick();
       atOnceMax = Math.max(atOnceMax, world.store.bytesRead - bytesRead);
     }
     expect(atOnceMax).toBeGreaterThan(mebibyte);
     expect(atOnceMax).toBeLessThan(2.5 * mebibyte);
-    for (const { answers: responses } of callers) {
+    for (const { responses } of callers) {
       const counted = { kind: 'counted', revision: keys, count: keys };
       expect(responses).toEqual([1, 2].map((requestId) => ({ ...counted, requestId })));
     }
@@ -242,13 +242,13 @@ describe('a read at an old revision', () => {
       const world = history();
       const caller = new FakeCaller();
       world.requests.receive(caller, count(1, keys));
-      world.turns(4);
+      world.ticks(4);
       const { fetches } = world.store;
       expect(fetches).toBeGreaterThan(0);
       end(world, caller);
-      world.turns(20);
+      world.ticks(20);
       expect(world.store.fetches - fetches).toBeLessThanOrEqual(1);
-      expect(caller.answers).toMatchObject([{ kind: 'error', requestId: 1 }]);
+      expect(caller.responses).toMatchObject([{ kind: 'error', requestId: 1 }]);
       expect([world.reads.pendingReads, world.machine.pinnedMemtables]).toEqual([0, 0]);
     }
   });
@@ -257,12 +257,12 @@ describe('a read at an old revision', () => {
     const world = history();
     const [heavy, light] = [new FakeCaller(), new FakeCaller()];
     for (let id = 1; id <= 100; id++) world.requests.receive(heavy, count(id, keys));
-    world.turns(4);
+    world.ticks(4);
     world.requests.receive(light, get(1, 'k0', 1));
     world.requests.receive(light, count(2, 0));
-    world.turns(8);
-    expect(heavy.answers).toEqual([]);
-    expect(light.answers.map(({ kind, requestId }) => [kind, requestId])).toContainEqual(['counted', 2]);
+    world.ticks(8);
+    expect(heavy.responses).toEqual([]);
+    expect(light.responses.map(({ kind, requestId }) => [kind, requestId])).toContainEqual(['counted', 2]);
   });
 
   test('of a frequently written key runs in steps and returns the old value', () => {
@@ -274,9 +274,9 @@ describe('a read at an old revision', () => {
     world.reads.flush();
     world.time.run(0, () => world.store.getSyncCount > before);
     expect(world.store.getSyncCount - before).toBeLessThan(20);
-    expect(caller.answers).toEqual([]);
-    world.turns(20);
-    const [answer] = caller.answers;
-    expect(answer?.kind === 'got' && Buffer.from(answer.record?.value ?? []).toString()).toBe('v3');
+    expect(caller.responses).toEqual([]);
+    world.ticks(20);
+    const [response] = caller.responses;
+    expect(response?.kind === 'getResponse' && Buffer.from(response.record?.value ?? []).toString()).toBe('v3');
   });
 });

@@ -116,7 +116,7 @@ export class HeavyWorld {
   }
 
   /** Runs one tick: due timers, pending store operations, and the flush. */
-  turn(): void {
+  tick(): void {
     this.time.run(0);
     this.store.drain();
     if (!this.isWoken) return;
@@ -125,8 +125,8 @@ export class HeavyWorld {
     this.statuses.flush();
   }
 
-  turns(count: number): void {
-    for (let turn = 0; turn < count; turn++) this.turn();
+  ticks(count: number): void {
+    for (let round = 0; round < count; round++) this.tick();
   }
 
   private makeStatus(): NodeStatus {

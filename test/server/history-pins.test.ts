@@ -10,7 +10,7 @@ import type { SavedVersion } from '../../src/kv/backup/types.js';
 import type { StoreRecord, StoreView } from '../../src/kv/store.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
 import { pinDelayMsMax, pinIdleMsMax } from '../../src/server/replica/history-pins.js';
-import { removalPriorityMs, StoreWriter } from '../../src/server/replica/store-writer.js';
+import { gcPriorityMs, StoreWriter } from '../../src/server/replica/store-writer.js';
 import { Bench, bytes, del, put } from '../kv/helpers.js';
 
 class World {
@@ -30,7 +30,7 @@ class World {
     const config = { store: { groupBytesMax: 1_000_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
     this.writer = new StoreWriter(
       { env, config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-      { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => true },
+      { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
     );
   }
 
@@ -189,7 +189,7 @@ describe('compacted history', () => {
     const world = new World();
     world.apply(put('a', '1'), put('a', '2'), 'compact');
     world.settle();
-    world.nowMs += removalPriorityMs;
+    world.nowMs += gcPriorityMs;
     world.writer.remove();
     const view = world.writer.openView([]);
     world.heartbeat();

@@ -9,14 +9,14 @@ const mebibyte = 1_048_576;
 
 /** One revision per second, each of which supersedes `bytes` bytes. */
 function stateOf(revision: number, bytes: number, compactedRevision = 0) {
-  const moments = new RevisionTimeTable();
-  for (let at = 0; at < revision; at++) moments.record(at, at * 1_000, at * 1_000, at * bytes);
-  moments.compact(compactedRevision);
+  const revisionTimes = new RevisionTimeTable();
+  for (let at = 0; at < revision; at++) revisionTimes.record(at, at * 1_000, at * 1_000, at * bytes);
+  revisionTimes.compact(compactedRevision);
   return {
     revision,
     compactedRevision,
     supersededBytes: revision * bytes,
-    revisionTimeThrough: (timeMs: number, through: number) => moments.newestThrough(timeMs, through),
+    revisionTimeThrough: (timeMs: number, through: number) => revisionTimes.latestAtOrBefore(timeMs, through),
   };
 }
 

@@ -123,30 +123,30 @@ function world() {
   listener.connect(2);
   // The hostile client does not read, so its send buffer never drains.
   listener.stuck.add(1);
-  const turn = (): void => {
+  const tick = (): void => {
     listener.runDeferred();
-    node.turn();
-    listener.turn();
+    node.tick();
+    listener.tick();
   };
-  return { node, door: listener, turn };
+  return { node, listener, tick };
 }
 
 describe('thousands of frames in one message', () => {
   for (const [kind, frameOf] of Object.entries(frames)) {
     test(`of the kind ${kind} cost the node little, and others nothing`, () => {
-      const { node, door: listener, turn } = world();
+      const { node, listener, tick } = world();
       let requestId = 0;
       for (let message = 0; message < messages; message++) {
-        listener.say(1, ...Array.from({ length: perMessage }, () => frameOf(++requestId)));
+        listener.send(1, ...Array.from({ length: perMessage }, () => frameOf(++requestId)));
       }
-      listener.say(2, { kind: 'get', requestId: 1, ...read, revision: 0, key: 'small' });
+      listener.send(2, { kind: 'get', requestId: 1, ...read, revision: 0, key: 'small' });
       const { bytesRead } = node.store;
-      let turns = 0;
-      for (; listener.take(2).every(({ kind: answer }) => answer !== 'got'); turns++) {
-        expect(turns).toBeLessThan(5);
-        turn();
+      let rounds = 0;
+      for (; listener.take(2).every(({ kind: response }) => response !== 'getResponse'); rounds++) {
+        expect(rounds).toBeLessThan(5);
+        tick();
       }
-      for (let more = 0; more < 100; more++) turn();
+      for (let more = 0; more < 100; more++) tick();
       // Buffered responses are bounded too: a few large ones, and small ones for the rest.
       expect(listener.buffered.get(1) ?? 0).toBeLessThan(8 * mebibyte);
       // Four run at once, each passing three newer versions. A count returns no values, so it continues in
@@ -154,7 +154,7 @@ describe('thousands of frames in one message', () => {
       const isLong = kind === 'count';
       if (!isLong) expect(node.store.bytesRead - bytesRead).toBeLessThan(20 * mebibyte);
       expect(node.store.bytesAtOnceMax).toBeLessThan(2 * mebibyte);
-      expect(node.statusesMade).toBeLessThanOrEqual(turns + 100);
+      expect(node.statusesMade).toBeLessThanOrEqual(rounds + 100);
       expect(node.raises).toBeLessThanOrEqual(4);
       expect(node.machine.pinnedMemtables).toBe(0);
     });

@@ -5,7 +5,7 @@ import { joinCluster, readLocalMember } from '../../src/server/lifecycle/join.js
 import { JoinHandshake, hasValidProof, sealFor } from '../../src/server/members/join-handshake.js';
 import { makeToken, readToken, tokenKey } from '../../src/server/members/token.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
-import { encodeMembers, membersOf } from '../../src/wire/commands/members.js';
+import { encodeMembers, initialMembers } from '../../src/wire/commands/members.js';
 import { StorageBench } from './storage-world.js';
 import { World } from '../storage/wal-world.js';
 
@@ -14,13 +14,13 @@ const entropy = { bytes: (length: number) => new Uint8Array(length).map((_, i) =
 const clock = { nowMs: () => 0, wallMs: () => 1_700_000_000_000 };
 const secret = new ClusterSecret(new Uint8Array(32).fill(7));
 const instanceId = '0123456789abcdef'.repeat(2);
-const formation = {
+const bootstrap = {
   clusterId: 'c',
   members: [{ nodeId: 'n1', instanceId, address: 'n1:1' }],
   formatLevel: 5,
 };
-const members = { index: 9, payload: new Uint8Array(encodeMembers(membersOf(formation))) };
-const membership = { formation, secret, memberId: 'n2', members };
+const members = { index: 9, payload: new Uint8Array(encodeMembers(initialMembers(bootstrap))) };
+const membership = { bootstrap, secret, memberId: 'n2', members };
 const newcomer = {
   name: 'n2',
   instanceId,
@@ -42,12 +42,12 @@ function introduced(): { introduction: JoinHandshake; key: Uint8Array } {
 test('a node with the token is admitted and receives the cluster record and secret', () => {
   const { introduction, key } = introduced();
   expect(hasValidProof(introduction.request, key)).toBe(true);
-  const answer = sealFor(introduction.request, key, entropy)(membership);
-  const got = introduction.open(answer);
+  const response = sealFor(introduction.request, key, entropy)(membership);
+  const got = introduction.open(response);
   expect({ ...got, secret: got.secret.forRecord() }).toEqual({ ...membership, secret: secret.forRecord() });
   // The secret is never sent in plain text.
-  expect(Buffer.from(answer.sealed).includes(Buffer.from(secret.forMember()))).toBe(false);
-  expect(Buffer.from(answer.sealed).includes(Buffer.from('n1:1'))).toBe(false);
+  expect(Buffer.from(response.sealed).includes(Buffer.from(secret.forMember()))).toBe(false);
+  expect(Buffer.from(response.sealed).includes(Buffer.from('n1:1'))).toBe(false);
 });
 
 test('a modified message or a different secret fails authentication', () => {
@@ -62,10 +62,10 @@ test('a modified message or a different secret fails authentication', () => {
   expect(() => introduction.open(forged)).toThrow(
     /could not prove that it belongs to the cluster that issued the token/,
   );
-  const answer = sealFor(request, key, entropy)(membership);
-  answer.sealed[20] = (answer.sealed[20] ?? 0) ^ 1;
-  expect(() => introduction.open(answer)).toThrow(/could not prove/);
-  const weak = { ...answer, publicKey: new Uint8Array(32) };
+  const response = sealFor(request, key, entropy)(membership);
+  response.sealed[20] = (response.sealed[20] ?? 0) ^ 1;
+  expect(() => introduction.open(response)).toThrow(/could not prove/);
+  const weak = { ...response, publicKey: new Uint8Array(32) };
   expect(() => introduction.open(weak)).toThrow(/unusable public key/);
 });
 

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Done } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { termMax } from '../../src/base/term-limit.js';
-import { thisSoftware, type Software } from '../../src/kv/format-level.js';
+import { currentSoftware, type Software } from '../../src/kv/format-level.js';
 import { appliedKey } from '../../src/kv/records/schema.js';
 import type { OpenStore } from '../../src/kv/store.js';
 import type { AppliedConfiguration } from '../../src/kv/tables/configuration.js';
@@ -24,7 +24,7 @@ import { ownVersions } from '../../src/wire/versions.js';
 import { hashChunk } from '../../src/wire/snapshots/codec.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
-import { encodeMembers, membersOf } from '../../src/wire/commands/members.js';
+import { encodeMembers, initialMembers } from '../../src/wire/commands/members.js';
 import { storeOf } from '../../src/server/lifecycle/state.js';
 import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
@@ -54,13 +54,13 @@ class Bench {
   readonly stores: HeldStores;
   readonly sent: SnapshotFrame[] = [];
   readonly failures: Error[] = [];
-  readonly life: Lifecycle;
+  readonly lifecycle: Lifecycle;
   /** The peers to dial, as of the last membership notification. */
   dialed: readonly Member[] = [];
   settled = 0;
   services: Services | undefined;
 
-  constructor(software = thisSoftware, pair = StorageBench.fresh(1)) {
+  constructor(software = currentSoftware, pair = StorageBench.fresh(1)) {
     this.pair = pair;
     pair.software = software;
     const { timers } = pair.world.options();
@@ -76,9 +76,9 @@ class Bench {
       reconnectAll: nothing,
       closeInbound: nothing,
     };
-    const view = new ClusterView('n1', pair.formation.members);
+    const view = new ClusterView('n1', pair.bootstrap.members);
     const clients = { closeAll: nothing, notifyLeader: nothing, resendHello: nothing };
-    this.life = new Lifecycle({
+    this.lifecycle = new Lifecycle({
       env,
       stores: this.stores,
       nodeId: 'n1',
@@ -87,7 +87,7 @@ class Bench {
       software: this.pair.options.software,
       version: '0.0.0',
       pid: 1,
-      trouble: () => '',
+      warnings: () => '',
       clients,
       peers: peers as unknown as Peers,
       createServices: (replica) =>
@@ -96,7 +96,7 @@ class Bench {
       fail: (error) => this.failures.push(error),
       wake: nothing,
       membersChanged: () => (this.dialed = view.others),
-      contain: (run) => {
+      runGuarded: (run) => {
         try {
           run();
         } catch (error) {
@@ -107,7 +107,7 @@ class Bench {
   }
 
   open(): void {
-    this.life.open(() => undefined);
+    this.lifecycle.open(() => undefined);
     this.run();
   }
 
@@ -116,10 +116,10 @@ class Bench {
   }
 
   /** Authenticates node `nodeId`. */
-  answer(nodeId: string): void {
+  respond(nodeId: string): void {
     const peer = this.peer(nodeId);
-    expect(this.life.checkPeer(peer)).toBeUndefined();
-    this.life.peerAuthenticated(peer, false);
+    expect(this.lifecycle.checkPeer(peer)).toBeUndefined();
+    this.lifecycle.peerAuthenticated(peer, false);
     this.run();
   }
 
@@ -136,7 +136,7 @@ class Bench {
     beforeEnd = (): void => undefined,
     members?: AppliedConfiguration,
   ): void {
-    const receiver = this.life.running?.installer.receiver;
+    const receiver = this.lifecycle.running?.installer.receiver;
     const sendingId = 1;
     const offer = { sendingId, appliedIndex, appliedTerm, revision: 0, formatLevel: 1 };
     receiver?.receive('n2', { kind: 'snapshotOffer', ...offer });
@@ -156,13 +156,13 @@ class Bench {
   }
 
   settle(): void {
-    this.life.settle(() => this.settled++);
+    this.lifecycle.settle(() => this.settled++);
     this.run();
   }
 
   close(): void {
     let closed: Parameters<Done>[0] | 'no' = 'no';
-    this.life.close((error) => (closed = error));
+    this.lifecycle.close((error) => (closed = error));
     this.run();
     expect(closed).toBeUndefined();
     expect(this.failures).toEqual([]);
@@ -177,11 +177,11 @@ describe('a node that stops during a snapshot install and the cleanup after a re
     const bench = new Bench();
     writeCorruptionMarker(bench.pair.world.disk, { what: 'log', name: 'wal', message: 'bad' });
     bench.open();
-    expect(bench.life.state.kind).toBe('recovering');
+    expect(bench.lifecycle.state.kind).toBe('recovering');
     bench.stores.holdsLists = true;
-    bench.answer('n2');
-    bench.answer('n3');
-    expect(bench.life.state.kind).toBe('running');
+    bench.respond('n2');
+    bench.respond('n3');
+    expect(bench.lifecycle.state.kind).toBe('running');
     expect(bench.stores.lists).toHaveLength(1);
     return bench;
   }
@@ -199,7 +199,7 @@ describe('a node that stops during a snapshot install and the cleanup after a re
     expect(bench.settled).toBe(0);
     release(bench.stores.lists);
     bench.run();
-    expect(bench.life.state.current.store).toBe('db-2');
+    expect(bench.lifecycle.state.current.store).toBe('db-2');
     expect(bench.settled).toBe(1);
     bench.close();
   });
@@ -207,7 +207,7 @@ describe('a node that stops during a snapshot install and the cleanup after a re
   it('waits for the cleanup if the install finishes first', () => {
     const bench = repaired();
     bench.sendSnapshot(90, 8);
-    expect(bench.life.state.current.store).toBe('db-2');
+    expect(bench.lifecycle.state.current.store).toBe('db-2');
     const [ofRepair, ofInstall] = bench.stores.lists.splice(0);
     ofInstall?.();
     bench.run();
@@ -223,11 +223,11 @@ describe('a node that stops during a snapshot install and the cleanup after a re
 it('a member dials the members of a snapshot at their current addresses', () => {
   const bench = new Bench();
   bench.open();
-  const { members, ...others } = membersOf(bench.pair.formation);
+  const { members, ...others } = initialMembers(bench.pair.bootstrap);
   const moved = members.map((member) => ({ ...member, address: `${member.nodeId}:9`, isMoved: true }));
   const payload = new Uint8Array(encodeMembers({ ...others, members: moved }));
   bench.sendSnapshot(90, 8, undefined, { index: 80, payload });
-  expect(bench.life.state.current.store).toBe('db-2');
+  expect(bench.lifecycle.state.current.store).toBe('db-2');
   expect(bench.dialed.map(({ address }) => address)).toEqual(['n2:9', 'n3:9']);
   bench.close();
 });
@@ -235,8 +235,8 @@ it('a member dials the members of a snapshot at their current addresses', () => 
 it('a membership change closes no link before the output of the Raft core is processed', () => {
   const bench = new Bench();
   bench.open();
-  const { replica } = bench.life.running ?? expect.unreachable();
-  const payload = encodeMembers(membersOf(bench.pair.formation));
+  const { replica } = bench.lifecycle.running ?? expect.unreachable();
+  const payload = encodeMembers(initialMembers(bench.pair.bootstrap));
   replica.receive({
     kind: 'appendEntries',
     from: 'n2',
@@ -255,28 +255,28 @@ it('a membership change closes no link before the output of the Raft core is pro
 
 describe('a member whose log has a term that no peer accepts', () => {
   it('repairs the log from the others, and continues in their highest term', () => {
-    const bench = new Bench(thisSoftware, StorageBench.fresh(1, undefined, termMax + 1));
+    const bench = new Bench(currentSoftware, StorageBench.fresh(1, undefined, termMax + 1));
     bench.open();
-    expect(bench.life.state.kind).toBe('recovering');
-    bench.answer('n2');
-    bench.answer('n3');
-    expect(bench.life.state.kind).toBe('running');
-    expect(bench.life.running?.replica.raft.currentTerm).toBe(7);
+    expect(bench.lifecycle.state.kind).toBe('recovering');
+    bench.respond('n2');
+    bench.respond('n3');
+    expect(bench.lifecycle.state.kind).toBe('running');
+    expect(bench.lifecycle.running?.replica.raft.currentTerm).toBe(7);
     bench.close();
   });
 
   it('needs no repair up to the term limit', () => {
-    const bench = new Bench(thisSoftware, StorageBench.fresh(1, undefined, termMax));
+    const bench = new Bench(currentSoftware, StorageBench.fresh(1, undefined, termMax));
     bench.open();
-    expect(bench.life.running?.replica.raft.currentTerm).toBe(termMax);
+    expect(bench.lifecycle.running?.replica.raft.currentTerm).toBe(termMax);
   });
 });
 
 describe('the data directory', () => {
   /** Commits a membership change as entry 9. */
   function change(bench: Bench): void {
-    const { replica } = bench.life.running ?? expect.unreachable();
-    const payload = encodeMembers(membersOf(bench.pair.formation));
+    const { replica } = bench.lifecycle.running ?? expect.unreachable();
+    const payload = encodeMembers(initialMembers(bench.pair.bootstrap));
     replica.receive({
       kind: 'appendEntries',
       from: 'n2',
@@ -305,7 +305,7 @@ describe('the data directory', () => {
 
   it('records the members of an installed store', () => {
     const bench = new Bench();
-    const payload = new Uint8Array(encodeMembers(membersOf(bench.pair.formation)));
+    const payload = new Uint8Array(encodeMembers(initialMembers(bench.pair.bootstrap)));
     bench.stores.contents.set('db', appliedAt(5, 2, 1, { index: 4, payload }));
     bench.open();
     expect(recordOf(bench)?.members).toEqual({ index: 4, payload });
@@ -331,14 +331,14 @@ describe('a full disk', () => {
     writeCorruptionMarker(world.disk, { what: 'log', name: 'wal', message: 'bad' });
     bench.open();
     world.disk.capacityBytes = 0;
-    bench.answer('n2');
-    bench.answer('n3');
+    bench.respond('n2');
+    bench.respond('n3');
     world.advance(25_000);
-    expect(bench.life.state.kind).toBe('recovering');
+    expect(bench.lifecycle.state.kind).toBe('recovering');
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
     world.advance(10_000);
-    expect(bench.life.state.kind).toBe('running');
-    expect(bench.life.state.current).toEqual({ store: 'db', log: 'wal-2', catchingUp: true });
+    expect(bench.lifecycle.state.kind).toBe('running');
+    expect(bench.lifecycle.state.current).toEqual({ store: 'db', log: 'wal-2', catchingUp: true });
     bench.settle();
     expect(bench.settled).toBe(1);
     bench.close();
@@ -348,13 +348,13 @@ describe('a full disk', () => {
     const bench = new Bench();
     bench.open();
     const { world } = bench.pair;
-    const replica = bench.life.running?.replica;
+    const replica = bench.lifecycle.running?.replica;
     bench.sendSnapshot(90, 8, () => (world.disk.capacityBytes = 0));
-    expect(bench.life.state.current.store).toBe('db');
+    expect(bench.lifecycle.state.current.store).toBe('db');
     expect(replica?.isHalted).toBe(false);
-    expect(bench.life.running?.replica).toBe(replica);
+    expect(bench.lifecycle.running?.replica).toBe(replica);
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
-    const { receiver } = bench.life.running?.installer ?? expect.unreachable();
+    const { receiver } = bench.lifecycle.running?.installer ?? expect.unreachable();
     receiver.receive('n2', {
       kind: 'snapshotOffer',
       sendingId: 2,
@@ -366,7 +366,7 @@ describe('a full disk', () => {
     expect(bench.sent.at(-1)).toMatchObject({ kind: 'snapshotResult', state: 'refused' });
     world.advance(10_000);
     bench.sendSnapshot(90, 8);
-    expect(bench.life.state.current.store).toBe('db-2');
+    expect(bench.lifecycle.state.current.store).toBe('db-2');
     bench.settle();
     expect(bench.settled).toBe(1);
     bench.close();
@@ -374,8 +374,8 @@ describe('a full disk', () => {
 });
 
 describe('a node whose software is below the level of the cluster', () => {
-  const older: Software = { ...thisSoftware, formatLevelMax: 1 };
-  const newer: Software = { ...thisSoftware, formatLevelMax: 2 };
+  const older: Software = { ...currentSoftware, formatLevelMax: 1 };
+  const newer: Software = { ...currentSoftware, formatLevelMax: 2 };
   const formatErrors = (bench: Bench): unknown[] =>
     bench.failures.map((error) => (KvorumError.is(error) ? error.code : error.message));
 
@@ -383,15 +383,15 @@ describe('a node whose software is below the level of the cluster', () => {
     const bench = new Bench(older);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
-    expect(bench.life.state.kind).toBe('opening');
+    expect(bench.lifecycle.state.kind).toBe('opening');
     expect(readCorruptionMarker(bench.pair.world.disk, firstCurrent)).toBeUndefined();
     expect([...bench.stores.contents.keys()]).toEqual(['db']);
   });
 
   it('does not start in a cluster that was bootstrapped at a higher level', () => {
     const bench = new Bench(older);
-    const formation = { ...bench.pair.formation, formatLevel: 2 };
-    writeClusterRecord(bench.pair.world.disk, { ...bench.pair.record, formation, namesPair: true });
+    const bootstrap = { ...bench.pair.bootstrap, formatLevel: 2 };
+    writeClusterRecord(bench.pair.world.disk, { ...bench.pair.record, bootstrap, hasCurrentFile: true });
     expect(() => bench.open()).toThrow(/the cluster was bootstrapped at format level 2/);
   });
 
@@ -399,8 +399,8 @@ describe('a node whose software is below the level of the cluster', () => {
     const bench = new Bench(newer);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     bench.open();
-    expect(bench.life.status()).toMatchObject({ state: 'running', formatLevel: 2, formatLevelMax: 2 });
-    expect(bench.life.own()).toMatchObject({ formatLevelMax: 2, claim: { formatLevel: 2 } });
+    expect(bench.lifecycle.status()).toMatchObject({ state: 'running', formatLevel: 2, formatLevelMax: 2 });
+    expect(bench.lifecycle.own()).toMatchObject({ formatLevelMax: 2, claim: { formatLevel: 2 } });
   });
 
   it('stops when an authenticated member is at a higher level', () => {
@@ -408,7 +408,7 @@ describe('a node whose software is below the level of the cluster', () => {
     bench.open();
     const peer = { ...bench.peer('n2'), formatLevel: 2, formatLevelMax: 2 };
     // The rejection sent to the other side must not stop that side.
-    expect(bench.life.checkPeer(peer)).toMatchObject({ kind: 'refusal', code: 'PROTOCOL' });
+    expect(bench.lifecycle.checkPeer(peer)).toMatchObject({ kind: 'refusal', code: 'PROTOCOL' });
     expect(formatErrors(bench)).toEqual(['FORMAT']);
   });
 
@@ -416,7 +416,7 @@ describe('a node whose software is below the level of the cluster', () => {
     const bench = new Bench(newer);
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     bench.open();
-    const rejection = bench.life.checkPeer({ ...bench.peer('n2'), formatLevelMax: 1 });
+    const rejection = bench.lifecycle.checkPeer({ ...bench.peer('n2'), formatLevelMax: 1 });
     expect(rejection).toMatchObject({ code: 'FORMAT' });
     expect(bench.failures).toEqual([]);
   });
@@ -428,20 +428,20 @@ describe('a node whose software is below the level of the cluster', () => {
   it('does not start on a log with entries of a higher level, and marks nothing as corrupt', () => {
     const bench = new Bench(older, StorageBench.fresh(1, raise));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
-    expect(bench.life.state.kind).toBe('opening');
+    expect(bench.lifecycle.state.kind).toBe('opening');
     expect(readCorruptionMarker(bench.pair.world.disk, firstCurrent)).toBeUndefined();
     const upgraded = new Bench(newer, bench.pair);
     upgraded.open();
-    expect(upgraded.life.status()).toMatchObject({ state: 'running', formatLevel: 1 });
+    expect(upgraded.lifecycle.status()).toMatchObject({ state: 'running', formatLevel: 1 });
   });
 
   it('as a new leader, permanently rejects only what the confirmed level does not support', () => {
-    const ahead: Software = { ...newer, commandLevels: { ...thisSoftware.commandLevels, put: 2 } };
+    const ahead: Software = { ...newer, commandLevels: { ...currentSoftware.commandLevels, put: 2 } };
     const bench = new Bench(ahead, StorageBench.fresh(1, raise));
     bench.open();
-    const { replica } = bench.life.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.running ?? expect.unreachable();
     const caller = new FakeCaller();
-    const ask = (requestId: number): void => {
+    const request = (requestId: number): void => {
       const bytes = encodeCommand(command(put('k', 'v'), requestId));
       bench.services?.requests.receive(caller, {
         kind: 'write',
@@ -457,27 +457,27 @@ describe('a node whose software is below the level of the cluster', () => {
     replica.receive({ kind: 'requestVoteResult', ...from, term, voteGranted: true, refusal: undefined });
     bench.run();
     expect(replica.raft).toMatchObject({ role: 'leader', commitIndex: 5, lastIndex: 9 });
-    ask(1);
-    expect(caller.answers).toMatchObject([{ kind: 'error', code: 'UNAVAILABLE', outcome: 'none' }]);
+    request(1);
+    expect(caller.responses).toMatchObject([{ kind: 'error', code: 'UNAVAILABLE', outcome: 'none' }]);
     const result = { success: true, matchIndex: 9, hintIndex: 0, hintTerm: 0 };
     replica.receive({ kind: 'appendEntriesResult', ...from, term, ...result });
     bench.run();
-    expect(bench.life.status()).toMatchObject({ appliedIndex: 9, formatLevel: 2 });
-    ask(2);
-    expect(caller.answers).toHaveLength(1);
+    expect(bench.lifecycle.status()).toMatchObject({ appliedIndex: 9, formatLevel: 2 });
+    request(2);
+    expect(caller.responses).toHaveLength(1);
     expect(bench.services?.pendingRequests.writes).toBe(1);
     expect(bench.failures).toEqual([]);
   });
 
   it('uses the bootstrap level before the bootstrap entry is applied', () => {
-    const ahead: Software = { ...newer, commandLevels: { ...thisSoftware.commandLevels, put: 2 } };
+    const ahead: Software = { ...newer, commandLevels: { ...currentSoftware.commandLevels, put: 2 } };
     const bench = new Bench(ahead);
-    const formation = { ...bench.pair.formation, formatLevel: 2 };
-    writeClusterRecord(bench.pair.world.disk, { ...bench.pair.record, formation, namesPair: true });
+    const bootstrap = { ...bench.pair.bootstrap, formatLevel: 2 };
+    writeClusterRecord(bench.pair.world.disk, { ...bench.pair.record, bootstrap, hasCurrentFile: true });
     bench.open();
-    const { replica } = bench.life.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.running ?? expect.unreachable();
     // The test store represents one that has not applied it.
-    expect(storeOf(bench.life.state)?.stateMachine.formatLevel).toBe(1);
+    expect(storeOf(bench.lifecycle.state)?.stateMachine.formatLevel).toBe(1);
     replica.receive({ kind: 'timeoutNow', from: 'n2', to: 'n1', term: 4 });
     bench.run();
     const { currentTerm: term } = replica.raft;
@@ -498,14 +498,14 @@ describe('a node whose software is below the level of the cluster', () => {
       timeoutMs: 1_000,
       command: bytes,
     });
-    expect(caller.answers).toEqual([]);
+    expect(caller.responses).toEqual([]);
     expect(bench.services?.pendingRequests.writes).toBe(1);
   });
 
   it('rejects an entry of a higher level, and changes nothing', () => {
     const bench = new Bench(older);
     bench.open();
-    const { replica } = bench.life.running ?? expect.unreachable();
+    const { replica } = bench.lifecycle.running ?? expect.unreachable();
     const { lastIndex, currentTerm } = replica.raft;
     const entries = [{ index: lastIndex + 1, term: 9, kind: 'command', payload: raise } as const];
     const place = { prevLogIndex: lastIndex, prevLogTerm: 3, leaderCommit: 5 };

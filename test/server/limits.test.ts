@@ -35,7 +35,7 @@ test.each(Object.entries<Setting>(nodeSettings.limits))(
 
 test.each([
   ['file descriptors', loadingFilesMin],
-  ['unauthenticated connections', defaultTransportLimits.strangersMax],
+  ['unauthenticated connections', defaultTransportLimits.unauthenticatedMax],
   ['concurrent TLS handshakes', defaultTransportLimits.handshakesMax],
   ['unread responses', defaultTransportLimits.clientBufferedBytesMax],
   ['one message', wireLimits.messageBytesMax],

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ClientCommand } from '../../src/kv/commands.js';
 import type { Caller } from '../../src/server/api/caller.js';
-import { Dispatcher, type RequestFrame } from '../../src/server/api/dispatcher.js';
+import { RequestDispatcher, type RequestFrame } from '../../src/server/api/dispatcher.js';
 import type { StreamCaller, StreamSource, StreamTopic } from '../../src/server/api/streams.js';
 import type { ServerNode } from '../../src/server/node.js';
 import { World } from '../../src/sim/run/world.js';
@@ -68,7 +68,7 @@ function expectUnavailable(node: ServerNode): void {
   node.local.request(caller, write(7, node));
   node.local.openStream(caller, open(1, watchTopic));
   node.local.openStream(caller, open(2, backupTopic));
-  expect(caller.answers).toMatchObject([{ requestId: 7, code: 'UNAVAILABLE', outcome: 'none' }]);
+  expect(caller.responses).toMatchObject([{ requestId: 7, code: 'UNAVAILABLE', outcome: 'none' }]);
   expect(caller.ends).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
 }
 
@@ -79,8 +79,8 @@ describe('a local caller', () => {
     const caller = new Reader();
     node.local.request(caller, status(7));
     node.local.request(caller, write(7, node));
-    until(() => caller.answers.length === 2);
-    expect(caller.answers).toMatchObject([
+    until(() => caller.responses.length === 2);
+    expect(caller.responses).toMatchObject([
       { kind: 'status', requestId: 7 },
       { kind: 'written', requestId: 7, code: 'OK' },
     ]);
@@ -114,7 +114,7 @@ describe('a local caller', () => {
     node.local.request(caller, write(1, node));
     node.local.request(caller, status(2));
     node.abort(new Error('aborted'));
-    expect(caller.answers).toMatchObject([
+    expect(caller.responses).toMatchObject([
       { requestId: 1, code: 'UNAVAILABLE', outcome: 'unknown' },
       { requestId: 2, code: 'UNAVAILABLE', outcome: 'none' },
     ]);
@@ -142,7 +142,7 @@ describe('a local caller', () => {
     node.local.request(caller, status(2));
     node.local.openStream(caller, open(1));
     node.local.openStream(caller, open(1));
-    expect(caller.answers).toMatchObject([{ requestId: 2, code: 'OVERLOADED' }]);
+    expect(caller.responses).toMatchObject([{ requestId: 2, code: 'OVERLOADED' }]);
     expect(caller.ends).toEqual(['PROTOCOL']);
     expect(node.isReady).toBe(true);
   });
@@ -174,7 +174,7 @@ describe('the dispatcher', () => {
       openStream: (opening: { open(): StreamSource }) => opening.open(),
     };
     const services = { access, watches: topic, backups: topic };
-    const dispatcher = new Dispatcher({ ...options, services: () => services });
+    const dispatcher = new RequestDispatcher({ ...options, services: () => services });
     const caller = new Reader();
     dispatcher.request(caller, status(1));
     dispatcher.openStream(caller, open(1, watchTopic));
@@ -183,12 +183,12 @@ describe('the dispatcher', () => {
   });
 
   it('responds with UNAVAILABLE when there is no replica', () => {
-    const dispatcher = new Dispatcher({ ...options, services: () => undefined });
+    const dispatcher = new RequestDispatcher({ ...options, services: () => undefined });
     const caller = new Reader();
     dispatcher.request(caller, status(1));
     dispatcher.openStream(caller, open(1, watchTopic));
     dispatcher.streams.flush();
-    expect(caller.answers).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'none' }]);
+    expect(caller.responses).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'none' }]);
     expect(caller.ends).toEqual(['UNAVAILABLE']);
   });
 });

@@ -6,32 +6,32 @@ import { VirtualTime } from './snapshot-world.js';
 
 type Done = Parameters<LogOutput['write']>[1];
 
-/** An output that accepts at most `room` bytes until it is read. */
+/** An output that accepts at most `capacity` bytes until it is read. */
 class Pipe implements LogOutput {
-  room = Infinity;
+  capacity = Infinity;
   /** What the next writes fail with. */
   failure: string | undefined;
   text = '';
   writes = 0;
   isClosed = false;
   /** Writes that have started and not completed. */
-  readonly underWay: (() => void)[] = [];
-  /** Writes complete only when the test calls `underWay`. */
+  readonly inFlight: (() => void)[] = [];
+  /** Writes complete only when the test calls `inFlight`. */
   isHeld = false;
 
   write(bytes: Uint8Array, done: Done): void {
     this.writes++;
-    const answer = (): void => {
+    const response = (): void => {
       if (this.failure !== undefined) done(Object.assign(new Error(), { code: this.failure }), 0);
-      else if (this.room === 0) done(Object.assign(new Error(), { code: 'EAGAIN' }), 0);
+      else if (this.capacity === 0) done(Object.assign(new Error(), { code: 'EAGAIN' }), 0);
       else done(null, this.take(bytes));
     };
-    if (this.isHeld) this.underWay.push(answer);
-    else answer();
+    if (this.isHeld) this.inFlight.push(response);
+    else response();
   }
 
   writeSync(bytes: Uint8Array): number {
-    if (this.room === 0) throw Object.assign(new Error(), { code: 'EAGAIN' });
+    if (this.capacity === 0) throw Object.assign(new Error(), { code: 'EAGAIN' });
     return this.take(bytes);
   }
 
@@ -40,8 +40,8 @@ class Pipe implements LogOutput {
   }
 
   private take(bytes: Uint8Array): number {
-    const taken = bytes.subarray(0, this.room);
-    this.room -= taken.length;
+    const taken = bytes.subarray(0, this.capacity);
+    this.capacity -= taken.length;
     this.text += Buffer.from(taken).toString();
     return taken.length;
   }
@@ -51,7 +51,7 @@ interface Bench {
   readonly sink: LogSink;
   readonly pipe: Pipe;
   readonly time: VirtualTime;
-  readonly told: number[];
+  readonly reported: number[];
 }
 
 function bench(): Bench {
@@ -60,7 +60,7 @@ function bench(): Bench {
   const reported: number[] = [];
   const { clock, timers } = time;
   const sink = new LogSink({ output: pipe, clock, timers, onDrain: (lines) => void reported.push(lines) });
-  return { sink, pipe, time, told: reported };
+  return { sink, pipe, time, reported };
 }
 
 const lineOf = (i: number): string => `line ${i} ${'x'.repeat(90)}\n`;
@@ -71,10 +71,10 @@ describe('the log sink', () => {
     pipe.isHeld = true;
     const lines = Array.from({ length: 100 }, (_, i) => lineOf(i));
     for (const line of lines) sink.write(line);
-    expect(pipe.underWay).toHaveLength(1);
-    for (let answer = pipe.underWay.shift(); answer !== undefined; answer = pipe.underWay.shift()) {
-      answer();
-      expect(pipe.underWay.length).toBeLessThan(2);
+    expect(pipe.inFlight).toHaveLength(1);
+    for (let response = pipe.inFlight.shift(); response !== undefined; response = pipe.inFlight.shift()) {
+      response();
+      expect(pipe.inFlight.length).toBeLessThan(2);
       expect(pipe.text.endsWith('\n')).toBe(true);
     }
     expect(pipe.text).toBe(lines.join(''));
@@ -91,12 +91,12 @@ describe('the log sink', () => {
 
   test('resumes after a short write, even within a line longer than a chunk', () => {
     const { sink, pipe, time } = bench();
-    pipe.room = 10;
+    pipe.capacity = 10;
     const long = `${'ä'.repeat(10_000)}\n`;
     sink.write(long);
     sink.write(lineOf(1));
     for (let i = 0; i < 30_000 && sink.bufferedBytes > 0; i++) {
-      pipe.room = 1_000;
+      pipe.capacity = 1_000;
       time.run(50);
     }
     expect(Buffer.byteLength(pipe.text)).toBe(Buffer.byteLength(long + lineOf(1)));
@@ -104,8 +104,8 @@ describe('the log sink', () => {
   });
 
   test('drops lines while the output is blocked, and reports how many afterwards', () => {
-    const { sink, pipe, time, told: reported } = bench();
-    pipe.room = 0;
+    const { sink, pipe, time, reported } = bench();
+    pipe.capacity = 0;
     const count = 20_000;
     for (let i = 0; i < count; i++) sink.write(lineOf(i));
     expect(sink.bufferedBytes).toBeLessThanOrEqual(logBufferBytesMax);
@@ -115,22 +115,22 @@ describe('the log sink', () => {
     expect(pipe.writes - writes).toBeLessThanOrEqual(20);
     const lost = sink.lostLines;
     expect(reported).toEqual([]);
-    pipe.room = Infinity;
+    pipe.capacity = Infinity;
     time.run(50);
     expect(reported).toEqual([lost]);
     expect(pipe.text.split('\n').length - 1).toBe(count - lost);
     expect(pipe.text.startsWith(lineOf(0))).toBe(true);
     // The same a second time.
-    pipe.room = 0;
+    pipe.capacity = 0;
     for (let i = 0; i < count; i++) sink.write(lineOf(i));
-    pipe.room = Infinity;
+    pipe.capacity = Infinity;
     time.run(50);
     expect(reported).toEqual([lost, sink.lostLines - lost]);
   });
 
   test('reserves extra buffer space for errors', () => {
     const { sink, pipe, time } = bench();
-    pipe.room = 0;
+    pipe.capacity = 0;
     sink.lastLevel = 30;
     for (let i = 0; i < 20_000; i++) sink.write(lineOf(i));
     const lost = sink.lostLines;
@@ -139,13 +139,13 @@ describe('the log sink', () => {
     expect(sink.lostLines).toBe(lost);
     for (let i = 0; i < 20_000; i++) sink.write(lineOf(i));
     expect(sink.bufferedBytes).toBeLessThanOrEqual(logBufferBytesMax + 65_536);
-    pipe.room = Infinity;
+    pipe.capacity = Infinity;
     time.run(50);
     expect(pipe.text).toContain('why it ended\n');
   });
 
   test('drops lines that cannot be written, and tries again with later ones', () => {
-    const { sink, pipe, time, told: reported } = bench();
+    const { sink, pipe, time, reported } = bench();
     pipe.failure = 'ENOSPC';
     sink.write(lineOf(1));
     sink.write(lineOf(2));
@@ -159,22 +159,22 @@ describe('the log sink', () => {
   test('waits a limited time for its reader on close', async () => {
     const { sink, pipe, time } = bench();
     await sink.flush(1_000);
-    pipe.room = 0;
+    pipe.capacity = 0;
     sink.write(lineOf(1));
     let isDone = false;
     const flushed = sink.flush(1_000).then(() => (isDone = true));
     time.run(900);
     await Promise.resolve();
     expect(isDone).toBe(false);
-    pipe.room = Infinity;
+    pipe.capacity = Infinity;
     time.run(50);
     await flushed;
     expect(pipe.text).toBe(lineOf(1));
-    pipe.room = 0;
+    pipe.capacity = 0;
     sink.write(lineOf(2));
-    const inVain = sink.flush(1_000);
+    const failedFlush = sink.flush(1_000);
     time.run(1_000);
-    await inVain;
+    await failedFlush;
   });
 
   test('writes the remaining lines synchronously on exit, after the write in progress', () => {
@@ -184,16 +184,16 @@ describe('the log sink', () => {
     sink.flushSync(1_000);
     const rest = Array.from({ length: 49 }, (_, i) => lineOf(i + 1)).join('');
     expect(pipe.text).toBe(rest);
-    pipe.underWay.shift()?.();
+    pipe.inFlight.shift()?.();
     expect(pipe.text).toBe(rest + lineOf(0));
-    expect(pipe.underWay).toHaveLength(0);
+    expect(pipe.inFlight).toHaveLength(0);
   });
 
   test('writes the lines that a full pipe rejected, on exit', () => {
     const { sink, pipe } = bench();
-    pipe.room = 0;
+    pipe.capacity = 0;
     for (let i = 0; i < 3; i++) sink.write(lineOf(i));
-    pipe.room = Infinity;
+    pipe.capacity = Infinity;
     sink.flushSync(1_000);
     expect(pipe.text).toBe(lineOf(0) + lineOf(1) + lineOf(2));
   });
@@ -205,7 +205,7 @@ describe('the log sink', () => {
     sink.close();
     expect(pipe.isClosed).toBe(false);
     sink.write(lineOf(2));
-    pipe.underWay.shift()?.();
-    expect([pipe.isClosed, pipe.underWay.length]).toEqual([true, 0]);
+    pipe.inFlight.shift()?.();
+    expect([pipe.isClosed, pipe.inFlight.length]).toEqual([true, 0]);
   });
 });

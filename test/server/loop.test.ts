@@ -44,7 +44,7 @@ class Follower {
     });
   }
 
-  hear(from: string, term: number, message: object): void {
+  receive(from: string, term: number, message: object): void {
     this.loop.step({ kind: 'message', message: { from, to: 'n2', term, ...message } as Message });
   }
 
@@ -59,7 +59,7 @@ const append = { kind: 'appendEntries', prevLogIndex: 0, prevLogTerm: 0, entries
 
 test('an acknowledgement waits for the disk', () => {
   const follower = new Follower();
-  follower.hear('n1', 1, append);
+  follower.receive('n1', 1, append);
   expect(follower.kindsSent()).toEqual([]);
   follower.units.shift()?.();
   expect(follower.kindsSent()).toEqual(['appendEntriesResult 1']);
@@ -67,8 +67,8 @@ test('an acknowledgement waits for the disk', () => {
 
 test('a WAL write that completes out of order stops the node before it acknowledges', () => {
   const follower = new Follower();
-  follower.hear('n1', 1, append);
-  follower.hear('n1', 1, { ...append, prevLogIndex: 1, prevLogTerm: 1, entries: [{ ...entry, index: 2 }] });
+  follower.receive('n1', 1, append);
+  follower.receive('n1', 1, { ...append, prevLogIndex: 1, prevLogTerm: 1, entries: [{ ...entry, index: 2 }] });
   expect(follower.units).toHaveLength(2);
   expect(follower.units[1]).toThrow('WAL writes must complete once each, in order');
   expect(follower.kindsSent()).toEqual([]);
@@ -76,19 +76,19 @@ test('a WAL write that completes out of order stops the node before it acknowled
 
 test('an acknowledgement is dropped if its term ends before the write is durable', () => {
   const follower = new Follower();
-  follower.hear('n1', 1, append);
-  follower.hear('n3', 2, heartbeat);
+  follower.receive('n1', 1, append);
+  follower.receive('n3', 2, heartbeat);
   follower.sent.length = 0;
   for (const done of follower.units.splice(0)) done();
   expect(follower.kindsSent().filter((sent) => sent.endsWith(' 1'))).toEqual([]);
 });
 
 test('after a stall, no election starts before pending input is processed', () => {
-  const [deaf, hearing] = [new Follower(), new Follower()];
-  for (const { time } of [deaf, hearing]) time.nowMs = 60_000;
+  const [deaf, receiving] = [new Follower(), new Follower()];
+  for (const { time } of [deaf, receiving]) time.nowMs = 60_000;
   // Node fires timers before it reads sockets.
-  hearing.time.timers.defer(() => hearing.hear('n1', 1, heartbeat));
-  for (const { time } of [deaf, hearing]) time.run(1);
+  receiving.time.timers.defer(() => receiving.receive('n1', 1, heartbeat));
+  for (const { time } of [deaf, receiving]) time.run(1);
   expect(deaf.kindsSent()).toContain('preVote 2');
-  expect(hearing.kindsSent()).toEqual(['heartbeatResult 1']);
+  expect(receiving.kindsSent()).toEqual(['heartbeatResult 1']);
 });

@@ -15,7 +15,7 @@ import type { JoinRequest } from '../../src/wire/clients/requests.js';
 import { packValue } from '../../src/wire/codec.js';
 
 const secret = new ClusterSecret(new Uint8Array(32).fill(7));
-const formationOf = (ids: string) => ({
+const bootstrapFor = (ids: string) => ({
   clusterId: 'c',
   members: [...ids].map((nodeId) => {
     const instanceId = Buffer.from(nodeId.repeat(16)).toString('hex');
@@ -26,7 +26,7 @@ const formationOf = (ids: string) => ({
 
 /** Node `a` leads. Its proposals take effect immediately, and are applied by `apply`. */
 class World {
-  readonly answers: ResponseFrame[] = [];
+  readonly responses: ResponseFrame[] = [];
   readonly changes: MemberChanges;
   readonly view: ClusterView;
   nowMs = 1_000;
@@ -57,10 +57,10 @@ class World {
 
   /** `ids` lists the initial voters, one letter each. */
   constructor(ids = 'abc') {
-    const formation = formationOf(ids);
-    this.view = new ClusterView('a', formation.members);
-    this.raft.configuration = this.view.firstConfiguration(formation, undefined);
-    this.view.follow(this.raft.configuration, 0);
+    const bootstrap = bootstrapFor(ids);
+    this.view = new ClusterView('a', bootstrap.members);
+    this.raft.configuration = this.view.firstConfiguration(bootstrap, undefined);
+    this.view.setConfiguration(this.raft.configuration, 0);
     this.changes = new MemberChanges({
       nodeId: 'a',
       formatLevel: 5,
@@ -78,7 +78,7 @@ class World {
         sendStateHash: () => undefined,
       },
       stateMachine: { appliedIndex: 2, formatLevel: 5, stateHashAt: () => '0'.repeat(16) },
-      membership: () => ({ formation, secret }),
+      membership: () => ({ bootstrap, secret }),
       fail: (error: Error) => {
         throw error;
       },
@@ -102,7 +102,7 @@ class World {
 
   request(frame: MemberRequest): void {
     const caller = {
-      respond: (answer: ResponseFrame) => this.answers.push(answer),
+      respond: (response: ResponseFrame) => this.responses.push(response),
       isCancelled: () => false,
     };
     this.changes.request(caller as unknown as Caller, frame);
@@ -131,7 +131,7 @@ class World {
 
   /** Another node that has the same token. */
   withTokenOf({ tokenId, expiresMs }: JoinRequest, name: string): JoinRequest {
-    return provedAnew(this.introduce(name), { tokenId, expiresMs });
+    return reauthenticated(this.introduce(name), { tokenId, expiresMs });
   }
 
   private get clock(): { nowMs: () => number; wallMs: () => number } {
@@ -148,7 +148,7 @@ class World {
     for (const { payload } of proposals ?? []) {
       raft.configuration = view.readConfiguration(payload);
       raft.configurationIndex = ++raft.lastIndex;
-      view.follow(raft.configuration, raft.configurationIndex);
+      view.setConfiguration(raft.configuration, raft.configurationIndex);
       const { successor } = raft.configuration;
       if (successor !== undefined) this.propose({ proposals: [{ payload: successor }] });
     }
@@ -161,44 +161,44 @@ function moveOf(nodeId: string, address: string): MemberRequest {
 }
 
 /** A modified request with a valid proof, as an attacker with a token could make. */
-function provedAnew(request: JoinRequest, change: Partial<JoinRequest>): JoinRequest {
-  const said = { ...request, ...change };
-  const { name, instanceId, address, isLearner, replaces, formatLevelMax } = said;
-  const { tokenId, expiresMs, publicKey } = said;
+function reauthenticated(request: JoinRequest, change: Partial<JoinRequest>): JoinRequest {
+  const fullRequest = { ...request, ...change };
+  const { name, instanceId, address, isLearner, replaces, formatLevelMax } = fullRequest;
+  const { tokenId, expiresMs, publicKey } = fullRequest;
   const of = [name, instanceId, address, isLearner, replaces, formatLevelMax, tokenId, expiresMs, publicKey];
   const hmac = createHmac('sha256', tokenKey(secret, tokenId, expiresMs));
-  return { ...said, proof: new Uint8Array(hmac.update(packValue(['kvorum join', ...of])).digest()) };
+  return { ...fullRequest, proof: new Uint8Array(hmac.update(packValue(['kvorum join', ...of])).digest()) };
 }
 
 test('an invalid public key is rejected, and does not stop the leader', () => {
   const world = new World();
   const request = world.introduce('d');
-  expect(provedAnew(request, {})).toEqual(request);
-  world.request(provedAnew(request, { publicKey: new Uint8Array(32) }));
+  expect(reauthenticated(request, {})).toEqual(request);
+  world.request(reauthenticated(request, { publicKey: new Uint8Array(32) }));
   world.apply();
-  expect(world.answers).toMatchObject([{ kind: 'error', code: 'IDENTITY' }]);
+  expect(world.responses).toMatchObject([{ kind: 'error', code: 'IDENTITY' }]);
   expect(world.view.current.members).toHaveLength(3);
 });
 
 test('a leadership transfer reports when a different node is elected', () => {
   for (const [leaderId, kind] of Object.entries({ b: 'memberChanged', c: 'error' })) {
     const world = new World();
-    const asked = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
-    world.request({ ...asked, requestId: 1, timeoutMs: 1_000, address: undefined });
+    const requested = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
+    world.request({ ...requested, requestId: 1, timeoutMs: 1_000, address: undefined });
     world.changes.peerApplied('b', 2);
     world.lead(undefined);
-    expect(world.answers).toEqual([]);
+    expect(world.responses).toEqual([]);
     world.lead(leaderId);
-    expect(world.answers, `${leaderId} leads`).toMatchObject([{ kind }]);
+    expect(world.responses, `${leaderId} leads`).toMatchObject([{ kind }]);
   }
 });
 
 test('leadership is not transferred to a member that recovers from corruption', () => {
   const world = new World();
   world.catchingUp.add('b');
-  const asked = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
-  world.request({ ...asked, requestId: 1, timeoutMs: 1_000, address: undefined });
-  expect(world.answers).toMatchObject([{ kind: 'error', code: 'CONFLICT' }]);
+  const requested = { kind: 'changeMember', change: 'transfer', nodeId: 'b', by: undefined } as const;
+  world.request({ ...requested, requestId: 1, timeoutMs: 1_000, address: undefined });
+  expect(world.responses).toMatchObject([{ kind: 'error', code: 'CONFLICT' }]);
 });
 
 describe('a voter change', () => {
@@ -219,7 +219,7 @@ describe('a voter change', () => {
     world.catchingUp.add('b');
     world.progressOf.set('c', { lastContactMs: world.nowMs - 500 });
     world.request(changeOf('remove', 'e'));
-    expect(world.answers).toMatchObject([{ code: 'OVERLOADED' }]);
+    expect(world.responses).toMatchObject([{ code: 'OVERLOADED' }]);
     expect(world.voters).toHaveLength(5);
   });
 
@@ -229,7 +229,7 @@ describe('a voter change', () => {
     world.progressOf.set('c', { lastContactMs: -Infinity });
     world.request(world.introduce('d', { replaces: 'c' }));
     world.apply();
-    expect(world.answers).toMatchObject([{ kind: 'joined' }]);
+    expect(world.responses).toMatchObject([{ kind: 'joined' }]);
   });
 
   test.each([
@@ -243,7 +243,7 @@ describe('a voter change', () => {
     world.request(changeOf(change, nodeId));
     world.nowMs += 2_001;
     world.request(changeOf(change, nodeId));
-    expect(world.answers.slice(1)).toMatchObject([{ code: 'OVERLOADED' }, { code: 'CONFLICT' }]);
+    expect(world.responses.slice(1)).toMatchObject([{ code: 'OVERLOADED' }, { code: 'CONFLICT' }]);
     expect(world.voters).toEqual(['a', 'b', 'c']);
   });
 });
@@ -254,20 +254,20 @@ test('a node that is too old for the cluster is rejected, and can join later wit
   world.request(request);
   const message =
     'node d supports format levels up to 4, but the cluster is at 5: upgrade its software first';
-  expect(world.answers).toMatchObject([{ kind: 'error', code: 'FORMAT', message }]);
+  expect(world.responses).toMatchObject([{ kind: 'error', code: 'FORMAT', message }]);
   expect(world.view.current.members).toHaveLength(3);
   // Newer than the cluster is fine.
-  world.request(provedAnew(request, { formatLevelMax: 6 }));
+  world.request(reauthenticated(request, { formatLevelMax: 6 }));
   world.apply();
-  expect(world.answers.at(-1)?.kind).toBe('joined');
+  expect(world.responses.at(-1)?.kind).toBe('joined');
 });
 
 test('one of many concurrent changes is made, and the rejected ones have no effect', () => {
   const world = new World();
   for (let i = 0; i < 40; i++) world.request(world.introduce(`d${i}`));
-  expect(world.answers).toMatchObject(Array.from({ length: 39 }, () => ({ code: 'OVERLOADED' })));
+  expect(world.responses).toMatchObject(Array.from({ length: 39 }, () => ({ code: 'OVERLOADED' })));
   world.apply();
-  expect(world.answers.slice(39)).toMatchObject([{ kind: 'joined' }]);
+  expect(world.responses.slice(39)).toMatchObject([{ kind: 'joined' }]);
   expect(world.view.current.members.map(({ nodeId }) => nodeId)).toEqual(['a', 'b', 'c', 'd0']);
 });
 
@@ -277,7 +277,7 @@ test('a change that is rejected because too many are pending has no effect', () 
     world.request(moveOf('b', `far:${port}`));
     world.applyUnnoticed();
   }
-  expect(world.answers).toMatchObject([{ kind: 'error', code: 'OVERLOADED' }]);
+  expect(world.responses).toMatchObject([{ kind: 'error', code: 'OVERLOADED' }]);
   expect(world.view.addressOf('b')).toBe('far:16');
 });
 
@@ -332,7 +332,7 @@ describe('a token', () => {
     world.lead('a');
     world.request(world.withTokenOf(first, 'e'));
     world.apply();
-    expect(world.answers).toMatchObject([{ code: 'NOT_LEADER' }, { code: 'DENIED' }]);
+    expect(world.responses).toMatchObject([{ code: 'NOT_LEADER' }, { code: 'DENIED' }]);
   });
 
   test('that is used or expired reveals nothing to a caller that knows the instance id of a member', () => {
@@ -343,16 +343,16 @@ describe('a token', () => {
     const second = world.introduce('e', { isLearner: true });
     world.request(second);
     world.apply();
-    expect(world.answers.map(({ kind }) => kind)).toEqual(['joined', 'joined']);
+    expect(world.responses.map(({ kind }) => kind)).toEqual(['joined', 'joined']);
     // A retry after a lost response.
     world.request(second);
-    expect(world.answers.at(-1)?.kind).toBe('joined');
+    expect(world.responses.at(-1)?.kind).toBe('joined');
     // An eavesdropper on a join learns the node's instance id, and here it has a token as well.
-    world.request(provedAnew(second, { instanceId: first.instanceId }));
-    expect(world.answers.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
+    world.request(reauthenticated(second, { instanceId: first.instanceId }));
+    expect(world.responses.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
     world.nowMs += 60_001;
     world.request(second);
-    expect(world.answers.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
+    expect(world.responses.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
   });
 
   test('that is new is consumed by a node that was already added but lost the response', () => {
@@ -364,10 +364,10 @@ describe('a token', () => {
     const again = world.introduce('d', { isLearner: true, instanceId, address: 'far:1' });
     world.request(again);
     world.apply();
-    expect(world.answers.at(-1)?.kind).toBe('joined');
+    expect(world.responses.at(-1)?.kind).toBe('joined');
     expect(world.view.addressOf('d')).toBe('far:1');
     world.request(world.withTokenOf(again, 'e'));
-    expect(world.answers.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
+    expect(world.responses.at(-1)).toMatchObject({ kind: 'error', code: 'DENIED' });
   });
 });
 

@@ -23,7 +23,7 @@ const ofHistograms = ['_count', '_sum', '_bucket'];
 
 /** The lint errors in the text. */
 export function lintMetrics(text: string): string[] {
-  const complaints: string[] = [];
+  const problems: string[] = [];
   const declared = new Map<string, string>();
   const helped = new Set<string>();
   const familyOf = (sample: string): string | undefined =>
@@ -33,43 +33,43 @@ export function lintMetrics(text: string): string[] {
     if (help?.[1] !== undefined) helped.add(help[1]);
     const [, name, type] = /^# TYPE (\S+) (\S+)$/.exec(line) ?? [];
     if (name !== undefined && type !== undefined) {
-      if (declared.has(name)) complaints.push(`${name}: declared twice`);
+      if (declared.has(name)) problems.push(`${name}: declared twice`);
       declared.set(name, type);
-      complaints.push(...complaintsOfName(name, type).map((complaint) => `${name}: ${complaint}`));
-      if (!helped.has(name)) complaints.push(`${name}: no help`);
+      problems.push(...nameProblems(name, type).map((problem) => `${name}: ${problem}`));
+      if (!helped.has(name)) problems.push(`${name}: no help`);
     } else if (line !== '' && !line.startsWith('#')) {
       const [, sample = '', labels = ''] = /^([^\s{]+)(\{.*\})? \S+$/.exec(line) ?? [];
       const family = familyOf(sample);
-      if (family === undefined) complaints.push(`${line}: a sample of nothing`);
+      if (family === undefined) problems.push(`${line}: a sample of nothing`);
       const isSized = ['histogram', 'summary'].includes(declared.get(family ?? '') ?? '');
       for (const label of ['le', 'quantile']) {
-        if (!isSized && labels.includes(`${label}="`)) complaints.push(`${sample}: label ${label}`);
+        if (!isSized && labels.includes(`${label}="`)) problems.push(`${sample}: label ${label}`);
       }
       const names = [...labels.matchAll(/(\w+)="/g)].map(([, label]) => label ?? '');
-      complaints.push(
+      problems.push(
         ...names.filter((n) => !/^[a-z][a-z0-9_]*$/.test(n)).map((n) => `${sample}: characters of ${n}`),
       );
     }
   }
-  return complaints;
+  return problems;
 }
 
-function complaintsOfName(name: string, type: string): string[] {
-  const complaints: string[] = [];
-  const words = name.split('_');
-  if (!/^[a-z][a-z0-9_]*$/.test(name)) complaints.push('characters that are not a to z, 0 to 9 or _');
-  if (type === 'counter' && !name.endsWith('_total')) complaints.push('a counter without _total');
-  if (type !== 'counter' && name.endsWith('_total')) complaints.push(`_total of a ${type}`);
+function nameProblems(name: string, type: string): string[] {
+  const problems: string[] = [];
+  const message = name.split('_');
+  if (!/^[a-z][a-z0-9_]*$/.test(name)) problems.push('characters that are not a to z, 0 to 9 or _');
+  if (type === 'counter' && !name.endsWith('_total')) problems.push('a counter without _total');
+  if (type !== 'counter' && name.endsWith('_total')) problems.push(`_total of a ${type}`);
   if (type !== 'histogram' && type !== 'summary') {
     const end = ofHistograms.find((suffix) => name.endsWith(suffix));
-    if (end !== undefined) complaints.push(`${end} of a ${type}`);
+    if (end !== undefined) problems.push(`${end} of a ${type}`);
   }
-  if (words.some((word) => types.includes(word))) complaints.push('its type in its name');
-  for (const word of words) {
+  if (message.some((word) => types.includes(word))) problems.push('its type in its name');
+  for (const word of message) {
     const base = Object.hasOwn(otherUnits, word) ? otherUnits[word] : undefined;
-    if (base !== undefined) complaints.push(`base unit ${base} instead of ${word}`);
+    if (base !== undefined) problems.push(`base unit ${base} instead of ${word}`);
   }
-  const abbreviated = words.slice(1).find((word) => abbreviations.includes(word));
-  if (abbreviated !== undefined) complaints.push(`abbreviated unit ${abbreviated}`);
-  return complaints;
+  const abbreviated = message.slice(1).find((word) => abbreviations.includes(word));
+  if (abbreviated !== undefined) problems.push(`abbreviated unit ${abbreviated}`);
+  return problems;
 }

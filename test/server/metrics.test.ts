@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { lintMetrics } from './metrics-lint.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { fingerprintOf } from '../../src/certificates/verify.js';
-import { versionOf } from '../../src/server/config/tls.js';
+import { tlsFilesVersion } from '../../src/server/config/tls.js';
 import { Listeners } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
@@ -25,7 +25,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     pendingWrites: 0,
     watches: { live: 0, behind: 0 },
     pendingReads: 0,
-    queuedBytes: { proposals: 10, answers: 20, peers: 30 },
+    queuedBytes: { proposals: 10, responses: 20, peers: 30 },
   };
   const status = (): object => ({
     state: 'running',
@@ -44,7 +44,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
   const { clock, timers } = time;
   return new Metrics({
     node: node as unknown as ServerNode,
-    listeners: listeners ?? { isOpen: false, certificates: undefined },
+    listeners: listeners ?? { isExposed: false, certificates: undefined },
     clock,
     timers,
     version: '1.2.3',
@@ -83,7 +83,7 @@ describe('the metrics', () => {
     events.count({ kind: 'snapshotInstalled', ...staged });
     const status = (): object => ({ state, logBytes: 0, dbBytes: 0, formatLevel: 1, formatLevelMax: 1 });
     const time = new VirtualTime();
-    const figures = metricsOf({ events, snapshotStats, status }, time);
+    const stats = metricsOf({ events, snapshotStats, status }, time);
     const expected = [
       'kvorum_is_catching_up 0',
       'kvorum_snapshots_sent_total 2',
@@ -91,14 +91,14 @@ describe('the metrics', () => {
       'kvorum_snapshots_bytes_total{direction="sent"} 300',
       'kvorum_snapshots_bytes_total{direction="received"} 40',
     ];
-    expect(linesOf(await figures.text())).toEqual(expected);
+    expect(linesOf(await stats.text())).toEqual(expected);
     // The values are sampled, not accumulated, so a scrape a second later gives the same.
     state = 'catchingUp';
     snapshotStats.bytesSent = 900;
-    expect(linesOf(await figures.text())).toEqual(expected);
+    expect(linesOf(await stats.text())).toEqual(expected);
     time.run(1_000);
     const later = ['kvorum_is_catching_up 1', 'kvorum_snapshots_bytes_total{direction="sent"} 900'];
-    expect(linesOf(await figures.text())).toEqual(expect.arrayContaining(later));
+    expect(linesOf(await stats.text())).toEqual(expect.arrayContaining(later));
   });
 });
 
@@ -135,13 +135,13 @@ describe('the metrics for alerts', () => {
         { peer: 'n3', matchIndex: 40, lastContactMs: time.nowMs - 250 },
       ],
     };
-    const figures = metricsOf({ raft, stateMachine: { appliedIndex: 97, sizeOf: () => 5 } }, time);
+    const stats = metricsOf({ raft, stateMachine: { appliedIndex: 97, tableSize: () => 5 } }, time);
     for (let second = 1; second <= 10; second++) {
       raft.lastIndex = second * 10;
       raft.commitIndex = second * 10;
       time.run(1_000);
     }
-    const text = await figures.text();
+    const text = await stats.text();
     const of = (name: string): string[] => samplesOf(text, `kvorum_${name}`).map((line) => line.slice(7));
     expect(of('raft_follower_lag_entries')).toEqual([
       'raft_follower_lag_entries{peer="n2"} 0',
@@ -160,7 +160,7 @@ describe('the metrics for alerts', () => {
     ]);
     raft.progress = () => [];
     time.run(1_000);
-    expect(samplesOf(await figures.text(), 'kvorum_raft_follower_lag_entries')).toEqual([]);
+    expect(samplesOf(await stats.text(), 'kvorum_raft_follower_lag_entries')).toEqual([]);
   });
 
   it('count elections, leaders, lost lines and syncs, and name the version', async () => {
@@ -195,31 +195,31 @@ describe('the metrics for alerts', () => {
   });
 
   it('are computed at most once a second, however often they are scraped', async () => {
-    let asked = 0;
+    let requested = 0;
     const time = new VirtualTime();
     const status = (): object => {
-      asked++;
+      requested++;
       return { state: 'running', logBytes: 0, dbBytes: 0, formatLevel: 1, formatLevelMax: 1 };
     };
-    const figures = metricsOf({ status }, time);
-    await figures.text();
-    const once = asked;
-    for (let i = 0; i < 100; i++) await figures.text();
-    expect(asked).toBe(once);
+    const stats = metricsOf({ status }, time);
+    await stats.text();
+    const once = requested;
+    for (let i = 0; i < 100; i++) await stats.text();
+    expect(requested).toBe(once);
     time.run(1_000);
-    await figures.text();
-    expect(asked).toBeGreaterThan(once);
+    await stats.text();
+    expect(requested).toBeGreaterThan(once);
   });
 
   it('keep a bounded history of log samples, without truncated entries', () => {
     const ages = new FollowerLag();
     for (let second = 1; second <= 2_000; second++) ages.sample(second * 1_000, second);
-    expect(ages.ageAbove(2_000, 2_000_000)).toBe(0);
-    expect(ages.ageAbove(1_990, 2_000_000)).toBe(9_000);
-    expect(ages.ageAbove(0, 2_000_000)).toBe(599_000);
+    expect(ages.oldestAgeAbove(2_000, 2_000_000)).toBe(0);
+    expect(ages.oldestAgeAbove(1_990, 2_000_000)).toBe(9_000);
+    expect(ages.oldestAgeAbove(0, 2_000_000)).toBe(599_000);
     ages.sample(2_001_000, 1_995);
-    expect(ages.ageAbove(1_995, 2_001_000)).toBe(0);
-    expect(ages.ageAbove(1_994, 2_001_000)).toBe(6_000);
+    expect(ages.oldestAgeAbove(1_995, 2_001_000)).toBe(0);
+    expect(ages.oldestAgeAbove(1_994, 2_001_000)).toBe(6_000);
   });
 });
 
@@ -228,7 +228,7 @@ describe('the Prometheus output', () => {
     const raft = { lastIndex: 1, progress: () => [{ peer: 'n2', matchIndex: 1, lastContactMs: 0 }] };
     const text = await metricsOf({
       raft,
-      stateMachine: { sizeOf: () => 1 },
+      stateMachine: { tableSize: () => 1 },
       syncTimes: new DurationHistogram(),
     }).text();
     // prom-client names these three, and dashboards for Node rely on the names.
@@ -250,8 +250,8 @@ describe('the Prometheus output', () => {
     ['# HELP a_gauge Words.\n# TYPE a_gauge gauge\na_gauge 1', /its type in its name/],
     ['# HELP aB Words.\n# TYPE aB gauge\naB 1', /characters/],
     ['# HELP a Words.\n# TYPE a gauge\na 1\n# HELP a Words.\n# TYPE a gauge', /declared twice/],
-  ])('the linter rejects %j', (text, complaint) => {
-    expect(lintMetrics(text).join()).toMatch(complaint);
+  ])('the linter rejects %j', (text, problem) => {
+    expect(lintMetrics(text).join()).toMatch(problem);
   });
 });
 
@@ -308,7 +308,7 @@ describe('the authentication metrics', () => {
     const tls = clients && { ...rules, folder: '/nowhere', clients };
     const listeners = new Listeners(
       { nodeId: 'n1', listen, health: undefined, tls, passphrase: undefined, isInsecure: true },
-      tls && { policy: { credentials, rules, clients: tls.clients }, version: versionOf(tls, 'n1') },
+      tls && { policy: { credentials, rules, clients: tls.clients }, version: tlsFilesVersion(tls, 'n1') },
       { limits: {}, report: () => undefined, routes: () => ({}) },
     );
     onTestFinished(() => listeners.close());
@@ -327,7 +327,7 @@ describe('the authentication metrics', () => {
     async (at, clients, open) => {
       const listeners = listenersAt(at, clients);
       expect(await textOf(listeners)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
-      expect(listeners.trouble).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
+      expect(listeners.warnings).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
     },
   );
 

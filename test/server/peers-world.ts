@@ -3,11 +3,11 @@
 import { expect } from 'vitest';
 import type { LinkId, Network } from '../../src/base/env.js';
 import {
-  checkFirstProof,
-  firstProof,
-  handshakeOf,
-  helloOf,
-  proofOf,
+  checkAcceptorProof,
+  acceptorProof,
+  buildHandshakeContext,
+  buildHello,
+  buildProof,
   type MemberIdentity,
   type LocalPeerIdentity,
 } from '../../src/server/peers/local-identity.js';
@@ -22,7 +22,7 @@ import { ownVersions } from '../../src/wire/versions.js';
 import { VirtualTime } from './snapshot-world.js';
 export const cursor: SnapshotCursor = { kind: 'snapshotCursor', sendingId: 7, revision: 5, sub: 1 };
 export const secret = new ClusterSecret(new Uint8Array(32).fill(9));
-export const formation = {
+export const bootstrap = {
   clusterId: 'c'.repeat(32),
   members: ['n1', 'n2', 'n3'].map((nodeId) => ({
     nodeId,
@@ -39,13 +39,13 @@ export function memberSide(
 ): MemberIdentity {
   const { formatLevelMax = ownVersions.formatLevelMax, ...others } = change;
   const claim = { incarnation: 'b'.repeat(32), formatLevel: 1, currentTerm: 5, catchingUp: false, ...others };
-  return { kind: 'member', nodeId, formatLevelMax, formation, secret: known, claim };
+  return { kind: 'member', nodeId, formatLevelMax, bootstrap, secret: known, claim };
 }
 
 export function emptySide(nodeId: string): LocalPeerIdentity {
   const instanceId = nodeId.slice(1).repeat(32);
   const { formatLevelMax } = ownVersions;
-  return { kind: 'unformed', nodeId, formatLevelMax, instanceId, memberIds: ['n1', 'n2', 'n3'] };
+  return { kind: 'empty', nodeId, formatLevelMax, instanceId, memberIds: ['n1', 'n2', 'n3'] };
 }
 
 export const nonceOf = (number: number): Uint8Array => new Uint8Array(32).fill(number);
@@ -59,10 +59,10 @@ export class Bench {
   verdict: PeerRejection | undefined;
   readonly messages: string[] = [];
   readonly received: { readonly peer: string; readonly frame: SnapshotFrame }[] = [];
-  readonly heard: { readonly peer: string; readonly hasLost: boolean }[] = [];
+  readonly authentications: { readonly peer: string; readonly hasLost: boolean }[] = [];
   readonly empties: string[] = [];
-  readonly turnedAway: string[] = [];
-  readonly told: PeerBootstrap[] = [];
+  readonly rejectedPeers: string[] = [];
+  readonly reported: PeerBootstrap[] = [];
   removals = 0;
   readonly events: string[] = [];
   readonly up: string[] = [];
@@ -105,15 +105,15 @@ export class Bench {
       own: () => this.side,
       checkHello: () => this.helloVerdict,
       checkPeer: () => this.verdict,
-      authenticated: ({ nodeId }, hasLost) => void this.heard.push({ peer: nodeId, hasLost }),
+      authenticated: ({ nodeId }, hasLost) => void this.authentications.push({ peer: nodeId, hasLost }),
       empty: ({ nodeId }) => void this.empties.push(nodeId),
-      emptyGone: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
+      emptyPeerDisconnected: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
       removed: () => void this.removals++,
-      rejected: ({ code }) => void this.turnedAway.push(code),
-      formation: (_peer, frame) => void this.told.push(frame),
-      formationFrame: (_peer, _instanceId, echoes) => ({
-        kind: 'formation',
-        formation: encodeBootstrap(formation),
+      rejected: ({ code }) => void this.rejectedPeers.push(code),
+      bootstrapReceived: (_peer, frame) => void this.reported.push(frame),
+      bootstrapFrameFor: (_peer, _instanceId, echoes) => ({
+        kind: 'bootstrap',
+        bootstrap: encodeBootstrap(bootstrap),
         secret: secret.forMember(),
         formatLevel: 1,
         echoes,
@@ -152,11 +152,11 @@ export class Bench {
 
   /** Runs a member's handshake on an inbound link, through its proof. */
   proveOn(link: LinkId, side = memberSide('n2')): void {
-    const hello = helloOf(side, 'n1', nonceOf(100 + link));
+    const hello = buildHello(side, 'n1', nonceOf(100 + link));
     this.receive(link, hello);
-    const greeting = handshakeOf(side, hello, this.hello(link));
-    checkFirstProof(side, greeting);
-    this.receive(link, proofOf(side, 'dialer', greeting));
+    const handshake = buildHandshakeContext(side, hello, this.hello(link));
+    checkAcceptorProof(side, handshake);
+    this.receive(link, buildProof(side, 'dialer', handshake));
   }
 
   accept(link: LinkId, side = memberSide('n2')): void {
@@ -168,11 +168,11 @@ export class Bench {
   dial(link: LinkId, side = memberSide('n2')): void {
     this.peers.dialed(link, side.nodeId);
     const dialer = this.hello(link);
-    const acceptor = helloOf(side, 'n1', nonceOf(100 + link));
-    const hello = handshakeOf(side, dialer, acceptor);
-    this.receive(link, { ...acceptor, proof: firstProof(side, hello) });
+    const acceptor = buildHello(side, 'n1', nonceOf(100 + link));
+    const hello = buildHandshakeContext(side, dialer, acceptor);
+    this.receive(link, { ...acceptor, proof: acceptorProof(side, hello) });
     const proof = this.take(link).at(-1);
     expect(proof?.kind).toBe('proof');
-    this.receive(link, proofOf(side, 'acceptor', hello));
+    this.receive(link, buildProof(side, 'acceptor', hello));
   }
 }

@@ -6,10 +6,10 @@ import { createHmac } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import {
-  firstProof,
-  handshakeOf,
-  helloOf,
-  proofOf,
+  acceptorProof,
+  buildHandshakeContext,
+  buildHello,
+  buildProof,
   type MemberIdentity,
 } from '../../src/server/peers/local-identity.js';
 import { termJumpMax } from '../../src/server/peers/peers.js';
@@ -17,7 +17,7 @@ import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
 import type { PeerBootstrap, PeerFrame } from '../../src/wire/peers/frames.js';
 import { authTranscript } from '../../src/wire/peers/auth-transcript.js';
-import { Bench, cursor, emptySide, formation, memberSide, nonceOf, secret } from './peers-world.js';
+import { Bench, cursor, emptySide, bootstrap, memberSide, nonceOf, secret } from './peers-world.js';
 
 const claims = (letter: string, catchingUp = false): MemberIdentity => {
   return memberSide('n2', { incarnation: letter.repeat(32), catchingUp });
@@ -27,12 +27,12 @@ const leakedSecrets = (value: unknown): string[] => {
     item instanceof Uint8Array ? Buffer.from(item).toString('hex') : item,
   );
   const secrets = [
-    formation.clusterId,
+    bootstrap.clusterId,
     secret.forRecord(),
     'a'.repeat(32),
     'incarnation',
     'currentTerm',
-    ...formation.members.map(({ instanceId }) => instanceId),
+    ...bootstrap.members.map(({ instanceId }) => instanceId),
   ];
   return secrets.filter((word) => text.includes(word));
 };
@@ -45,24 +45,24 @@ describe('two members authenticate', () => {
     bench.dial(2);
     expect(bench.closed).toEqual([]);
     expect(bench.up).toEqual(['n2']);
-    expect(bench.heard.map(({ peer }) => peer)).toEqual(['n2', 'n2']);
+    expect(bench.authentications.map(({ peer }) => peer)).toEqual(['n2', 'n2']);
     bench.receive(1, cursor);
     expect(bench.received).toEqual([{ peer: 'n2', frame: cursor }]);
   });
 
   test('by HMAC-SHA256, keyed with the secret', () => {
     const side = memberSide('n2');
-    const hello = handshakeOf(side, helloOf(side, 'n1', nonceOf(1)), helloOf(side, 'n2', nonceOf(2)));
+    const hello = buildHandshakeContext(side, buildHello(side, 'n1', nonceOf(1)), buildHello(side, 'n2', nonceOf(2)));
     const input = authTranscript('acceptor', hello, undefined);
     const expected = createHmac('sha256', secret.forMember()).update(input).digest();
-    expect(Buffer.from(firstProof(side, hello))).toEqual(expected);
+    expect(Buffer.from(acceptorProof(side, hello))).toEqual(expected);
   });
 
   test('and a proof depends on the side, both hellos, both identities and the claim', () => {
     const side = memberSide('n2');
-    const dialer = helloOf(side, 'n1', nonceOf(1));
-    const acceptor = helloOf(memberSide('n1'), 'n2', nonceOf(2));
-    const hello = handshakeOf(side, dialer, acceptor);
+    const dialer = buildHello(side, 'n1', nonceOf(1));
+    const acceptor = buildHello(memberSide('n1'), 'n2', nonceOf(2));
+    const hello = buildHandshakeContext(side, dialer, acceptor);
     const { claim } = side;
     const all = [
       authTranscript('dialer', hello, claim),
@@ -89,7 +89,7 @@ describe('two members authenticate', () => {
     const nonces: string[] = [];
     for (let link = 1; link <= 3; link++) {
       bench.peers.accepted(link);
-      bench.receive(link, helloOf(memberSide('n2'), 'n1', nonceOf(100)));
+      bench.receive(link, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
       nonces.push(Buffer.from(bench.hello(link).nonce).toString('hex'));
       bench.peers.dialed(10 + link, 'n3');
       nonces.push(Buffer.from(bench.hello(10 + link).nonce).toString('hex'));
@@ -99,29 +99,29 @@ describe('two members authenticate', () => {
 });
 
 describe('an unauthenticated peer', () => {
-  const stranger = memberSide('n2', {}, new ClusterSecret(new Uint8Array(32).fill(1)));
+  const outsider = memberSide('n2', {}, new ClusterSecret(new Uint8Array(32).fill(1)));
 
   test('that dials learns only a node id and nonces, and its messages are ignored', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
-    const hello = helloOf(stranger, 'n1', nonceOf(100));
+    const hello = buildHello(outsider, 'n1', nonceOf(100));
     bench.receive(1, hello);
     const frames = bench.take(1);
     expect(leakedSecrets(frames)).toEqual([]);
-    const answer = frames[0]?.kind === 'hello' ? frames[0] : expect.unreachable();
-    bench.receive(1, proofOf(stranger, 'dialer', handshakeOf(stranger, hello, answer)));
+    const response = frames[0]?.kind === 'hello' ? frames[0] : expect.unreachable();
+    bench.receive(1, buildProof(outsider, 'dialer', buildHandshakeContext(outsider, hello, response)));
     expect(bench.closed).toEqual([1]);
     expect(leakedSecrets([bench.sent, bench.reasons])).toEqual([]);
-    expect(bench.heard).toEqual([]);
+    expect(bench.authentications).toEqual([]);
   });
 
   test('that listens at the address of a member learns no more', () => {
     const bench = new Bench();
     bench.peers.dialed(1, 'n2');
     const dialer = bench.hello(1);
-    const acceptor = helloOf(stranger, 'n1', nonceOf(100));
-    const hello = handshakeOf(stranger, dialer, acceptor);
-    bench.receive(1, { ...acceptor, proof: firstProof(stranger, hello) });
+    const acceptor = buildHello(outsider, 'n1', nonceOf(100));
+    const hello = buildHandshakeContext(outsider, dialer, acceptor);
+    bench.receive(1, { ...acceptor, proof: acceptorProof(outsider, hello) });
     expect(bench.sent).toEqual([]);
     expect(bench.closed).toEqual([1]);
     expect(leakedSecrets([dialer, bench.reasons])).toEqual([]);
@@ -131,7 +131,7 @@ describe('an unauthenticated peer', () => {
   test('that responds without a proof is rejected', () => {
     const bench = new Bench();
     bench.peers.dialed(1, 'n2');
-    bench.receive(1, helloOf(memberSide('n2'), 'n1', nonceOf(100)));
+    bench.receive(1, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
     expect(bench.sent.map(({ frame }) => frame.kind)).toEqual(['hello']);
     expect(bench.closed).toEqual([1]);
   });
@@ -139,7 +139,7 @@ describe('an unauthenticated peer', () => {
   test('cannot reflect the proof of the member that it talks to', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
-    const hello = helloOf(memberSide('n2'), 'n1', nonceOf(100));
+    const hello = buildHello(memberSide('n2'), 'n1', nonceOf(100));
     bench.receive(1, hello);
     const { proof } = bench.hello(1);
     bench.receive(1, { kind: 'proof', ...memberSide('n2').claim, proof: proof ?? expect.unreachable() });
@@ -148,9 +148,9 @@ describe('an unauthenticated peer', () => {
     bench.peers.dialed(2, 'n2');
     const own = bench.hello(2);
     bench.peers.accepted(3);
-    bench.receive(3, helloOf(memberSide('n2'), 'n1', own.nonce));
+    bench.receive(3, buildHello(memberSide('n2'), 'n1', own.nonce));
     const reflected = bench.hello(3);
-    bench.receive(2, { ...helloOf(memberSide('n2'), 'n1', reflected.nonce), proof: reflected.proof });
+    bench.receive(2, { ...buildHello(memberSide('n2'), 'n1', reflected.nonce), proof: reflected.proof });
     expect(bench.closed).toEqual([1, 2]);
     expect(bench.sent).toEqual([]);
   });
@@ -159,16 +159,16 @@ describe('an unauthenticated peer', () => {
     const bench = new Bench();
     const side = memberSide('n2');
     bench.peers.accepted(1);
-    const hello = helloOf(side, 'n1', nonceOf(100));
+    const hello = buildHello(side, 'n1', nonceOf(100));
     bench.receive(1, hello);
-    const recorded = proofOf(side, 'dialer', handshakeOf(side, hello, bench.hello(1)));
+    const recorded = buildProof(side, 'dialer', buildHandshakeContext(side, hello, bench.hello(1)));
     bench.receive(1, recorded);
-    expect(bench.heard).toHaveLength(1);
+    expect(bench.authentications).toHaveLength(1);
     bench.peers.accepted(2);
     bench.receive(2, hello);
     bench.receive(2, recorded);
     expect(bench.closed).toEqual([2]);
-    expect(bench.heard).toHaveLength(1);
+    expect(bench.authentications).toHaveLength(1);
   });
 
   test('has no frame processed, and replaces no link', () => {
@@ -179,14 +179,14 @@ describe('an unauthenticated peer', () => {
     bench.peers.accepted(2);
     bench.receive(2, { kind: 'raft', message: { ...vote, ...last } });
     bench.peers.accepted(3);
-    bench.receive(3, helloOf(stranger, 'n1', nonceOf(100)));
+    bench.receive(3, buildHello(outsider, 'n1', nonceOf(100)));
     bench.receive(3, { kind: 'raft', message: { ...vote, ...last } });
     bench.peers.accepted(4);
-    bench.receive(4, helloOf(stranger, 'n1', nonceOf(100)), cursor);
+    bench.receive(4, buildHello(outsider, 'n1', nonceOf(100)), cursor);
     bench.peers.accepted(5);
     bench.peers.receive(5, new Uint8Array(200_000));
     bench.peers.accepted(6);
-    bench.receive(6, helloOf(stranger, 'n1', nonceOf(100)));
+    bench.receive(6, buildHello(outsider, 'n1', nonceOf(100)));
     expect(bench.messages).toEqual([]);
     expect(bench.closed).toEqual([2, 3, 4, 5]);
     bench.time.run(5_000);
@@ -198,10 +198,10 @@ describe('an unauthenticated peer', () => {
   test('that dials the wrong node or is not a member is rejected without learning about the cluster', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
-    bench.receive(1, helloOf(memberSide('n2'), 'n3', nonceOf(100)));
+    bench.receive(1, buildHello(memberSide('n2'), 'n3', nonceOf(100)));
     bench.helloVerdict = { kind: 'refusal', code: 'noMember', message: 'no' };
     bench.peers.accepted(2);
-    bench.receive(2, helloOf(memberSide('n9'), 'n1', nonceOf(100)));
+    bench.receive(2, buildHello(memberSide('n9'), 'n1', nonceOf(100)));
     expect(bench.sent.map(({ frame }) => frame.kind)).toEqual(['refusal', 'refusal']);
     expect(leakedSecrets([bench.sent, bench.reasons])).toEqual([]);
     expect(bench.closed).toEqual([1, 2]);
@@ -235,7 +235,7 @@ describe('a member', () => {
     bench.accept(3, claims('d'));
     expect(bench.closed).toEqual([2, 1]);
     expect(bench.peers.isUp('n2')).toBe(false);
-    expect(bench.heard.every(({ hasLost }) => !hasLost)).toBe(true);
+    expect(bench.authentications.every(({ hasLost }) => !hasLost)).toBe(true);
   });
 
   test('that lost its data has its acknowledgements retracted once, however often it reports that', () => {
@@ -244,7 +244,7 @@ describe('a member', () => {
     bench.accept(2, claims('d', true));
     bench.dial(3, claims('d', true));
     bench.accept(4, claims('d', true));
-    expect(bench.heard.map(({ hasLost }) => hasLost)).toEqual([false, true, false, false]);
+    expect(bench.authentications.map(({ hasLost }) => hasLost)).toEqual([false, true, false, false]);
   });
 
   test('has late messages from its earlier processes ignored', () => {
@@ -254,7 +254,7 @@ describe('a member', () => {
     bench.accept(3, claims('d', true));
     bench.proveOn(1, claims('b'));
     expect(bench.closed).toEqual([2, 1]);
-    expect(bench.heard).toHaveLength(2);
+    expect(bench.authentications).toHaveLength(2);
   });
 
   test('that runs twice is notified, and the process at its address is accepted', () => {
@@ -276,7 +276,7 @@ describe('a member', () => {
     bench.accept(1);
     expect(bench.take(1).map(({ kind }) => kind)).toEqual(['proof', 'refusal']);
     expect(bench.closed).toEqual([1]);
-    expect(bench.heard).toEqual([]);
+    expect(bench.authentications).toEqual([]);
   });
 
   test('has a known format level and source host while only one of its processes is connected', () => {
@@ -319,7 +319,7 @@ describe('a member', () => {
     bench.receive(1, { kind: 'raft', message: { kind: 'timeoutNow', from: 'n3', to: 'n1', term: 5 } });
     expect(bench.closed).toEqual([1]);
     bench.accept(2);
-    bench.receive(2, helloOf(memberSide('n2'), 'n1', nonceOf(1)));
+    bench.receive(2, buildHello(memberSide('n2'), 'n1', nonceOf(1)));
     expect(bench.closed).toEqual([1, 2]);
     expect(bench.messages).toEqual([]);
   });
@@ -376,10 +376,10 @@ describe('a node without a cluster', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
     bench.peers.accepted(1);
-    bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
+    bench.receive(1, buildHello(empty, 'n1', nonceOf(100)));
     expect(bench.empties).toEqual([]);
     bench.peers.dialed(2, 'n2');
-    bench.receive(2, helloOf(empty, 'n1', nonceOf(101)));
+    bench.receive(2, buildHello(empty, 'n1', nonceOf(101)));
     expect(bench.empties).toEqual(['n2']);
     bench.time.run(60_000);
     expect(bench.closed).toEqual([]);
@@ -387,7 +387,7 @@ describe('a node without a cluster', () => {
     bench.peers.dialed(3, 'n2');
     bench.peers.closed(2);
     expect(bench.empties).toEqual([]);
-    bench.receive(3, helloOf(empty, 'n1', nonceOf(102)));
+    bench.receive(3, buildHello(empty, 'n1', nonceOf(102)));
     expect(bench.empties).toEqual(['n2']);
     bench.peers.closed(3);
     expect(bench.empties).toEqual([]);
@@ -396,37 +396,37 @@ describe('a node without a cluster', () => {
   test('gets the bootstrap record only at its address, with its nonces echoed', () => {
     const bench = new Bench();
     bench.peers.accepted(1);
-    bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
+    bench.receive(1, buildHello(empty, 'n1', nonceOf(100)));
     expect(leakedSecrets([bench.take(1), bench.reasons])).toEqual([]);
     bench.peers.dialed(2, 'n2');
-    bench.receive(2, helloOf(empty, 'n1', nonceOf(101)));
+    bench.receive(2, buildHello(empty, 'n1', nonceOf(101)));
     const reported = bench.take(2).at(-1);
-    expect(reported).toMatchObject({ kind: 'formation' });
-    expect(reported?.kind === 'formation' && [...(reported.echoes[0] ?? [])]).toEqual([...nonceOf(100)]);
+    expect(reported).toMatchObject({ kind: 'bootstrap' });
+    expect(reported?.kind === 'bootstrap' && [...(reported.echoes[0] ?? [])]).toEqual([...nonceOf(100)]);
   });
 
   test('accepts a bootstrap record only if it echoes its nonce', () => {
     const bench = new Bench();
     bench.side = emptySide('n1');
     const frame = (echoes: Uint8Array[]): PeerBootstrap => {
-      const bytes = encodeBootstrap(formation);
-      return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel: 1, echoes };
+      const bytes = encodeBootstrap(bootstrap);
+      return { kind: 'bootstrap', bootstrap: bytes, secret: secret.forMember(), formatLevel: 1, echoes };
     };
     bench.peers.dialed(1, 'n2');
     const { nonce } = bench.hello(1);
     bench.peers.accepted(2);
-    bench.receive(2, helloOf(memberSide('n2'), 'n1', nonceOf(100)));
+    bench.receive(2, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
     bench.receive(2, frame([nonceOf(100), nonceOf(50)]));
     expect(bench.closed).toEqual([2]);
     // The nonce sent to n2 proves nothing about n3.
     bench.peers.accepted(3);
-    bench.receive(3, helloOf(memberSide('n3'), 'n1', nonceOf(100)));
+    bench.receive(3, buildHello(memberSide('n3'), 'n1', nonceOf(100)));
     bench.receive(3, frame([nonce]));
-    expect(bench.told).toEqual([]);
+    expect(bench.reported).toEqual([]);
     bench.peers.accepted(4);
-    bench.receive(4, helloOf(memberSide('n2'), 'n1', nonceOf(100)));
+    bench.receive(4, buildHello(memberSide('n2'), 'n1', nonceOf(100)));
     bench.receive(4, frame([nonceOf(50), nonce]));
-    expect(bench.told).toHaveLength(1);
+    expect(bench.reported).toHaveLength(1);
   });
 
   test('is notified when a peer rejects it', () => {
@@ -434,17 +434,17 @@ describe('a node without a cluster', () => {
     bench.side = emptySide('n1');
     bench.peers.dialed(1, 'n2');
     bench.receive(1, { kind: 'refusal', code: 'otherData', message: 'other data' });
-    expect(bench.turnedAway).toEqual(['otherData']);
+    expect(bench.rejectedPeers).toEqual(['otherData']);
     expect(bench.closed).toEqual([1]);
   });
 
   test('can neither receive nor send snapshot frames', () => {
     const bench = new Bench();
     bench.peers.dialed(1, 'n2');
-    bench.receive(1, helloOf(empty, 'n1', nonceOf(100)));
+    bench.receive(1, buildHello(empty, 'n1', nonceOf(100)));
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
     bench.peers.accepted(2);
-    bench.receive(2, helloOf(empty, 'n1', nonceOf(100)));
+    bench.receive(2, buildHello(empty, 'n1', nonceOf(100)));
     bench.receive(2, cursor);
     expect(bench.received).toEqual([]);
     expect(bench.closed).toEqual([2]);

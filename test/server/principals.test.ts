@@ -4,9 +4,9 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
-import { commandLevels, thisSoftware } from '../../src/kv/format-level.js';
+import { commandLevels, currentSoftware } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
-import { anonymous, principalOf, type Principal } from '../../src/server/api/caller.js';
+import { anonymous, toPrincipal, type Principal } from '../../src/server/api/caller.js';
 import { leaseKeysResponse, leasesResponse } from '../../src/server/api/lease-responses.js';
 import { checkPrincipalLevel } from '../../src/server/api/level-check.js';
 import { Proposals, type Batch, type PendingWrite } from '../../src/server/api/proposals.js';
@@ -19,7 +19,7 @@ import { bytes, command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
 import { openAccess } from './open-access.js';
 
-const ada = principalOf({ cluster: 'shop', kind: 'user', name: 'ada' });
+const ada = toPrincipal({ cluster: 'shop', kind: 'user', name: 'ada' });
 const times = { clusterTimeMs: 1, wallTimeMs: 1 };
 const level = commandLevels.principal;
 
@@ -45,7 +45,7 @@ describe('proposed writes', () => {
     const [batch] = batchesOf(level, [writeOf(anonymous), writeOf(ada)]);
     const own = batch?.writes.map((write) => write.command);
     expect(own?.map(({ principal }) => principal)).toEqual([undefined, 'kvorum://shop/user/ada']);
-    const read = decodeEntryPayload(batch?.payload ?? new Uint8Array(), thisSoftware).commands;
+    const read = decodeEntryPayload(batch?.payload ?? new Uint8Array(), currentSoftware).commands;
     expect(JSON.stringify(read)).toBe(JSON.stringify(own));
   });
 
@@ -71,14 +71,14 @@ describe('proposed writes', () => {
     const sizes = (principal: Principal): number[] =>
       batchesOf(level, writes(principal)).map((batch) => batch.writes.length);
     expect(sizes(anonymous)).toEqual([4, 4]);
-    const long = principalOf({ cluster: 'c'.repeat(64), kind: 'user', name: 'u'.repeat(64) });
+    const long = toPrincipal({ cluster: 'c'.repeat(64), kind: 'user', name: 'u'.repeat(64) });
     expect(sizes(long)).toEqual([3, 3, 2]);
   });
 });
 
 describe('a new leader that has not applied all that was committed', () => {
   const rejection = (principal: Principal, formatLevel: number, isNewest: boolean): string | undefined =>
-    checkPrincipalLevel({ principal }, formatLevel, isNewest, thisSoftware)?.code;
+    checkPrincipalLevel({ principal }, formatLevel, isNewest, currentSoftware)?.code;
 
   test('rejects authenticated writes while its own level has no principals', () => {
     expect(rejection(ada, level - 1, false)).toBe('UNAVAILABLE');
@@ -89,11 +89,11 @@ describe('a new leader that has not applied all that was committed', () => {
 });
 
 describe('a write that is denied', () => {
-  const answerTo = (operation: ClientOperation, result: Partial<CommandResult> = {}): unknown => {
+  const responseTo = (operation: ClientOperation, result: Partial<CommandResult> = {}): unknown => {
     const requests = new Requests({ access: openAccess } as RequestsOptions);
     const write = writeOf(ada, operation);
     requests.respondToWrite(write, { code: 'DENIED', revision: 7, count: 0, ...result } as CommandResult);
-    return (write.caller as FakeCaller).answers[0];
+    return (write.caller as FakeCaller).responses[0];
   };
   const underLease = { kind: 'put', key: 'a', value: bytes('1'), leaseId: 5 } as const;
   const transaction = { kind: 'transaction', compare: [], success: [put('b', '1'), underLease], failure: [] };
@@ -102,7 +102,7 @@ describe('a write that is denied', () => {
     const unknown = { kind: 'error', code: 'DENIED', outcome: 'unknown' };
     const keep = { kind: 'keepLeases', leaseIds: [5] } as const;
     for (const operation of [put('a', '1'), keep, transaction as ClientOperation]) {
-      expect(answerTo(operation)).toMatchObject(unknown);
+      expect(responseTo(operation)).toMatchObject(unknown);
     }
   });
 
@@ -112,11 +112,11 @@ describe('a write that is denied', () => {
       const message = expect.stringContaining(
         'lease 5, or the session, belongs to another client identity',
       ) as string;
-      expect(answerTo(operation)).toMatchObject({ ...none, message });
+      expect(responseTo(operation)).toMatchObject({ ...none, message });
     }
     const message = expect.stringMatching(/^lease 5 belongs to another client identity/) as string;
     const refused = { count: 1, path: '\x01' };
-    expect(answerTo(transaction as ClientOperation, refused)).toMatchObject({ ...none, message });
+    expect(responseTo(transaction as ClientOperation, refused)).toMatchObject({ ...none, message });
   });
 
   test('is not retryable', () => {
@@ -126,7 +126,7 @@ describe('a write that is denied', () => {
 
 describe('leases', () => {
   const table = new LeaseTable();
-  const bob = principalOf({ cluster: 'shop', kind: 'user', name: 'bob' });
+  const bob = toPrincipal({ cluster: 'shop', kind: 'user', name: 'bob' });
   const ownerOf = (principal: Principal): string | undefined =>
     principal === anonymous ? undefined : principal.name;
   // Interleaved with more leases of other principals than fit in one batch.
@@ -141,9 +141,9 @@ describe('leases', () => {
     const ids: number[] = [];
     for (;;) {
       const frame = { kind: 'leases', after: ids.at(-1) ?? 0, limit } as LeasesRequest;
-      const answer = leasesResponse(state, frame, principal);
-      ids.push(...(answer?.leases ?? []).map(({ leaseId }) => leaseId));
-      if (answer?.more !== true) return ids;
+      const response = leasesResponse(state, frame, principal);
+      ids.push(...(response?.leases ?? []).map(({ leaseId }) => leaseId));
+      if (response?.more !== true) return ids;
     }
   };
 

@@ -19,8 +19,8 @@ function world() {
     return caller;
   };
   const timers: { dueMs: number; run: () => void }[] = [];
-  const asked: number[] = [];
-  const askedForLease: number[] = [];
+  const requested: number[] = [];
+  const leaseRequests: number[] = [];
   const lease = { isHeld: false, readIndex: 1 };
   let now = 0;
   const stateMachine = {
@@ -42,9 +42,9 @@ function world() {
     sliceMs: 2,
     firstRequestId: 0,
     requestReadIndex: (requestId, mayUseLease) => {
-      asked.push(requestId);
+      requested.push(requestId);
       if (!mayUseLease) return;
-      askedForLease.push(requestId);
+      leaseRequests.push(requestId);
       reads.confirm([{ requestId, readIndex: lease.readIndex, isByLease: true }]);
     },
     holdsLease: () => lease.isHeld,
@@ -67,7 +67,7 @@ function world() {
       fireTimers();
     }
   };
-  return { reads, newCaller, open, answered, asked, askedForLease, lease, settle, advance, pass };
+  return { reads, newCaller, open, answered, requested, leaseRequests, lease, settle, advance, pass };
 }
 
 function byLease(requestId: number): CountRequest {
@@ -123,11 +123,11 @@ describe('reads', () => {
   });
 
   test('are rejected for another node when this one stays behind their read index', () => {
-    const { reads, newCaller, answered, asked, settle, pass } = world();
+    const { reads, newCaller, answered, requested, settle, pass } = world();
     const read = (id: number): void => {
       reads.submit(newCaller(), linearizable(id, 60_000));
       reads.flush();
-      reads.confirm([{ requestId: asked.at(-1) ?? 0, readIndex: 50 + id }]);
+      reads.confirm([{ requestId: requested.at(-1) ?? 0, readIndex: 50 + id }]);
     };
     read(1);
     pass(2_000);
@@ -145,7 +145,7 @@ describe('reads', () => {
   });
 
   test('are rejected for another node when no leader confirms them', () => {
-    const { reads, newCaller, answered, asked, settle, pass } = world();
+    const { reads, newCaller, answered, requested, settle, pass } = world();
     const read = (id: number): void => {
       reads.submit(newCaller(), linearizable(id, 60_000));
       reads.flush();
@@ -157,8 +157,8 @@ describe('reads', () => {
     expect(answered).toEqual([{ requestId: 1, kind: 'error' }]);
     // Too late for the first, which was rejected. The other can still be confirmed and applied in time.
     reads.confirm([
-      { requestId: asked[0] ?? 0, readIndex: 50 },
-      { requestId: asked[1] ?? 0, readIndex: 50 },
+      { requestId: requested[0] ?? 0, readIndex: 50 },
+      { requestId: requested[1] ?? 0, readIndex: 50 },
     ]);
     pass(800);
     expect(answered.length).toBe(1);
@@ -169,7 +169,7 @@ describe('reads', () => {
   });
 
   test('are rejected early enough to retry on another node', () => {
-    const { reads, newCaller, answered, asked, pass } = world();
+    const { reads, newCaller, answered, requested, pass } = world();
     reads.submit(newCaller(), linearizable(1, 1_000));
     reads.submit(newCaller(), linearizable(2, 20_000));
     reads.flush();
@@ -177,7 +177,7 @@ describe('reads', () => {
     expect(answered).toEqual([]);
     pass(100);
     expect(answered).toEqual([{ requestId: 1, kind: 'error' }]);
-    reads.confirm([{ requestId: asked[0] ?? 0, readIndex: 50 }]);
+    reads.confirm([{ requestId: requested[0] ?? 0, readIndex: 50 }]);
     pass(2_000);
     expect(answered.length).toBe(1);
     pass(500);
@@ -203,7 +203,7 @@ describe('reads', () => {
     const counted = { revision: 7, count: 0 };
 
     test('skip the quorum round while the lease holds, and use one otherwise', () => {
-      const { reads, newCaller, open, answered, asked, askedForLease, lease, settle } = world();
+      const { reads, newCaller, open, answered, requested, leaseRequests, lease, settle } = world();
       const read = (id: number): void => {
         reads.submit(newCaller(), byLease(id));
         reads.flush();
@@ -215,15 +215,15 @@ describe('reads', () => {
       expect([answered, reads.leaseReads]).toEqual([[{ requestId: 1, kind: 'counted' }], 1]);
       lease.isHeld = false;
       read(2);
-      expect([asked.length, askedForLease.length, open.length]).toEqual([2, 1, 0]);
-      reads.confirm([{ requestId: asked.at(-1) ?? 0, readIndex: 1 }]);
+      expect([requested.length, leaseRequests.length, open.length]).toEqual([2, 1, 0]);
+      reads.confirm([{ requestId: requested.at(-1) ?? 0, readIndex: 1 }]);
       settle();
       open.shift()?.(undefined, counted);
       expect([answered.length, reads.leaseReads]).toEqual([2, 1]);
     });
 
     test('are repeated with a quorum round if the lease expires before the response', () => {
-      const { reads, newCaller, open, answered, asked, lease, settle } = world();
+      const { reads, newCaller, open, answered, requested, lease, settle } = world();
       lease.isHeld = true;
       reads.submit(newCaller(), byLease(1));
       reads.flush();
@@ -232,8 +232,8 @@ describe('reads', () => {
       open.shift()?.(undefined, counted);
       expect(answered).toEqual([]);
       reads.flush();
-      expect(asked.length).toBe(2);
-      reads.confirm([{ requestId: asked.at(-1) ?? 0, readIndex: 1 }]);
+      expect(requested.length).toBe(2);
+      reads.confirm([{ requestId: requested.at(-1) ?? 0, readIndex: 1 }]);
       settle();
       open.shift()?.(undefined, counted);
       expect(answered).toEqual([{ requestId: 1, kind: 'counted' }]);

@@ -17,7 +17,7 @@ describe('a member that recovers', () => {
     const recovering = new RecoveryRule({ nodeId: 'n2', voters: () => [three] });
     expect(recovering.missing).toEqual(['n1', 'n3']);
     expect(recovering.record({ nodeId: 'n1', currentTerm: 9 })).toEqual({ kind: 'wait', missing: ['n3'] });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', floor: 9 });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 9 });
   });
 
   test('as a learner waits for a majority, of which one knows who was elected', () => {
@@ -27,14 +27,14 @@ describe('a member that recovers', () => {
       kind: 'wait',
       missing: ['n2', 'n3'],
     });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', floor: 5 });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 5 });
     const late = new RecoveryRule({ nodeId: 'n4', voters: () => [three] });
     late.record({ nodeId: 'n1', currentTerm: 5 });
     expect(late.record({ nodeId: 'n3', currentTerm: 4, catchingUp: true }).kind).toBe('wait');
     const joining = new RecoveryRule({ nodeId: 'n4', voters: () => [three, ['n1', 'n3', 'n4', 'n5']] });
     joining.record({ nodeId: 'n1', currentTerm: 5 });
     expect(joining.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'wait', missing: ['n5'] });
-    expect(joining.record({ nodeId: 'n5', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 6 });
+    expect(joining.record({ nodeId: 'n5', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 6 });
   });
 
   test('counts no member twice, and ignores itself and non-members', () => {
@@ -50,19 +50,19 @@ describe('a member that recovers', () => {
     recovering.record({ nodeId: 'n2', currentTerm: undefined });
     recovering.record({ nodeId: 'n3', currentTerm: 5 });
     recovering.record({ nodeId: 'n4', currentTerm: 6 });
-    expect(recovering.record({ nodeId: 'n5', currentTerm: 2 })).toEqual({ kind: 'rebuild', floor: 6 });
+    expect(recovering.record({ nodeId: 'n5', currentTerm: 2 })).toEqual({ kind: 'rebuild', termFloor: 6 });
     expect(recovering.damaged).toEqual(['n2']);
   });
 
   test('needs half of an even number of members, since one of two knows whom they elected', () => {
     const two = new RecoveryRule({ nodeId: 'n1', voters: () => [three, ['n1', 'n3']] });
     two.record({ nodeId: 'n2', currentTerm: 7 });
-    expect(two.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 7 });
+    expect(two.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 7 });
     const four = new RecoveryRule({ nodeId: 'n1', voters: () => [['n1', 'n2', 'n3', 'n4']] });
     four.record({ nodeId: 'n2', currentTerm: undefined });
     four.record({ nodeId: 'n3', currentTerm: undefined });
     expect(four.record({ nodeId: 'n4', currentTerm: 6 })).toEqual({ kind: 'wait', missing: [] });
-    expect(four.record({ nodeId: 'n3', currentTerm: 3 })).toEqual({ kind: 'rebuild', floor: 6 });
+    expect(four.record({ nodeId: 'n3', currentTerm: 3 })).toEqual({ kind: 'rebuild', termFloor: 6 });
   });
 
   test('waits until a majority knows its terms', () => {
@@ -72,7 +72,7 @@ describe('a member that recovers', () => {
       kind: 'wait',
       missing: [],
     });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', floor: 7 });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 6 })).toEqual({ kind: 'rebuild', termFloor: 7 });
   });
 
   test('never forgets a reported term, whatever the member reports later', () => {
@@ -80,7 +80,7 @@ describe('a member that recovers', () => {
     recovering.record({ nodeId: 'n2', currentTerm: 8 });
     recovering.record({ nodeId: 'n2', currentTerm: undefined });
     recovering.record({ nodeId: 'n2', currentTerm: 3 });
-    expect(recovering.record({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', floor: 8 });
+    expect(recovering.record({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', termFloor: 8 });
   });
 
   test('never starts below a term in which its vote may have elected a leader', () => {
@@ -105,7 +105,7 @@ describe('a member that recovers', () => {
           // Each voter has that term or a later one on disk, unless it lost its data.
           const own = Math.max(terms[i] ?? 1, voters.has(i) ? term : 0);
           const step = recovering.record({ nodeId, currentTerm: damaged[i] === true ? undefined : own });
-          if (step.kind === 'rebuild') floor = step.floor;
+          if (step.kind === 'rebuild') floor = step.termFloor;
         });
         if (floor !== undefined) expect(floor).toBeGreaterThanOrEqual(term);
       }),
@@ -115,52 +115,52 @@ describe('a member that recovers', () => {
 });
 
 describe('the current process of a peer', () => {
-  const proved = (heard: Incarnations, letter: string, challengedAt = heard.challenge(), isDialed = false) =>
-    heard.proved('n2', letter, challengedAt, isDialed);
+  const proved = (received: Incarnations, letter: string, challengedAt = received.challenge(), isDialed = false) =>
+    received.onAuthenticated('n2', letter, challengedAt, isDialed);
 
   test('is the one that authenticated last, any number of times', () => {
-    const heard = new Incarnations();
-    expect(proved(heard, 'a')).toBe('newer');
-    expect(proved(heard, 'a')).toBe('known');
-    expect(proved(heard, 'b')).toBe('newer');
-    expect(proved(heard, 'b')).toBe('known');
-    expect(heard.proved('n3', 'b', heard.challenge(), false)).toBe('newer');
+    const received = new Incarnations();
+    expect(proved(received, 'a')).toBe('newer');
+    expect(proved(received, 'a')).toBe('known');
+    expect(proved(received, 'b')).toBe('newer');
+    expect(proved(received, 'b')).toBe('known');
+    expect(received.onAuthenticated('n3', 'b', received.challenge(), false)).toBe('newer');
   });
 
   test('is not one whose challenge predates the proof of another', () => {
-    const heard = new Incarnations();
-    const early = heard.challenge();
-    proved(heard, 'a');
-    proved(heard, 'b');
+    const received = new Incarnations();
+    const early = received.challenge();
+    proved(received, 'a');
+    proved(received, 'b');
     for (const isDialed of [false, true]) {
-      expect(proved(heard, 'a', early, isDialed)).toBe('late');
-      expect(proved(heard, 'never seen', early, isDialed)).toBe('late');
+      expect(proved(received, 'a', early, isDialed)).toBe('late');
+      expect(proved(received, 'never seen', early, isDialed)).toBe('late');
     }
-    expect(proved(heard, 'b', early)).toBe('known');
+    expect(proved(received, 'b', early)).toBe('known');
   });
 
   test('is not a superseded one, unless it listens at the address of the member', () => {
-    const heard = new Incarnations();
-    proved(heard, 'original');
-    expect(proved(heard, 'copy')).toBe('newer');
-    expect(proved(heard, 'original')).toBe('twice');
-    expect(proved(heard, 'copy')).toBe('known');
-    expect(proved(heard, 'original', heard.challenge(), true)).toBe('newer');
-    expect(proved(heard, 'original')).toBe('known');
-    expect(proved(heard, 'copy')).toBe('twice');
-    expect(proved(heard, 'restarted')).toBe('newer');
+    const received = new Incarnations();
+    proved(received, 'original');
+    expect(proved(received, 'copy')).toBe('newer');
+    expect(proved(received, 'original')).toBe('twice');
+    expect(proved(received, 'copy')).toBe('known');
+    expect(proved(received, 'original', received.challenge(), true)).toBe('newer');
+    expect(proved(received, 'original')).toBe('known');
+    expect(proved(received, 'copy')).toBe('twice');
+    expect(proved(received, 'restarted')).toBe('newer');
   });
 
   test('retracts lost acknowledgements once', () => {
-    const heard = new Incarnations();
-    expect(heard.claimReset('n2', true)).toBe(false);
-    proved(heard, 'a');
-    expect(heard.claimReset('n2', false)).toBe(false);
-    proved(heard, 'b');
-    expect(heard.claimReset('n2', true)).toBe(true);
-    expect(heard.claimReset('n2', true)).toBe(false);
-    proved(heard, 'c');
-    expect(heard.claimReset('n2', true)).toBe(true);
+    const received = new Incarnations();
+    expect(received.claimReset('n2', true)).toBe(false);
+    proved(received, 'a');
+    expect(received.claimReset('n2', false)).toBe(false);
+    proved(received, 'b');
+    expect(received.claimReset('n2', true)).toBe(true);
+    expect(received.claimReset('n2', true)).toBe(false);
+    proved(received, 'c');
+    expect(received.claimReset('n2', true)).toBe(true);
   });
 });
 
@@ -171,29 +171,29 @@ describe('catching up', () => {
     durableIndex: number;
   }
 
-  function bench(): { view: View; asked: number[]; catchUp: RepairGate; isOver: () => boolean } {
+  function bench(): { view: View; requested: number[]; catchUp: RepairGate; isOver: () => boolean } {
     const view: View = { leaderId: undefined, appliedIndex: 0, durableIndex: 0 };
-    const asked: number[] = [];
+    const requested: number[] = [];
     let over = 0;
     let reported = 0;
     const step = (input: LoopInput): undefined => {
-      if (input.kind === 'readIndex') asked.push(input.requestId);
+      if (input.kind === 'readIndex') requested.push(input.requestId);
       // The core may be notified only after the fact is durable.
       else if (input.kind === 'caughtUp' && over === 1) reported++;
       else expect.unreachable(input.kind);
     };
     const catchUp = new RepairGate({ raft: view, loop: { step } }, 100, () => over++);
-    return { view, asked, catchUp, isOver: () => over === 1 && reported === 1 };
+    return { view, requested, catchUp, isOver: () => over === 1 && reported === 1 };
   }
 
   test('ends when the commit index of a leader is applied and durable locally', () => {
-    const { view, asked, catchUp, isOver } = bench();
+    const { view, requested, catchUp, isOver } = bench();
     catchUp.check();
-    expect(asked).toEqual([]);
+    expect(requested).toEqual([]);
     view.leaderId = 'n1';
     catchUp.check();
     catchUp.check();
-    expect(asked).toEqual([repairRequestIds + 101]);
+    expect(requested).toEqual([repairRequestIds + 101]);
     catchUp.confirm([{ requestId: repairRequestIds + 101, readIndex: 50 }]);
     catchUp.check();
     expect(isOver()).toBe(false);
@@ -208,19 +208,19 @@ describe('catching up', () => {
   });
 
   test('retries a failed request, and ignores responses to earlier ones', () => {
-    const { view, asked, catchUp, isOver } = bench();
+    const { view, requested, catchUp, isOver } = bench();
     view.leaderId = 'n1';
     catchUp.check();
     catchUp.fail([7]);
     catchUp.check();
-    expect(asked).toHaveLength(1);
-    catchUp.fail(asked);
+    expect(requested).toHaveLength(1);
+    catchUp.fail(requested);
     catchUp.check();
-    expect(asked).toHaveLength(2);
-    catchUp.confirm([{ requestId: asked[0] ?? 0, readIndex: 0 }]);
+    expect(requested).toHaveLength(2);
+    catchUp.confirm([{ requestId: requested[0] ?? 0, readIndex: 0 }]);
     catchUp.check();
     expect(isOver()).toBe(false);
-    catchUp.confirm([{ requestId: asked[1] ?? 0, readIndex: 0 }]);
+    catchUp.confirm([{ requestId: requested[1] ?? 0, readIndex: 0 }]);
     catchUp.check();
     expect(isOver()).toBe(true);
   });

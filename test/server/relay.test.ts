@@ -68,7 +68,7 @@ class Pair {
       principal,
       limits,
       address,
-      knowsSlots: true,
+      supportsSlots: true,
       isGone: false,
       writableBytes: Infinity,
       isCancelled: () => false,
@@ -117,7 +117,7 @@ test.each([
     { code: 'UNAVAILABLE', outcome: 'none', message: expect.stringMatching(message) },
   ]);
   expect(pair.served).toEqual([]);
-  expect(pair.follower.versionObstacle !== undefined).toBe(state === 'unsupported');
+  expect(pair.follower.versionMismatch !== undefined).toBe(state === 'unsupported');
 });
 
 test('a forwarded write without a response fails once, with the outcome unknown', () => {
@@ -169,7 +169,7 @@ test('requests wait in order while the link is full, up to a limit', () => {
 test('a member may relay only requests', () => {
   const { leader } = new Pair();
   const caller = { callerId: 1, principal: 'ada', tokenId: undefined, address: undefined };
-  const batch = { kind: 'relayRequests', ...caller, knowsSlots: true, knowsHealth: true } as const;
+  const batch = { kind: 'relayRequests', ...caller, supportsSlots: true, supportsHealth: true } as const;
   for (const message of [encodeClientFrames([{ kind: 'relay', requestId: 1 }]), Uint8Array.of(0xc1)])
     expect(() => leader.receive('f', { ...batch, message })).toThrow(
       expect.objectContaining({ code: 'PROTOCOL' }),

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { StoreWriter } from '../../src/server/replica/store-writer.js';
 import { Bench, put } from '../kv/helpers.js';
 
-/** Each removal takes 100 ms. */
+/** Each GC batch takes 100 ms. */
 function pacedWriter() {
   const bench = new Bench();
   const { store, machine: stateMachine } = bench;
@@ -22,14 +22,14 @@ function pacedWriter() {
   const config = { store: { groupBytesMax: 1, groupIntervalMs: 100, cacheBytesMax: 1 } };
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-    { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => true },
+    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   const flush = () => {
     writer.flushSoon();
     store.drain();
   };
   return {
-    /** Adds a little more garbage than this many removals delete. */
+    /** Adds a little more garbage than this many GC batches delete. */
     compactAfter(removals: number) {
       for (let round = 0; round < removals; round++) {
         for (let puts = 0; puts < 8_200; puts++) bench.run(put('key', ''));
@@ -38,7 +38,7 @@ function pacedWriter() {
       bench.run({ kind: 'compact', revision: stateMachine.revision });
       flush();
     },
-    /** Runs one removal, and returns the pause that follows it. */
+    /** Runs one GC batch, and returns the pause that follows it. */
     remove() {
       timers.shift()?.callback();
       writer.remove();

@@ -1,19 +1,19 @@
 // The assertions on the order of commit, apply, flush and log compaction.
 
 import { expect, test } from 'vitest';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import { assertOrder } from '../../src/server/replica/invariants.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
 import { VirtualTime } from './snapshot-world.js';
 
-const raft = { baseIndex: 5, appliedIndex: 5, handedOutIndex: 5, commitIndex: 5, durableIndex: 5 };
+const raft = { baseIndex: 5, appliedIndex: 5, applyingIndex: 5, commitIndex: 5, durableIndex: 5 };
 const state = { appliedIndex: 5, durableAppliedIndex: 5 };
 
 test('positions may be equal, or each behind the next', () => {
   expect(() => assertOrder(raft, state)).not.toThrow();
-  const ahead = { baseIndex: 1, appliedIndex: 3, handedOutIndex: 6, commitIndex: 8, durableIndex: 7 };
+  const ahead = { baseIndex: 1, appliedIndex: 3, applyingIndex: 6, commitIndex: 8, durableIndex: 7 };
   expect(() => assertOrder(ahead, { appliedIndex: 4, durableAppliedIndex: 2 })).not.toThrow();
 });
 
@@ -36,12 +36,12 @@ test.each([1, 3])('the applier rejects entry %i after entry 1', (index) => {
     {
       env: new VirtualTime(),
       config: { sliceMs: 2 },
-      software: thisSoftware,
+      software: currentSoftware,
       stateMachine,
       store,
       fail: ignore,
     },
-    { ownEntries: { batchOf: ignore }, mustWait: () => false, applied: ignore, reached: ignore },
+    { proposedEntries: { findBatch: ignore }, mustWait: () => false, applied: ignore, reached: ignore },
   );
   const entry = { index: 1, term: 1, kind: 'noop', payload: new Uint8Array() } as const;
   applier.enqueue([entry]);

@@ -26,7 +26,7 @@ class SlicedWorld extends ClientsWorld {
   step(): number {
     const before = this.requests.length;
     this.runDeferred();
-    this.turn();
+    this.tick();
     return this.requests.length - before;
   }
 
@@ -39,9 +39,9 @@ describe('a message of very many requests', () => {
   test('is handled in slices and in order, while other connections overtake it', () => {
     const world = new SlicedWorld();
     for (const link of [1, 2]) world.connect(link);
-    world.say(1, ...statuses(bombFrames));
+    world.send(1, ...statuses(bombFrames));
     expect(world.requests.length).toBeLessThanOrEqual(tickFramesMax);
-    world.say(2, { kind: 'ping', requestId: 7 });
+    world.send(2, { kind: 'ping', requestId: 7 });
     world.step();
     expect(world.take(2)).toEqual([{ kind: 'pong', requestId: 7 }]);
     let steps = 0;
@@ -57,14 +57,14 @@ describe('a message of very many requests', () => {
   test('queues later messages in order, and pauses the connection when the queue is long', () => {
     const world = new SlicedWorld();
     world.connect(1);
-    world.say(1, ...statuses(bombFrames));
-    world.say(1, ...statuses(10, bombFrames));
+    world.send(1, ...statuses(bombFrames));
+    world.send(1, ...statuses(10, bombFrames));
     expect([...world.paused]).toEqual([1]);
     while (world.requests.length < bombFrames + 10) expect(world.step()).toBeGreaterThan(0);
     expect(world.requests.map(({ frame }) => frame.requestId)).toEqual([...Array(bombFrames + 10).keys()]);
     world.step();
     expect([...world.paused]).toEqual([]);
-    world.say(1, ...statuses(1, bombFrames + 10));
+    world.send(1, ...statuses(1, bombFrames + 10));
     expect(world.requests).toHaveLength(bombFrames + 11);
   });
 
@@ -85,14 +85,14 @@ describe('a message of very many requests', () => {
         formatLevelMax: 1,
         clusterId: undefined,
       };
-      world.say(1, ...statuses(length), hello as ClientFrame, ...statuses(length, length));
+      world.send(1, ...statuses(length), hello as ClientFrame, ...statuses(length, length));
       world.step();
       close(world);
-      for (let turn = 0; turn < 50; turn++) world.step();
+      for (let round = 0; round < 50; round++) world.step();
       expect(world.requests.length).toBeLessThanOrEqual(length);
       // Nothing of it is left to count against other connections.
       for (let again = 0; again < 40; again++) {
-        world.say(2, ...statuses(2_000, 100_000));
+        world.send(2, ...statuses(2_000, 100_000));
         while (world.step() > 0);
       }
       expect(world.requestsOf(100_000, 102_000)).toHaveLength(40 * 2_000);
@@ -103,10 +103,10 @@ describe('a message of very many requests', () => {
     const world = new SlicedWorld();
     const links = Array.from({ length: 40 }, (_, at) => at + 1);
     for (const link of links) world.connect(link);
-    for (const link of links) world.say(link, ...statuses(2_000, link * 10_000));
+    for (const link of links) world.send(link, ...statuses(2_000, link * 10_000));
     // A small message, after this tick's budget is spent.
     world.connect(99);
-    world.say(99, ...statuses(1, 7));
+    world.send(99, ...statuses(1, 7));
     world.step();
     world.step();
     expect(world.requestsOf(7, 7)).toEqual([7]);
@@ -125,14 +125,14 @@ describe('a message of very many requests', () => {
     const world = new SlicedWorld();
     const busy = Array.from({ length: 20 }, (_, at) => at + 1);
     for (const link of [...busy, 99]) world.connect(link);
-    const sayMore = (): void => {
-      for (const link of busy) if (!world.paused.has(link)) world.say(link, ...statuses(400, 100_000));
+    const sendMore = (): void => {
+      for (const link of busy) if (!world.paused.has(link)) world.send(link, ...statuses(400, 100_000));
     };
-    sayMore();
-    world.say(99, ...statuses(1_000));
+    sendMore();
+    world.send(99, ...statuses(1_000));
     for (let steps = 0; world.requestsOf(0, 999).length < 1_000; steps++) {
       expect(steps).toBeLessThan(40);
-      sayMore();
+      sendMore();
       world.step();
     }
   });

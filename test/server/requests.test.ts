@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { CommandResult, SessionHeader } from '../../src/kv/commands.js';
-import { commandLevels, thisSoftware } from '../../src/kv/format-level.js';
+import { commandLevels, currentSoftware } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import { Proposals, type PendingWrite } from '../../src/server/api/proposals.js';
 import type { Reads } from '../../src/server/api/reads.js';
@@ -56,18 +56,18 @@ test('a conflict at revision 0 returns no entry, whatever was written since', ()
   });
   const caller = new FakeCaller();
   requests.respondToWrite(writeOf(caller, 1, 'key'), { ...conflict, revision: 0 });
-  expect(caller.answers).toMatchObject([{ code: 'CONFLICT', revision: 0, current: undefined }]);
+  expect(caller.responses).toMatchObject([{ code: 'CONFLICT', revision: 0, current: undefined }]);
 });
 
 test('the session slot is returned with an applied write, to clients that support it and lack it', () => {
   const { requests } = world(() => undefined);
-  const reported = (knowsSlots: boolean, code: CommandResult['code'], session?: SessionHeader): unknown => {
-    const caller = Object.assign(new FakeCaller(), { knowsSlots });
+  const reported = (supportsSlots: boolean, code: CommandResult['code'], session?: SessionHeader): unknown => {
+    const caller = Object.assign(new FakeCaller(), { supportsSlots });
     const write = writeOf(caller, 2, 'key');
     const command = { ...write.command, session: session ?? write.command.session };
     requests.respondToWrite({ ...write, command }, { ...conflict, code });
-    const answer = caller.answers[0] ?? expect.unreachable('no answer');
-    return 'sessionSlot' in answer ? answer.sessionSlot : 'nothing';
+    const response = caller.responses[0] ?? expect.unreachable('no answer');
+    return 'sessionSlot' in response ? response.sessionSlot : 'nothing';
   };
   expect([reported(true, 'OK'), reported(true, 'CONFLICT')]).toEqual([sessionSlot, sessionSlot]);
   expect([reported(false, 'OK'), reported(true, 'DENIED')]).toEqual(['nothing', 'nothing']);
@@ -80,9 +80,9 @@ test('a client supports session slots if its hello says so', () => {
   for (const formatLevelMax of [commandLevels.sessionSlot - 1, commandLevels.sessionSlot]) {
     node.clients.accept(formatLevelMax);
     const hello = { kind: 'hello', ...ownVersions, formatLevelMax, clusterId: undefined } as const;
-    node.say(formatLevelMax, hello, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1, level: 1 });
+    node.send(formatLevelMax, hello, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1, level: 1 });
   }
-  expect(node.requests.map(({ caller }) => caller.knowsSlots)).toEqual([false, true]);
+  expect(node.requests.map(({ caller }) => caller.supportsSlots)).toEqual([false, true]);
 });
 
 test('a write whose entry another leader overwrote fails, whatever the result of the new entry', () => {
@@ -94,9 +94,9 @@ test('a write whose entry another leader overwrote fails, whatever the result of
     3,
     7,
   );
-  expect(proposals.batchOf(7, 4)).toBeUndefined();
+  expect(proposals.findBatch(7, 4)).toBeUndefined();
   const responses: unknown[] = [];
-  proposals.applied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...answer) => responses.push(answer));
+  proposals.applied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...response) => responses.push(response));
   expect(responses).toEqual([[write, undefined]]);
 });
 
@@ -105,7 +105,7 @@ test('when leadership ends, only writes already in the log have an unknown outco
   const caller = new FakeCaller();
   requests.failLostLeadership(writeOf(caller, 1, 'a'), true);
   requests.failLostLeadership(writeOf(caller, 2, 'b'), false);
-  expect(caller.answers).toMatchObject([
+  expect(caller.responses).toMatchObject([
     { requestId: 1, code: 'NOT_LEADER', outcome: 'unknown' },
     { requestId: 2, code: 'NOT_LEADER', outcome: 'none' },
   ]);
@@ -121,10 +121,10 @@ describe('a response that cannot be built', () => {
     const [a, b] = [new FakeCaller(), new FakeCaller()];
     requests.respondToWrite(writeOf(a, 1, 'broken'), conflict);
     requests.respondToWrite(writeOf(b, 1, 'whole'), conflict);
-    expect(a.answers).toMatchObject([{ kind: 'error', requestId: 1, code: 'INTERNAL', outcome: 'unknown' }]);
-    const [answer] = a.answers;
-    expect(answer?.kind === 'error' && answer.message).toMatch(/cannot be built: no such thing/);
-    expect(b.answers).toMatchObject([{ kind: 'written', code: 'CONFLICT', revision: 3 }]);
+    expect(a.responses).toMatchObject([{ kind: 'error', requestId: 1, code: 'INTERNAL', outcome: 'unknown' }]);
+    const [response] = a.responses;
+    expect(response?.kind === 'error' && response.message).toMatch(/cannot be built: no such thing/);
+    expect(b.responses).toMatchObject([{ kind: 'written', code: 'CONFLICT', revision: 3 }]);
     expect(damaged).toEqual([]);
   });
 
@@ -136,7 +136,7 @@ describe('a response that cannot be built', () => {
     const caller = new FakeCaller();
     requests.respondToWrite(writeOf(caller, 1, 'k'), conflict);
     expect(damaged).toEqual([error]);
-    expect(caller.answers).toMatchObject([{ code: 'CORRUPT', outcome: 'unknown' }]);
+    expect(caller.responses).toMatchObject([{ code: 'CORRUPT', outcome: 'unknown' }]);
   });
 
   test('does not interrupt apply, in the same entry or later ones', () => {
@@ -147,10 +147,10 @@ describe('a response that cannot be built', () => {
     const caller = new FakeCaller();
     const failures: Error[] = [];
     const fail = (error: Error): void => void failures.push(error);
-    const software = thisSoftware;
+    const software = currentSoftware;
     const context = { env: time, config: { sliceMs: 2 }, software, stateMachine, store, fail };
     const applier = new Applier(context, {
-      ownEntries: proposals,
+      proposedEntries: proposals,
       mustWait: () => false,
       // Pretend that there was an earlier write, since nothing is read for a response at revision 0.
       applied: (index, term, results) =>
@@ -173,8 +173,8 @@ describe('a response that cannot be built', () => {
     }
     expect(failures).toEqual([]);
     expect(stateMachine.appliedIndex).toBe(2);
-    expect(caller.answers.map(({ requestId }) => requestId)).toEqual([1, 2, 3, 4, 5, 6]);
-    const kinds = caller.answers.map(({ kind }) => kind);
+    expect(caller.responses.map(({ requestId }) => requestId)).toEqual([1, 2, 3, 4, 5, 6]);
+    const kinds = caller.responses.map(({ kind }) => kind);
     expect(kinds).toEqual(['written', 'error', 'written', 'written', 'error', 'written']);
     expect(proposals.pendingCommands).toBe(0);
   });
@@ -190,5 +190,5 @@ test('a put without a condition that repeats the sequence of a conflict learns n
     { ...write, command: { ...write.command, operation: put('other', 'v') } },
     conflict,
   );
-  expect(caller.answers).toMatchObject([{ code: 'CONFLICT', current: undefined }]);
+  expect(caller.responses).toMatchObject([{ code: 'CONFLICT', current: undefined }]);
 });

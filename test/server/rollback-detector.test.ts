@@ -12,20 +12,20 @@ const heartbeat = (leaderCommit: number, term = 3): Heartbeat => {
 
 it('two consecutive heartbeats with a commit index beyond the log prove a rollback', () => {
   const disk = new RollbackDetector();
-  expect(disk.isProvedBy(heartbeat(29), log)).toBe(false);
-  expect(disk.isProvedBy(heartbeat(29), log)).toBe(true);
+  expect(disk.provesRollback(heartbeat(29), log)).toBe(false);
+  expect(disk.provesRollback(heartbeat(29), log)).toBe(true);
 });
 
 it('a single bad heartbeat, or one from a stale leader, proves nothing', () => {
   const disk = new RollbackDetector();
   for (const leaderCommit of [28, 4_124, 28, 4_124, 0]) {
-    expect(disk.isProvedBy(heartbeat(leaderCommit), log)).toBe(false);
+    expect(disk.provesRollback(heartbeat(leaderCommit), log)).toBe(false);
   }
-  for (let i = 0; i < 3; i++) expect(disk.isProvedBy(heartbeat(40, 2), log)).toBe(false);
+  for (let i = 0; i < 3; i++) expect(disk.provesRollback(heartbeat(40, 2), log)).toBe(false);
 });
 
 it('a different history is believed if it is reported again with nothing committed in between', () => {
   const disk = new RollbackDetector();
-  for (const commitIndex of [20, 21, 24]) expect(disk.isContradicted({ commitIndex })).toBe(false);
-  expect(disk.isContradicted({ commitIndex: 24 })).toBe(true);
+  for (const commitIndex of [20, 21, 24]) expect(disk.isDivergenceConfirmed({ commitIndex })).toBe(false);
+  expect(disk.isDivergenceConfirmed({ commitIndex: 24 })).toBe(true);
 });

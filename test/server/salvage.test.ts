@@ -1,8 +1,8 @@
 // The rules of a salvage that need no corrupt directory: gaps in the log, and the mark on the backup.
 
 import { expect, test } from 'vitest';
-import { backupVersionOf } from '../../src/backup/header.js';
-import { ranked } from '../../src/backup/ranking.js';
+import { requiredFormatVersion } from '../../src/backup/header.js';
+import { rankBackups } from '../../src/backup/ranking.js';
 import { checkComplete } from '../../src/server/backup/restore.js';
 import { applicableLog, reportUnapplied } from '../../src/server/backup/salvage-log.js';
 import { SalvageReport } from '../../src/server/backup/salvage-report.js';
@@ -53,8 +53,8 @@ test('a salvaged backup cannot pass for a complete one', () => {
   };
   expect(() => checkComplete(salvaged)).toThrow('incomplete (lost: history)');
   expect(() => checkComplete(salvaged, true)).not.toThrow();
-  expect(backupVersionOf(salvaged)).toBe(3);
-  expect(ranked([{ header: salvaged }, { header }])).toEqual([[{ header }, { header: salvaged }]]);
+  expect(requiredFormatVersion(salvaged)).toBe(3);
+  expect(rankBackups([{ header: salvaged }, { header }])).toEqual([[{ header }, { header: salvaged }]]);
 });
 
 test('the loss of access control needs consent, and is recorded', () => {

@@ -10,7 +10,7 @@ import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { BackupHeader } from '../../src/backup/header.js';
 import { BackupDirectory, type StoredBackup } from '../../src/server/backup/backup-directory.js';
 import { BackupScheduler } from '../../src/server/backup/scheduler.js';
-import { backupScheduleOf } from '../../src/server/config/backup.js';
+import { resolveBackupSchedule } from '../../src/server/config/backup.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
 import { emptyHeader as header } from '../backup/samples.js';
 import { VirtualTime } from './snapshot-world.js';
@@ -180,14 +180,14 @@ test('flags override the cluster file one by one, and invalid settings name the 
     writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: '127.0.0.1:1' }], backup }));
     return loadClusterFile(file).backup;
   };
-  expect(backupScheduleOf({ keep: 3 }, load({ directory: 'b', keep: 9 }))).toEqual({
+  expect(resolveBackupSchedule({ keep: 3 }, load({ directory: 'b', keep: 9 }))).toEqual({
     directory: join(root, 'b'),
     intervalMs: 3_600_000,
     keep: 3,
   });
-  expect(backupScheduleOf()).toBeUndefined();
-  expect(() => backupScheduleOf({ keep: 3 })).toThrow('no directory');
-  expect(() => backupScheduleOf({ directory: '' })).toThrow('backup.directory must be a path');
+  expect(resolveBackupSchedule()).toBeUndefined();
+  expect(() => resolveBackupSchedule({ keep: 3 })).toThrow('no directory');
+  expect(() => resolveBackupSchedule({ directory: '' })).toThrow('backup.directory must be a path');
   expect(() => load({ keep: 0 })).toThrow('backup.keep must be a whole number from 1 to 10,000, not 0');
   expect(() => load({ intervalMs: '1h' })).toThrow('backup.intervalMs must be a number, not a string');
   expect(() => load({ dir: 'b' })).toThrow('the fields are directory, intervalMs, keep');

@@ -36,7 +36,7 @@ describe('sessions', () => {
     const caller = callerOf('');
     expect(open(9_999, caller)).toBe(connectionSessionsMax);
     expect(open(1, callerOf(''))).toBe(1);
-    time.run(kvLimits.sessionLifeMs);
+    time.run(kvLimits.sessionTtlMs);
     expect(open(9_999, caller)).toBe(connectionSessionsMax);
   });
 
@@ -67,11 +67,11 @@ describe('sessions', () => {
       });
     };
     for (let count = 0; count < 1_000; count++) write(2);
-    expect(caller.answers).toEqual([]);
+    expect(caller.responses).toEqual([]);
     // Retries are not counted either.
     for (let count = 0; count < 1_000; count++) write(1);
-    expect(caller.answers).toEqual([]);
+    expect(caller.responses).toEqual([]);
     for (let session = 1; session <= connectionSessionsMax; session++) write(1, session);
-    expect(caller.answers).toMatchObject([{ kind: 'error', requestId, code: 'OVERLOADED', outcome: 'none' }]);
+    expect(caller.responses).toMatchObject([{ kind: 'error', requestId, code: 'OVERLOADED', outcome: 'none' }]);
   });
 });

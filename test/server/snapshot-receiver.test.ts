@@ -5,7 +5,7 @@ import { formatLevels } from '../../src/kv/format-level.js';
 import { describe, expect, test } from 'vitest';
 import type { Disk } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
-import { appliedKey, positionOf } from '../../src/kv/records/schema.js';
+import { appliedKey, parseHistoryKey } from '../../src/kv/records/schema.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import type { SnapshotPart, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { hashChunk } from '../../src/wire/snapshots/codec.js';
@@ -15,12 +15,12 @@ import { dump, VirtualTime, World, type Machine } from './snapshot-world.js';
 
 const minuteMs = 60_000;
 
-/** A receiver, and a peer `n1` whose frames the test builds. Responses are collected in `answers`. */
-class Stage {
+/** A receiver, and a peer `n1` whose frames the test builds. Responses are collected in `responses`. */
+class Fixture {
   readonly world = new World();
   readonly target: Machine;
   readonly source: Machine;
-  readonly answers: SnapshotFrame[] = [];
+  readonly responses: SnapshotFrame[] = [];
   sendingId = 1;
   sequence = 0;
 
@@ -29,7 +29,7 @@ class Stage {
     for (let i = 0; i < 10; i++) this.source.write(3, 100);
     this.target = this.world.machine('n2');
     this.world.send = (from, _to, frame) => {
-      if (from === 'n2') this.answers.push(frame);
+      if (from === 'n2') this.responses.push(frame);
       return true;
     };
   }
@@ -39,7 +39,7 @@ class Stage {
   }
 
   history(): StoreRecord[] {
-    return this.records.filter(({ key }) => positionOf(key) !== undefined);
+    return this.records.filter(({ key }) => parseHistoryKey(key) !== undefined);
   }
 
   sessions(): StoreRecord[] {
@@ -93,7 +93,7 @@ class Stage {
 
   /** Summaries of the responses since the last call. */
   take(): string[] {
-    return this.answers.splice(0).map((frame) => {
+    return this.responses.splice(0).map((frame) => {
       if (frame.kind === 'snapshotCursor') return `cursor ${frame.revision}.${frame.sub}`;
       if (frame.kind === 'snapshotResult') return `${frame.state} ${frame.sequence} ${frame.message}`.trim();
       return frame.kind;
@@ -110,148 +110,148 @@ class Stage {
 }
 
 test('a transfer goes through offer, cursor, chunks and staged', () => {
-  const stage = new Stage();
-  stage.offer();
-  expect(stage.take()).toEqual([]);
-  stage.run(50);
-  expect(stage.take()).toEqual(['cursor 0.0']);
-  stage.sendAll();
-  expect(stage.take()).toEqual(['written 1', 'written 2', 'staged 3']);
-  stage.expectStaged();
-  expect(stage.target.receiver.bytesHeld).toBe(0);
+  const fixture = new Fixture();
+  fixture.offer();
+  expect(fixture.take()).toEqual([]);
+  fixture.run(50);
+  expect(fixture.take()).toEqual(['cursor 0.0']);
+  fixture.sendAll();
+  expect(fixture.take()).toEqual(['written 1', 'written 2', 'staged 3']);
+  fixture.expectStaged();
+  expect(fixture.target.receiver.bytesHeld).toBe(0);
 });
 
 test('a bounded number of chunks is acknowledged on arrival, and the last one once all are durable', () => {
-  const stage = new Stage();
-  stage.begin();
-  stage.take();
-  const { batches } = stage.target.stores;
-  const history = stage.history();
-  for (let i = 0; i < 10; i++) stage.chunk('history', history.slice(3 * i, 3 * i + 3));
+  const fixture = new Fixture();
+  fixture.begin();
+  fixture.take();
+  const { batches } = fixture.target.stores;
+  const history = fixture.history();
+  for (let i = 0; i < 10; i++) fixture.chunk('history', history.slice(3 * i, 3 * i + 3));
   const sequences = (first: number, last: number): string[] =>
     Array.from({ length: last - first + 1 }, (_, i) => `written ${first + i}`);
-  expect(stage.take()).toEqual(sequences(1, 8));
-  expect(stage.target.receiver.bytesHeld).toBeGreaterThan(1_000);
-  expect(stage.target.stores.batches).toBe(batches);
-  stage.run(20);
+  expect(fixture.take()).toEqual(sequences(1, 8));
+  expect(fixture.target.receiver.bytesHeld).toBeGreaterThan(1_000);
+  expect(fixture.target.stores.batches).toBe(batches);
+  fixture.run(20);
   // The first chunk was being written when the others arrived.
-  expect(stage.target.stores.batches).toBe(batches + 3);
-  expect(stage.take()).toEqual(sequences(9, 10));
-  stage.chunk('tables', stage.sessions());
-  stage.chunk('end', stage.applied());
-  expect(stage.take()).toEqual(['written 11']);
-  stage.run(20);
-  expect(stage.take()).toEqual(['staged 12']);
-  stage.expectStaged();
+  expect(fixture.target.stores.batches).toBe(batches + 3);
+  expect(fixture.take()).toEqual(sequences(9, 10));
+  fixture.chunk('tables', fixture.sessions());
+  fixture.chunk('end', fixture.applied());
+  expect(fixture.take()).toEqual(['written 11']);
+  fixture.run(20);
+  expect(fixture.take()).toEqual(['staged 12']);
+  fixture.expectStaged();
 });
 
 describe('an offer', () => {
   test('of an unsupported format level is rejected, with no effect', () => {
-    const stage = new Stage();
+    const fixture = new Fixture();
     const { max } = formatLevels;
-    stage.offer('n1', 5, max + 1);
-    stage.run(50);
+    fixture.offer('n1', 5, max + 1);
+    fixture.run(50);
     const message = `the snapshot has format level ${max + 1}, but this node supports levels up to ${max}: upgrade this node`;
-    expect(stage.take()).toEqual([`refused 0 ${message}`]);
-    expect([...stage.target.stores.stores.keys()]).not.toContain('db-2');
-    stage.offer('n1', 6, 1);
-    stage.run(50);
-    expect(stage.take()).toEqual(['cursor 0.0']);
+    expect(fixture.take()).toEqual([`refused 0 ${message}`]);
+    expect([...fixture.target.stores.stores.keys()]).not.toContain('db-2');
+    fixture.offer('n1', 6, 1);
+    fixture.run(50);
+    expect(fixture.take()).toEqual(['cursor 0.0']);
   });
 
   test('that is not needed is rejected', () => {
-    const stage = new Stage();
-    stage.target.isNeeded = false;
-    stage.begin();
-    expect(stage.take()).toEqual(['refused 0 this node does not need it']);
-    expect([...stage.target.stores.stores.keys()]).toEqual([]);
+    const fixture = new Fixture();
+    fixture.target.isNeeded = false;
+    fixture.begin();
+    expect(fixture.take()).toEqual(['refused 0 this node does not need it']);
+    expect([...fixture.target.stores.stores.keys()]).toEqual([]);
   });
 
   test('replaces the previous one, even from another peer, and resumes at its cursor', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 4));
-    stage.run(20);
-    stage.chunk('history', stage.history().slice(4, 6));
-    stage.offer('n3', 77);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 4));
+    fixture.run(20);
+    fixture.chunk('history', fixture.history().slice(4, 6));
+    fixture.offer('n3', 77);
     // This write belongs to the ended transfer. The new one waits for it.
-    stage.run(50);
+    fixture.run(50);
     const refused = 'refused 2 node n3 offered another snapshot';
-    expect(stage.take()).toEqual(['cursor 0.0', 'written 1', 'written 2', refused, 'cursor 6.0']);
+    expect(fixture.take()).toEqual(['cursor 0.0', 'written 1', 'written 2', refused, 'cursor 6.0']);
     // A late chunk of the first transfer.
-    stage.chunk('history', stage.history().slice(6, 8), { sequence: 3 });
-    expect(stage.take()).toEqual(['refused 3 this snapshot transfer has ended']);
-    stage.sendingId = 77;
-    stage.sequence = 0;
-    stage.chunk('history', stage.history().slice(6), {}, 'n3');
-    stage.run(20);
-    expect(stage.take()).toEqual(['written 1']);
-    expect(stage.target.receiver.failed).toBe(1);
+    fixture.chunk('history', fixture.history().slice(6, 8), { sequence: 3 });
+    expect(fixture.take()).toEqual(['refused 3 this snapshot transfer has ended']);
+    fixture.sendingId = 77;
+    fixture.sequence = 0;
+    fixture.chunk('history', fixture.history().slice(6), {}, 'n3');
+    fixture.run(20);
+    expect(fixture.take()).toEqual(['written 1']);
+    expect(fixture.target.receiver.failed).toBe(1);
   });
 
   test('that is repeated runs one store operation at a time, and the last offer wins', () => {
-    const stage = new Stage();
+    const fixture = new Fixture();
     for (let i = 0; i < 20; i++) {
-      stage.offer();
-      stage.run(0.3);
+      fixture.offer();
+      fixture.run(0.3);
     }
-    stage.run(100);
-    expect(stage.take()).toEqual(['cursor 0.0']);
-    stage.sendAll();
-    stage.expectStaged();
+    fixture.run(100);
+    expect(fixture.take()).toEqual(['cursor 0.0']);
+    fixture.sendAll();
+    fixture.expectStaged();
   });
 
   test('is rejected during an install, and accepted once the store is released', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.sendAll();
-    stage.take();
-    stage.begin();
-    expect(stage.take()).toEqual(['refused 0 a snapshot is being installed']);
-    stage.run(20 * minuteMs);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.sendAll();
+    fixture.take();
+    fixture.begin();
+    expect(fixture.take()).toEqual(['refused 0 a snapshot is being installed']);
+    fixture.run(20 * minuteMs);
     // The receiver must not remove a store that it has handed over.
-    expect(stage.target.stores.removed).toEqual([]);
-    stage.target.stagingNumber++;
-    stage.target.staged[0]?.released();
-    stage.begin();
-    stage.sendAll();
-    expect(stage.target.staged.map(({ storeName }) => storeName)).toEqual(['db-2', 'db-3']);
+    expect(fixture.target.stores.removed).toEqual([]);
+    fixture.target.stagingNumber++;
+    fixture.target.staged[0]?.released();
+    fixture.begin();
+    fixture.sendAll();
+    expect(fixture.target.staged.map(({ storeName }) => storeName)).toEqual(['db-2', 'db-3']);
   });
 });
 
 describe('a disk that is nearly full', () => {
   test('rejects offers and chunks, and the transfer resumes once there is space', () => {
-    const stage = new Stage();
-    stage.target.hasSpace = false;
-    stage.offer();
-    expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotResult', state: 'refused' });
-    expect(stage.target.receiver.begun).toBe(0);
-    stage.target.hasSpace = true;
-    stage.begin();
-    const history = stage.history();
-    stage.chunk('history', history.slice(0, 10));
-    stage.run(50);
-    expect(stage.answers.at(-1)).toMatchObject({ state: 'written' });
-    stage.target.hasSpace = false;
-    stage.chunk('history', history.slice(10));
-    stage.run(50);
+    const fixture = new Fixture();
+    fixture.target.hasSpace = false;
+    fixture.offer();
+    expect(fixture.responses.at(-1)).toMatchObject({ kind: 'snapshotResult', state: 'refused' });
+    expect(fixture.target.receiver.startedCount).toBe(0);
+    fixture.target.hasSpace = true;
+    fixture.begin();
+    const history = fixture.history();
+    fixture.chunk('history', history.slice(0, 10));
+    fixture.run(50);
+    expect(fixture.responses.at(-1)).toMatchObject({ state: 'written' });
+    fixture.target.hasSpace = false;
+    fixture.chunk('history', history.slice(10));
+    fixture.run(50);
     const refused = { sequence: 2, state: 'refused', message: 'the disk is nearly full' };
-    expect(stage.answers.at(-1)).toMatchObject(refused);
-    stage.target.hasSpace = true;
-    stage.begin();
+    expect(fixture.responses.at(-1)).toMatchObject(refused);
+    fixture.target.hasSpace = true;
+    fixture.begin();
     const last = history[9]?.key ?? '';
-    expect(stage.answers.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...positionOf(last) });
+    expect(fixture.responses.at(-1)).toMatchObject({ kind: 'snapshotCursor', ...parseHistoryKey(last) });
   });
 
   test('is detected by the threshold of the log, and logged once in ten seconds', () => {
     const { clock } = new World().time;
-    const disk = { freeBytes: 400, asked: 0 };
+    const disk = { freeBytes: 400, requested: 0 };
     const lines: object[] = [];
     const write = (fields: object, message: string): void => void lines.push({ ...fields, message });
     const time = { ...clock, ms: 0, nowMs: () => time.ms };
     const logger = { debug: write, info: write, warn: write, error: write };
     const log = new EventLog({ logger, clock: time, timers: new VirtualTime().timers });
-    const room = new StagingSpace(
+    const space = new StagingSpace(
       {
         clock: time,
         report: (event) => log.write(event),
@@ -262,8 +262,8 @@ describe('a disk that is nearly full', () => {
     const after = (ms: number, freeBytes: number): boolean => {
       time.ms += ms;
       disk.freeBytes = freeBytes;
-      room.hasSpace();
-      return room.hasSpace();
+      space.hasSpace();
+      return space.hasSpace();
     };
     expect(after(100, 400)).toBe(true);
     expect(after(100, 399)).toBe(false);
@@ -280,10 +280,10 @@ describe('a disk that is nearly full', () => {
 
 describe('a sender that violates the protocol', () => {
   test('chunks before the cursor or beyond the window close the link', () => {
-    const early = new Stage();
+    const early = new Fixture();
     early.offer();
     expect(() => early.chunk('history', early.history())).toThrow(/without waiting for acknowledgements/);
-    const greedy = new Stage();
+    const greedy = new Fixture();
     greedy.begin();
     for (let i = 0; i < 10; i++) greedy.chunk('history', greedy.history().slice(i, i + 1));
     let error: unknown;
@@ -303,68 +303,68 @@ describe('a sender that violates the protocol', () => {
     expect(greedy.take()).toEqual(['written 1']);
   });
 
-  test.each<[string, (stage: Stage) => void, RegExp]>([
+  test.each<[string, (fixture: Fixture) => void, RegExp]>([
     [
       'a sequence left out',
-      (stage) => stage.chunk('history', stage.history(), { sequence: 2 }),
+      (fixture) => fixture.chunk('history', fixture.history(), { sequence: 2 }),
       /expected chunk 1,/,
     ],
     [
       'a wrong hash',
-      (stage) => stage.chunk('history', stage.history(), { hash: '0'.repeat(16) }),
+      (fixture) => fixture.chunk('history', fixture.history(), { hash: '0'.repeat(16) }),
       /has hash/,
     ],
-    ['another part', (stage) => stage.chunk('history', stage.history(), { part: 'tables' }), /has hash/],
+    ['another part', (fixture) => fixture.chunk('history', fixture.history(), { part: 'tables' }), /has hash/],
     [
       'a gap',
-      (stage) => stage.chunk('history', stage.history().slice(2)),
+      (fixture) => fixture.chunk('history', fixture.history().slice(2)),
       /V\/3\.0 does not directly follow 0\.0/,
     ],
-    ['no end', (stage) => stage.chunk('end', stage.sessions()), /expected exactly one applied record/],
-    ['sessions as history', (stage) => stage.chunk('history', stage.sessions()), /is not a history record/],
-    ['nothing as the end', (stage) => stage.chunk('end', []), /expected exactly one applied record/],
+    ['no end', (fixture) => fixture.chunk('end', fixture.sessions()), /expected exactly one applied record/],
+    ['sessions as history', (fixture) => fixture.chunk('history', fixture.sessions()), /is not a history record/],
+    ['nothing as the end', (fixture) => fixture.chunk('end', []), /expected exactly one applied record/],
   ])('%s is rejected, and the valid data is kept', (_name, act, message) => {
-    const stage = new Stage();
-    stage.begin();
-    stage.take();
-    act(stage);
-    stage.run(50);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.take();
+    act(fixture);
+    fixture.run(50);
     // It may have been acknowledged on arrival.
-    const [answer, ...more] = stage.take().filter((given) => given !== 'written 1');
-    expect(answer).toMatch(/^refused/);
-    expect(answer).toMatch(message);
+    const [response, ...more] = fixture.take().filter((given) => given !== 'written 1');
+    expect(response).toMatch(/^refused/);
+    expect(response).toMatch(message);
     expect(more).toEqual([]);
-    expect(stage.target.stores.removed).toEqual([]);
-    stage.begin();
-    stage.sendAll();
-    stage.expectStaged();
+    expect(fixture.target.stores.removed).toEqual([]);
+    fixture.begin();
+    fixture.sendAll();
+    fixture.expectStaged();
   });
 
   test('history after the tables is rejected, and so is anything after a rejection', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('tables', stage.sessions());
-    stage.chunk('history', stage.history());
-    stage.run(20);
-    expect(stage.take()).toEqual([
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('tables', fixture.sessions());
+    fixture.chunk('history', fixture.history());
+    fixture.run(20);
+    expect(fixture.take()).toEqual([
       'cursor 0.0',
       'written 1',
       'written 2',
       'refused 2 snapshot record V/1.0 arrived after the table records, but history must come first',
     ]);
-    stage.chunk('history', stage.history());
-    expect(stage.take()).toEqual(['refused 3 this snapshot transfer has ended']);
-    stage.begin();
-    stage.sendAll();
-    stage.expectStaged();
+    fixture.chunk('history', fixture.history());
+    expect(fixture.take()).toEqual(['refused 3 this snapshot transfer has ended']);
+    fixture.begin();
+    fixture.sendAll();
+    fixture.expectStaged();
   });
 
   test('chunks of an unknown transfer are rejected', () => {
-    const stage = new Stage();
-    stage.chunk('history', stage.history());
-    expect(stage.take()).toEqual(['refused 1 this snapshot transfer has ended']);
-    stage.run(100);
-    expect([...stage.target.stores.stores.keys()]).toEqual([]);
+    const fixture = new Fixture();
+    fixture.chunk('history', fixture.history());
+    expect(fixture.take()).toEqual(['refused 1 this snapshot transfer has ended']);
+    fixture.run(100);
+    expect([...fixture.target.stores.stores.keys()]).toEqual([]);
   });
 });
 
@@ -382,149 +382,149 @@ describe('store failures', () => {
   ];
 
   test.each(errors)('%s while a chunk is written', (_name, error, isRemoved) => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 5));
-    stage.run(20);
-    stage.take();
-    stage.target.stores.batchError = error;
-    stage.chunk('history', stage.history().slice(5));
-    stage.run(20);
-    expect(stage.take()).toEqual(['written 2', `refused 2 ${error.message}`]);
-    expect(stage.target.stores.removed).toEqual(isRemoved ? ['db-2'] : []);
-    stage.begin();
-    expect(stage.take()).toEqual([isRemoved ? 'cursor 0.0' : 'cursor 5.0']);
-    stage.chunk('history', stage.history().slice(isRemoved ? 0 : 5));
-    stage.run(20);
-    stage.chunk('tables', stage.sessions());
-    stage.chunk('end', stage.applied());
-    stage.run(20);
-    expect(stage.target.staged).toHaveLength(1);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 5));
+    fixture.run(20);
+    fixture.take();
+    fixture.target.stores.batchError = error;
+    fixture.chunk('history', fixture.history().slice(5));
+    fixture.run(20);
+    expect(fixture.take()).toEqual(['written 2', `refused 2 ${error.message}`]);
+    expect(fixture.target.stores.removed).toEqual(isRemoved ? ['db-2'] : []);
+    fixture.begin();
+    expect(fixture.take()).toEqual([isRemoved ? 'cursor 0.0' : 'cursor 5.0']);
+    fixture.chunk('history', fixture.history().slice(isRemoved ? 0 : 5));
+    fixture.run(20);
+    fixture.chunk('tables', fixture.sessions());
+    fixture.chunk('end', fixture.applied());
+    fixture.run(20);
+    expect(fixture.target.staged).toHaveLength(1);
   });
 
   test.each(errors)('%s while the store is opened', (_name, error, isRemoved) => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 5));
-    stage.run(20);
-    stage.target.restart();
-    stage.take();
-    stage.target.stores.openError = error;
-    stage.begin();
-    expect(stage.take()).toEqual([`refused 0 ${error.message}`]);
-    expect(stage.target.stores.removed).toEqual(isRemoved ? ['db-2'] : []);
-    stage.begin();
-    expect(stage.take()).toEqual([isRemoved ? 'cursor 0.0' : 'cursor 5.0']);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 5));
+    fixture.run(20);
+    fixture.target.restart();
+    fixture.take();
+    fixture.target.stores.openError = error;
+    fixture.begin();
+    expect(fixture.take()).toEqual([`refused 0 ${error.message}`]);
+    expect(fixture.target.stores.removed).toEqual(isRemoved ? ['db-2'] : []);
+    fixture.begin();
+    expect(fixture.take()).toEqual([isRemoved ? 'cursor 0.0' : 'cursor 5.0']);
   });
 
   test('a corrupt staging store is removed, with an error', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 5));
-    stage.run(20);
-    stage.target.restart();
-    const store = stage.target.stores.stores.get('db-2');
-    store?.restore(store.snapshot().filter(({ key }) => positionOf(key)?.revision !== 5));
-    stage.take();
-    stage.begin();
-    expect(stage.take()).toEqual([
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 5));
+    fixture.run(20);
+    fixture.target.restart();
+    const store = fixture.target.stores.stores.get('db-2');
+    store?.restore(store.snapshot().filter(({ key }) => parseHistoryKey(key)?.revision !== 5));
+    fixture.take();
+    fixture.begin();
+    expect(fixture.take()).toEqual([
       expect.stringMatching(/^refused 0 .*refers to position 5\.0, but history ends at 4\.0/),
     ]);
-    expect(stage.target.lines.join('\n')).toMatch(/error removing the corrupt snapshot staging store/);
-    stage.begin();
-    stage.sendAll();
-    stage.expectStaged();
+    expect(fixture.target.lines.join('\n')).toMatch(/error removing the corrupt snapshot staging store/);
+    fixture.begin();
+    fixture.sendAll();
+    fixture.expectStaged();
   });
 });
 
 describe('an unused staging store is removed', () => {
   test('after ten minutes without a chunk from any transfer', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 5));
-    stage.run(9 * minuteMs);
-    expect(stage.target.stores.removed).toEqual([]);
-    stage.run(2 * minuteMs);
-    expect(stage.target.stores.removed).toEqual(['db-2']);
-    expect(stage.take()).toEqual(['cursor 0.0', 'written 1', 'refused 1 no data arrived for it']);
-    stage.begin();
-    stage.sendAll();
-    stage.expectStaged();
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 5));
+    fixture.run(9 * minuteMs);
+    expect(fixture.target.stores.removed).toEqual([]);
+    fixture.run(2 * minuteMs);
+    expect(fixture.target.stores.removed).toEqual(['db-2']);
+    expect(fixture.take()).toEqual(['cursor 0.0', 'written 1', 'refused 1 no data arrived for it']);
+    fixture.begin();
+    fixture.sendAll();
+    fixture.expectStaged();
   });
 
   test('when its snapshot is no longer needed', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 5));
-    stage.run(20);
-    stage.target.receiver.linkDown('n1');
-    stage.run(minuteMs);
-    expect(stage.target.stores.removed).toEqual([]);
-    stage.target.isNeeded = false;
-    stage.run(minuteMs);
-    expect(stage.target.stores.removed).toEqual(['db-2']);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 5));
+    fixture.run(20);
+    fixture.target.receiver.linkDown('n1');
+    fixture.run(minuteMs);
+    expect(fixture.target.stores.removed).toEqual([]);
+    fixture.target.isNeeded = false;
+    fixture.run(minuteMs);
+    expect(fixture.target.stores.removed).toEqual(['db-2']);
   });
 
   test('when an earlier process left it and no data arrives for it', () => {
-    const stage = new Stage();
-    stage.begin();
-    stage.chunk('history', stage.history().slice(0, 5));
-    stage.run(20);
-    stage.target.restart();
-    stage.run(11 * minuteMs);
-    expect(stage.target.stores.removed).toEqual(['db-2']);
-    stage.run(60 * minuteMs);
-    expect(stage.target.stores.removed).toEqual(['db-2']);
+    const fixture = new Fixture();
+    fixture.begin();
+    fixture.chunk('history', fixture.history().slice(0, 5));
+    fixture.run(20);
+    fixture.target.restart();
+    fixture.run(11 * minuteMs);
+    expect(fixture.target.stores.removed).toEqual(['db-2']);
+    fixture.run(60 * minuteMs);
+    expect(fixture.target.stores.removed).toEqual(['db-2']);
   });
 });
 
 describe('close', () => {
   test('at any point of a transfer closes the store, and the next process resumes', () => {
     for (let atMs = 0; atMs < 20; atMs += 0.25) {
-      const stage = new Stage();
-      stage.world.time.after(atMs, () => {
-        stagedBefore = stage.target.staged.length;
-        stage.target.receiver.close(() => {
+      const fixture = new Fixture();
+      fixture.world.time.after(atMs, () => {
+        stagedBefore = fixture.target.staged.length;
+        fixture.target.receiver.close(() => {
           closed = true;
           // An open store could be neither reopened nor removed.
-          stage.target.stores.open('db-2', (error) => expect(error).toBeUndefined());
+          fixture.target.stores.open('db-2', (error) => expect(error).toBeUndefined());
         });
       });
       let closed = false;
       let stagedBefore = 0;
       const steps: [number, () => void][] = [
-        [0, () => stage.offer()],
-        [6, () => stage.chunk('history', stage.history())],
-        [8, () => stage.chunk('tables', stage.sessions())],
-        [10, () => stage.chunk('end', stage.applied())],
+        [0, () => fixture.offer()],
+        [6, () => fixture.chunk('history', fixture.history())],
+        [8, () => fixture.chunk('tables', fixture.sessions())],
+        [10, () => fixture.chunk('end', fixture.applied())],
       ];
-      for (const [dueMs, run] of steps) stage.world.time.after(dueMs, run);
-      stage.run(100);
+      for (const [dueMs, run] of steps) fixture.world.time.after(dueMs, run);
+      fixture.run(100);
       expect(closed).toBe(true);
-      expect(stage.target.staged).toHaveLength(stagedBefore);
-      if (stage.target.staged.length > 0) continue;
-      stage.target.restart();
-      stage.begin();
-      const [cursor] = stage.take().slice(-1);
-      expect(['cursor 0.0', `cursor ${stage.source.stateMachine.revision}.0`]).toContain(cursor);
-      if (cursor === 'cursor 0.0') stage.chunk('history', stage.history());
-      stage.run(20);
-      stage.chunk('tables', stage.sessions());
-      stage.run(20);
-      stage.chunk('end', stage.applied());
-      stage.run(20);
-      stage.expectStaged();
+      expect(fixture.target.staged).toHaveLength(stagedBefore);
+      if (fixture.target.staged.length > 0) continue;
+      fixture.target.restart();
+      fixture.begin();
+      const [cursor] = fixture.take().slice(-1);
+      expect(['cursor 0.0', `cursor ${fixture.source.stateMachine.revision}.0`]).toContain(cursor);
+      if (cursor === 'cursor 0.0') fixture.chunk('history', fixture.history());
+      fixture.run(20);
+      fixture.chunk('tables', fixture.sessions());
+      fixture.run(20);
+      fixture.chunk('end', fixture.applied());
+      fixture.run(20);
+      fixture.expectStaged();
     }
   });
 
   test('ignores later frames, and leaves no timer', () => {
-    const stage = new Stage();
-    stage.target.receiver.close(() => undefined);
-    stage.run(10);
-    stage.offer();
-    stage.chunk('history', stage.history());
-    expect(stage.take()).toEqual([]);
-    stage.run(60 * minuteMs);
-    expect(stage.target.stores.removed).toEqual([]);
+    const fixture = new Fixture();
+    fixture.target.receiver.close(() => undefined);
+    fixture.run(10);
+    fixture.offer();
+    fixture.chunk('history', fixture.history());
+    expect(fixture.take()).toEqual([]);
+    fixture.run(60 * minuteMs);
+    expect(fixture.target.stores.removed).toEqual([]);
   });
 });

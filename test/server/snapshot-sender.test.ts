@@ -7,7 +7,7 @@ import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { World, type Machine } from './snapshot-world.js';
 
 /** A sender, and peers whose frames the test builds. Sent frames are collected in `sent`. */
-class Stage {
+class Fixture {
   readonly world = new World();
   readonly source: Machine;
   readonly sent: { readonly to: string; readonly frame: SnapshotFrame }[] = [];
@@ -43,7 +43,7 @@ class Stage {
     this.source.sender.receive(peer, { kind: 'snapshotCursor', sendingId: this.idOf(peer), revision, sub });
   }
 
-  answer(peer: string, sequence: number, state: 'written' | 'staged' | 'refused'): void {
+  respond(peer: string, sequence: number, state: 'written' | 'staged' | 'refused'): void {
     const message = state === 'refused' ? 'the disk is full' : '';
     const sendingId = this.idOf(peer);
     this.source.sender.receive(peer, { kind: 'snapshotResult', sendingId, sequence, state, message });
@@ -56,39 +56,39 @@ class Stage {
       this.run(50);
       const last = this.sent.findLast(({ to }) => to === peer)?.frame;
       if (last?.kind === 'snapshotChunk' && last.part === 'end' && last.sequence === sequence) {
-        return this.answer(peer, sequence, 'staged');
+        return this.respond(peer, sequence, 'staged');
       }
-      this.answer(peer, sequence, 'written');
+      this.respond(peer, sequence, 'written');
     }
   }
 }
 
 describe('the window', () => {
   test('at most two chunks are in flight', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    expect(stage.chunks()).toEqual([]);
-    stage.cursor('n2');
-    stage.run(100);
-    expect(stage.chunks()).toEqual([1, 2]);
-    stage.answer('n2', 1, 'written');
-    stage.run(100);
-    expect(stage.chunks()).toEqual([1, 2, 3]);
-    expect(stage.source.sender.bytesHeld).toBeLessThan(20_000);
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    expect(fixture.chunks()).toEqual([]);
+    fixture.cursor('n2');
+    fixture.run(100);
+    expect(fixture.chunks()).toEqual([1, 2]);
+    fixture.respond('n2', 1, 'written');
+    fixture.run(100);
+    expect(fixture.chunks()).toEqual([1, 2, 3]);
+    expect(fixture.source.sender.bytesHeld).toBeLessThan(20_000);
   });
 
   test('nearly half of the time is left to concurrent writes', () => {
     const chunksWithin10Ms = (isWritten: boolean): number => {
-      const stage = new Stage(300);
-      stage.source.sender.start('n2');
-      stage.run(10);
-      stage.cursor('n2');
+      const fixture = new Fixture(300);
+      fixture.source.sender.start('n2');
+      fixture.run(10);
+      fixture.cursor('n2');
       let answered = 0;
       for (let step = 0; step < 100; step++) {
-        stage.run(0.1);
-        if (isWritten) stage.source.write(1);
-        while (answered < stage.chunks().length) stage.answer('n2', ++answered, 'written');
+        fixture.run(0.1);
+        if (isWritten) fixture.source.write(1);
+        while (answered < fixture.chunks().length) fixture.respond('n2', ++answered, 'written');
       }
       return answered;
     };
@@ -98,33 +98,33 @@ describe('the window', () => {
   });
 
   test('a full link is retried, and nothing is lost', () => {
-    const stage = new Stage();
-    stage.world.full.add('n1 n2');
-    stage.source.sender.start('n2');
-    stage.run(500);
-    expect(stage.offersTo('n2')).toBe(0);
-    stage.world.full.clear();
-    stage.run(200);
-    expect(stage.offersTo('n2')).toBe(1);
-    stage.cursor('n2');
-    stage.world.full.add('n1 n2');
-    stage.run(1_000);
-    stage.world.full.clear();
-    stage.run(200);
-    expect(stage.chunks()).toEqual([1, 2]);
+    const fixture = new Fixture();
+    fixture.world.full.add('n1 n2');
+    fixture.source.sender.start('n2');
+    fixture.run(500);
+    expect(fixture.offersTo('n2')).toBe(0);
+    fixture.world.full.clear();
+    fixture.run(200);
+    expect(fixture.offersTo('n2')).toBe(1);
+    fixture.cursor('n2');
+    fixture.world.full.add('n1 n2');
+    fixture.run(1_000);
+    fixture.world.full.clear();
+    fixture.run(200);
+    expect(fixture.chunks()).toEqual([1, 2]);
   });
 });
 
 test('a newer view with more history removed is skipped, and the transfer finishes on the current one', () => {
-  const stage = new Stage(60);
-  const { source } = stage;
+  const fixture = new Fixture(60);
+  const { source } = fixture;
   source.sender.start('n2');
-  stage.run(10);
+  fixture.run(10);
   const { views } = source;
   for (let i = 0; i < 20; i++) source.write(1);
-  const removal = encodeGcProgress({ begun: 5, done: 5 });
-  source.store.writeBatch([{ type: 'put', key: gcProgressKey, value: removal }], () => undefined);
-  stage.finish('n2');
+  const gcProgress = encodeGcProgress({ startedThrough: 5, doneThrough: 5 });
+  source.store.writeBatch([{ type: 'put', key: gcProgressKey, value: gcProgress }], () => undefined);
+  fixture.finish('n2');
   expect(source.ended).toEqual([{ peer: 'n2', installed: true }]);
   expect(source.views).toBe(views + 1);
   // The log supplies everything after it.
@@ -134,112 +134,112 @@ test('a newer view with more history removed is skipped, and the transfer finish
 describe('a transfer fails', () => {
   test('after ten seconds without a response, at any point', () => {
     for (const before of ['offer', 'cursor', 'chunk'] as const) {
-      const stage = new Stage();
-      stage.source.sender.start('n2');
-      stage.run(10);
-      if (before !== 'offer') stage.cursor('n2');
-      stage.run(10);
-      if (before === 'chunk') stage.answer('n2', 1, 'written');
-      stage.run(9_900);
-      expect(stage.source.ended).toEqual([]);
-      stage.run(200);
-      expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-      expect(stage.source.lines.join()).toMatch(/no progress for 10000 ms/);
-      expect(stage.source.sender.pinnedIndex).toBeUndefined();
-      expect(stage.source.sender.bytesHeld).toBe(0);
+      const fixture = new Fixture();
+      fixture.source.sender.start('n2');
+      fixture.run(10);
+      if (before !== 'offer') fixture.cursor('n2');
+      fixture.run(10);
+      if (before === 'chunk') fixture.respond('n2', 1, 'written');
+      fixture.run(9_900);
+      expect(fixture.source.ended).toEqual([]);
+      fixture.run(200);
+      expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+      expect(fixture.source.lines.join()).toMatch(/no progress for 10000 ms/);
+      expect(fixture.source.sender.pinnedIndex).toBeUndefined();
+      expect(fixture.source.sender.bytesHeld).toBe(0);
     }
   });
 
   test('but not while responses keep arriving', () => {
-    const stage = new Stage(60);
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.cursor('n2');
+    const fixture = new Fixture(60);
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.cursor('n2');
     for (let sequence = 1; sequence < 8; sequence++) {
-      stage.run(9_000);
-      stage.answer('n2', sequence, 'written');
+      fixture.run(9_000);
+      fixture.respond('n2', sequence, 'written');
     }
-    expect(stage.source.ended).toEqual([]);
+    expect(fixture.source.ended).toEqual([]);
   });
 
   test('immediately when the link goes down', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.source.sender.linkDown('n3');
-    expect(stage.source.ended).toEqual([]);
-    stage.source.sender.linkDown('n2');
-    expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-    stage.run(20_000);
-    expect(stage.source.ended).toHaveLength(1);
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.source.sender.linkDown('n3');
+    expect(fixture.source.ended).toEqual([]);
+    fixture.source.sender.linkDown('n2');
+    expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+    fixture.run(20_000);
+    expect(fixture.source.ended).toHaveLength(1);
   });
 
   test('when the peer rejects it, and is retried after at least a second', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.answer('n2', 0, 'refused');
-    expect(stage.source.sender.failed).toBe(1);
-    stage.source.sender.start('n2');
-    stage.run(900);
-    expect(stage.offersTo('n2')).toBe(1);
-    expect(stage.source.ended).toEqual([]);
-    stage.run(200);
-    expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-    stage.source.sender.start('n2');
-    stage.run(10);
-    expect(stage.offersTo('n2')).toBe(2);
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.respond('n2', 0, 'refused');
+    expect(fixture.source.sender.failed).toBe(1);
+    fixture.source.sender.start('n2');
+    fixture.run(900);
+    expect(fixture.offersTo('n2')).toBe(1);
+    expect(fixture.source.ended).toEqual([]);
+    fixture.run(200);
+    expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    expect(fixture.offersTo('n2')).toBe(2);
     // Repeated attempts do not flood the log.
-    expect(stage.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(
+    expect(fixture.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(
       1,
     );
     // The link goes down during the backoff, so there is nothing to wait for.
-    stage.answer('n2', 0, 'refused');
-    stage.source.sender.linkDown('n2');
-    expect(stage.source.ended).toHaveLength(2);
-    stage.run(5_000);
-    expect(stage.source.ended).toHaveLength(2);
+    fixture.respond('n2', 0, 'refused');
+    fixture.source.sender.linkDown('n2');
+    expect(fixture.source.ended).toHaveLength(2);
+    fixture.run(5_000);
+    expect(fixture.source.ended).toHaveLength(2);
   });
 
   test('when leadership is lost, with all callbacks deferred', () => {
-    const stage = new Stage();
-    for (const peer of ['n2', 'n3', 'n4']) stage.source.sender.start(peer);
-    stage.run(10);
-    stage.answer('n3', 0, 'refused');
-    stage.source.sender.cancelAll();
-    expect(stage.source.ended).toEqual([]);
-    stage.run(1);
-    expect(stage.source.ended.map(({ peer }) => peer).sort()).toEqual(['n2', 'n3', 'n4']);
-    stage.cursor('n2');
-    stage.run(30_000);
-    expect(stage.source.ended).toHaveLength(3);
-    expect(stage.chunks()).toEqual([]);
+    const fixture = new Fixture();
+    for (const peer of ['n2', 'n3', 'n4']) fixture.source.sender.start(peer);
+    fixture.run(10);
+    fixture.respond('n3', 0, 'refused');
+    fixture.source.sender.cancelAll();
+    expect(fixture.source.ended).toEqual([]);
+    fixture.run(1);
+    expect(fixture.source.ended.map(({ peer }) => peer).sort()).toEqual(['n2', 'n3', 'n4']);
+    fixture.cursor('n2');
+    fixture.run(30_000);
+    expect(fixture.source.ended).toHaveLength(3);
+    expect(fixture.chunks()).toEqual([]);
   });
 
   test('without affecting a new transfer that starts right afterwards', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.source.sender.cancelAll();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    expect(stage.source.ended).toEqual([]);
-    stage.finish('n2');
-    expect(stage.source.ended).toEqual([{ peer: 'n2', installed: true }]);
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.source.sender.cancelAll();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    expect(fixture.source.ended).toEqual([]);
+    fixture.finish('n2');
+    expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: true }]);
   });
 
   test('when the store is closed or has no applied record', () => {
-    const stage = new Stage(0);
-    stage.source.sender.start('n2');
-    expect(stage.source.ended).toEqual([]);
-    stage.run(1_010);
-    expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-    expect(stage.source.lines.join()).toMatch(/M\/applied.* is missing/);
+    const fixture = new Fixture(0);
+    fixture.source.sender.start('n2');
+    expect(fixture.source.ended).toEqual([]);
+    fixture.run(1_010);
+    expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+    expect(fixture.source.lines.join()).toMatch(/M\/applied.* is missing/);
   });
 
   test('when the local store is unreadable, and corruption is reported to the node', () => {
     for (const code of ['DISK', 'CORRUPT'] as const) {
-      const stage = new Stage();
-      const { store } = stage.source;
+      const fixture = new Fixture();
+      const { store } = fixture.source;
       const view = store.openView();
       const error = new KvorumError(code, 'a block is bad');
       store.openView = () => ({
@@ -251,20 +251,20 @@ describe('a transfer fails', () => {
             else done(failure, records);
           }),
       });
-      stage.source.sender.start('n2');
-      stage.run(10);
-      stage.cursor('n2');
-      stage.run(1_010);
-      expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-      expect(stage.source.damage).toEqual(code === 'CORRUPT' ? [error] : []);
+      fixture.source.sender.start('n2');
+      fixture.run(10);
+      fixture.cursor('n2');
+      fixture.run(1_010);
+      expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+      expect(fixture.source.damage).toEqual(code === 'CORRUPT' ? [error] : []);
     }
   });
 });
 
 describe('an unreadable local disk', () => {
   test('is retried with a backoff of up to a minute, which resets after a success', () => {
-    const stage = new Stage();
-    const { sender, store, ended } = stage.source;
+    const fixture = new Fixture();
+    const { sender, store, ended } = fixture.source;
     const openView = store.openView.bind(store);
     let isBroken = true;
     store.openView = () => {
@@ -272,176 +272,176 @@ describe('an unreadable local disk', () => {
       return openView();
     };
     const pause = (): number => {
-      const beganMs = stage.world.time.nowMs;
+      const beganMs = fixture.world.time.nowMs;
       ended.splice(0);
       sender.start('n2');
-      stage.world.time.run(100_000, () => ended.length > 0);
-      return Math.round((stage.world.time.nowMs - beganMs) / 1_000);
+      fixture.world.time.run(100_000, () => ended.length > 0);
+      return Math.round((fixture.world.time.nowMs - beganMs) / 1_000);
     };
     expect(Array.from({ length: 9 }, pause)).toEqual([1, 2, 4, 8, 16, 32, 60, 60, 60]);
     isBroken = false;
     sender.start('n2');
-    stage.run(10);
-    stage.finish('n2');
+    fixture.run(10);
+    fixture.finish('n2');
     isBroken = true;
     expect(pause()).toBe(1);
-    expect(stage.source.lines.filter((line) => line.includes('EIO')).length).toBeLessThan(9);
+    expect(fixture.source.lines.filter((line) => line.includes('EIO')).length).toBeLessThan(9);
   });
 });
 
 describe('scheduling', () => {
   test('two transfers run at once, and the others wait in order', () => {
-    const stage = new Stage();
+    const fixture = new Fixture();
     const peers = ['n2', 'n3', 'n4', 'n5'];
-    for (const peer of peers) stage.source.sender.start(peer);
-    stage.run(10);
-    expect(peers.map((peer) => stage.offersTo(peer))).toEqual([1, 1, 0, 0]);
-    stage.source.sender.linkDown('n3');
-    stage.run(10);
-    expect(peers.map((peer) => stage.offersTo(peer))).toEqual([1, 1, 1, 0]);
-    stage.finish('n2');
-    stage.run(10);
-    expect(peers.map((peer) => stage.offersTo(peer))).toEqual([1, 1, 1, 1]);
-    expect(stage.source.sender.begun).toBe(4);
+    for (const peer of peers) fixture.source.sender.start(peer);
+    fixture.run(10);
+    expect(peers.map((peer) => fixture.offersTo(peer))).toEqual([1, 1, 0, 0]);
+    fixture.source.sender.linkDown('n3');
+    fixture.run(10);
+    expect(peers.map((peer) => fixture.offersTo(peer))).toEqual([1, 1, 1, 0]);
+    fixture.finish('n2');
+    fixture.run(10);
+    expect(peers.map((peer) => fixture.offersTo(peer))).toEqual([1, 1, 1, 1]);
+    expect(fixture.source.sender.startedCount).toBe(4);
   });
 
   test('responses for other transfers and peers are ignored', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    const sendingId = stage.idOf('n2');
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    const sendingId = fixture.idOf('n2');
     const cursor = { kind: 'snapshotCursor' as const, revision: 0, sub: 0 };
-    stage.source.sender.receive('n3', { ...cursor, sendingId });
-    stage.source.sender.receive('n2', { ...cursor, sendingId: sendingId - 1 });
-    stage.run(100);
-    expect(stage.chunks()).toEqual([]);
-    stage.finish('n2');
-    expect(stage.source.sender.installed).toBe(1);
+    fixture.source.sender.receive('n3', { ...cursor, sendingId });
+    fixture.source.sender.receive('n2', { ...cursor, sendingId: sendingId - 1 });
+    fixture.run(100);
+    expect(fixture.chunks()).toEqual([]);
+    fixture.finish('n2');
+    expect(fixture.source.sender.installed).toBe(1);
   });
 });
 
 describe('the log is pinned', () => {
   test('after the oldest view, until the peer resumes replication', () => {
-    const stage = new Stage();
-    expect(stage.source.sender.pinnedIndex).toBeUndefined();
-    stage.source.sender.start('n2');
+    const fixture = new Fixture();
+    expect(fixture.source.sender.pinnedIndex).toBeUndefined();
+    fixture.source.sender.start('n2');
     // Until the view is read, the pin is the durable index.
-    expect(stage.source.sender.pinnedIndex).toBe(30);
-    stage.run(10);
-    for (let i = 0; i < 5; i++) stage.source.write(1);
-    stage.source.sender.start('n3');
-    stage.run(10);
-    expect(stage.source.sender.pinnedIndex).toBe(30);
-    stage.finish('n2');
-    expect(stage.source.sender.pinnedIndex).toBe(30);
-    stage.source.sender.linkDown('n3');
-    stage.source.matchIndex = 29;
-    expect(stage.source.sender.pinnedIndex).toBe(30);
-    stage.source.matchIndex = 30;
-    expect(stage.source.sender.pinnedIndex).toBeUndefined();
+    expect(fixture.source.sender.pinnedIndex).toBe(30);
+    fixture.run(10);
+    for (let i = 0; i < 5; i++) fixture.source.write(1);
+    fixture.source.sender.start('n3');
+    fixture.run(10);
+    expect(fixture.source.sender.pinnedIndex).toBe(30);
+    fixture.finish('n2');
+    expect(fixture.source.sender.pinnedIndex).toBe(30);
+    fixture.source.sender.linkDown('n3');
+    fixture.source.matchIndex = 29;
+    expect(fixture.source.sender.pinnedIndex).toBe(30);
+    fixture.source.matchIndex = 30;
+    expect(fixture.source.sender.pinnedIndex).toBeUndefined();
   });
 
   test('except for a peer that has lost its data', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.finish('n2');
-    stage.source.sender.linkDown('n2');
-    expect(stage.source.sender.pinnedIndex).toBe(30);
-    stage.source.sender.peerReset('n2');
-    expect(stage.source.sender.pinnedIndex).toBeUndefined();
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.finish('n2');
+    fixture.source.sender.linkDown('n2');
+    expect(fixture.source.sender.pinnedIndex).toBe(30);
+    fixture.source.sender.peerReset('n2');
+    expect(fixture.source.sender.pinnedIndex).toBeUndefined();
   });
 
   test('for at most a minute after a transfer, and only while this node leads', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.finish('n2');
-    stage.run(59_000);
-    expect(stage.source.sender.pinnedIndex).toBe(30);
-    stage.run(2_000);
-    expect(stage.source.sender.pinnedIndex).toBeUndefined();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.finish('n2');
-    stage.source.sender.cancelAll();
-    expect(stage.source.sender.pinnedIndex).toBeUndefined();
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.finish('n2');
+    fixture.run(59_000);
+    expect(fixture.source.sender.pinnedIndex).toBe(30);
+    fixture.run(2_000);
+    expect(fixture.source.sender.pinnedIndex).toBeUndefined();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.finish('n2');
+    fixture.source.sender.cancelAll();
+    expect(fixture.source.sender.pinnedIndex).toBeUndefined();
   });
 });
 
 describe('the receiver is ahead of this store', () => {
   test('the transfer waits until the store has caught up', () => {
-    const stage = new Stage(10);
-    stage.source.sender.start('n2');
-    stage.run(10);
-    const { revision } = stage.source.stateMachine;
-    stage.cursor('n2', revision + 4, 0);
-    stage.run(3_000);
-    expect(stage.chunks()).toEqual([]);
-    stage.source.write(2);
-    stage.run(1_000);
-    expect(stage.chunks()).toEqual([]);
-    for (let i = 0; i < 4; i++) stage.source.write(2);
-    stage.run(1_000);
-    expect(stage.chunks()).toEqual([1, 2]);
-    const first = stage.sent.find(({ frame }) => frame.kind === 'snapshotChunk')?.frame;
+    const fixture = new Fixture(10);
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    const { revision } = fixture.source.stateMachine;
+    fixture.cursor('n2', revision + 4, 0);
+    fixture.run(3_000);
+    expect(fixture.chunks()).toEqual([]);
+    fixture.source.write(2);
+    fixture.run(1_000);
+    expect(fixture.chunks()).toEqual([]);
+    for (let i = 0; i < 4; i++) fixture.source.write(2);
+    fixture.run(1_000);
+    expect(fixture.chunks()).toEqual([1, 2]);
+    const first = fixture.sent.find(({ frame }) => frame.kind === 'snapshotChunk')?.frame;
     expect(first).toMatchObject({ part: 'history' });
   });
 
   test('the transfer fails after ten seconds', () => {
-    const stage = new Stage(10);
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.cursor('n2', 2 ** 53 - 1, 2 ** 32 - 1);
-    stage.run(11_000);
-    expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+    const fixture = new Fixture(10);
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.cursor('n2', 2 ** 53 - 1, 2 ** 32 - 1);
+    fixture.run(11_000);
+    expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
   });
 });
 
 describe('invalid responses end the transfer with PROTOCOL', () => {
-  test.each<[string, (stage: Stage) => void]>([
-    ['a second cursor', (stage) => stage.cursor('n2')],
-    ['a chunk that was not sent', (stage) => stage.answer('n2', 3, 'written')],
-    ['a chunk out of order', (stage) => stage.answer('n2', 2, 'written')],
-    ['the offer as a chunk', (stage) => stage.answer('n2', 0, 'written')],
-    ['staged before the end', (stage) => stage.answer('n2', 1, 'staged')],
+  test.each<[string, (fixture: Fixture) => void]>([
+    ['a second cursor', (fixture) => fixture.cursor('n2')],
+    ['a chunk that was not sent', (fixture) => fixture.respond('n2', 3, 'written')],
+    ['a chunk out of order', (fixture) => fixture.respond('n2', 2, 'written')],
+    ['the offer as a chunk', (fixture) => fixture.respond('n2', 0, 'written')],
+    ['staged before the end', (fixture) => fixture.respond('n2', 1, 'staged')],
     [
       'the same chunk twice',
-      (stage) => {
-        stage.answer('n2', 1, 'written');
-        stage.answer('n2', 1, 'written');
+      (fixture) => {
+        fixture.respond('n2', 1, 'written');
+        fixture.respond('n2', 1, 'written');
       },
     ],
   ])('%s', (_name, act) => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.cursor('n2');
-    stage.run(50);
-    expect(() => act(stage)).toThrow(/node n2 sent an invalid snapshot response/);
-    expect(stage.source.ended).toEqual([{ peer: 'n2', installed: false }]);
-    expect(stage.source.sender.bytesHeld).toBe(0);
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.cursor('n2');
+    fixture.run(50);
+    expect(() => act(fixture)).toThrow(/node n2 sent an invalid snapshot response/);
+    expect(fixture.source.ended).toEqual([{ peer: 'n2', installed: false }]);
+    expect(fixture.source.sender.bytesHeld).toBe(0);
   });
 
   test('a cursor before the offer belongs to no transfer', () => {
-    const stage = new Stage();
-    stage.source.sender.start('n2');
-    expect(() => stage.cursor('n2')).not.toThrow();
-    stage.run(50);
-    expect(stage.chunks()).toEqual([]);
+    const fixture = new Fixture();
+    fixture.source.sender.start('n2');
+    expect(() => fixture.cursor('n2')).not.toThrow();
+    fixture.run(50);
+    expect(fixture.chunks()).toEqual([]);
   });
 
   test('the final chunk acknowledged as written instead of staged', () => {
-    const stage = new Stage(1);
-    stage.source.sender.start('n2');
-    stage.run(10);
-    stage.cursor('n2');
-    stage.run(50);
-    stage.answer('n2', 1, 'written');
-    stage.run(50);
-    stage.answer('n2', 2, 'written');
-    stage.run(50);
-    expect(stage.chunks()).toEqual([1, 2, 3]);
-    expect(() => stage.answer('n2', 3, 'written')).toThrow(/PROTOCOL|invalid snapshot response/);
+    const fixture = new Fixture(1);
+    fixture.source.sender.start('n2');
+    fixture.run(10);
+    fixture.cursor('n2');
+    fixture.run(50);
+    fixture.respond('n2', 1, 'written');
+    fixture.run(50);
+    fixture.respond('n2', 2, 'written');
+    fixture.run(50);
+    expect(fixture.chunks()).toEqual([1, 2, 3]);
+    expect(() => fixture.respond('n2', 3, 'written')).toThrow(/PROTOCOL|invalid snapshot response/);
   });
 });

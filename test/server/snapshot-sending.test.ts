@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { defined } from '../../src/base/assert.js';
-import { appliedKey, decodeApplied, encodeApplied, positionOf } from '../../src/kv/records/schema.js';
+import { appliedKey, decodeApplied, encodeApplied, parseHistoryKey } from '../../src/kv/records/schema.js';
 import { hashRecord } from '../../src/kv/state-hash.js';
 import { decodeVersion, encodeVersion } from '../../src/kv/records/version-record.js';
 import type { SnapshotChunk, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -57,8 +57,8 @@ test('a transfer delivers the records of its source', () => {
   expect(world.time.run(1_000, () => source.ended.length > 0)).toBe(true);
   expect(source.ended).toEqual([{ peer: 'n2', installed: true }]);
   expect(target.staged[0]?.index).toBe(60);
-  expect([source.sender.begun, source.sender.installed, source.sender.failed]).toEqual([1, 1, 0]);
-  expect([target.receiver.begun, target.receiver.staged, target.receiver.failed]).toEqual([1, 1, 0]);
+  expect([source.sender.startedCount, source.sender.installed, source.sender.failed]).toEqual([1, 1, 0]);
+  expect([target.receiver.startedCount, target.receiver.staged, target.receiver.failed]).toEqual([1, 1, 0]);
   expect(source.sender.bytesSent).toBe(target.receiver.bytesWritten);
   expect(source.sender.bytesSent).toBeGreaterThan(30_000);
   expect(world.violations).toEqual([]);
@@ -86,7 +86,7 @@ test('neither side holds more than its window', () => {
   expect(source.sender.bytesSent).toBeGreaterThan(12 * large);
   expect(receiving).toBeLessThanOrEqual(2 * large);
   expect(receiving).toBeGreaterThan(large);
-  expect(world.bytesOnTheWayMost).toBeLessThanOrEqual(2 * large);
+  expect(world.bytesInFlightMax).toBeLessThanOrEqual(2 * large);
   // The chunk that waits to be sent, and what was read of the next one.
   expect(sending).toBeLessThanOrEqual(2 * large + 200_000);
 });
@@ -373,7 +373,7 @@ describe('a corrupt chunk', () => {
 /** Changes the values while keeping each record well formed. */
 function flippedValues(records: SnapshotChunk['records']): SnapshotChunk['records'] {
   return records.map(({ key, value }) => {
-    const { revision, sub } = positionOf(key) ?? { revision: 0, sub: 0 };
+    const { revision, sub } = parseHistoryKey(key) ?? { revision: 0, sub: 0 };
     const version = decodeVersion(value, undefined, revision, sub);
     if (version.deleted) return { key, value };
     const changed = Uint8Array.from(version.value);

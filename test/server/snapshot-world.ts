@@ -5,7 +5,7 @@
 import { KvorumError } from '../../src/base/errors.js';
 import type { Clock, Done, Report, NodeTimers, Timers } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import type { OpenStore, Stores } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
@@ -77,7 +77,7 @@ export class MemoryStores implements Stores {
   openError: Error | undefined;
   private readonly time: VirtualTime;
   private readonly opened = new Set<string>();
-  private life = 0;
+  private incarnation = 0;
 
   constructor(time: VirtualTime) {
     this.time = time;
@@ -88,7 +88,7 @@ export class MemoryStores implements Stores {
     const error = this.openError;
     this.openError = undefined;
     if (error !== undefined) return this.later(() => done(error, undefined));
-    const store = this.stores.get(name) ?? new MemoryStore(this.deferOf(this.life));
+    const store = this.stores.get(name) ?? new MemoryStore(this.deferOf(this.incarnation));
     this.stores.set(name, store);
     this.opened.add(name);
     this.later(() => done(undefined, this.attached(name, store)));
@@ -106,10 +106,10 @@ export class MemoryStores implements Stores {
 
   /** Simulates a process crash. */
   crash(): void {
-    this.life++;
+    this.incarnation++;
     this.opened.clear();
     for (const [name, store] of this.stores) {
-      this.stores.set(name, new MemoryStore(this.deferOf(this.life), store.snapshot()));
+      this.stores.set(name, new MemoryStore(this.deferOf(this.incarnation), store.snapshot()));
     }
   }
 
@@ -128,9 +128,9 @@ export class MemoryStores implements Stores {
         const error = this.batchError;
         this.batchError = undefined;
         if (error !== undefined) return this.later(() => done(error));
-        const life = this.life;
+        const incarnation = this.incarnation;
         this.time.after(0.2, () => {
-          if (life === this.life) this.onBatch();
+          if (incarnation === this.incarnation) this.onBatch();
         });
         store.writeBatch(operations, (failure) => {
           this.batches++;
@@ -145,12 +145,12 @@ export class MemoryStores implements Stores {
   }
 
   private later(run: () => void): void {
-    this.deferOf(this.life)(run);
+    this.deferOf(this.incarnation)(run);
   }
 
   /** Each operation takes half a millisecond, and never completes if the process crashes. */
-  private deferOf(life: number): (run: () => void) => void {
-    return (run) => void this.time.after(0.5, () => (life === this.life ? run() : undefined));
+  private deferOf(incarnation: number): (run: () => void) => void {
+    return (run) => void this.time.after(0.5, () => (incarnation === this.incarnation ? run() : undefined));
   }
 }
 
@@ -196,15 +196,15 @@ export class Machine {
   views = 0;
   private readonly world: World;
   private sequence = 0;
-  private life = 0;
+  private incarnation = 0;
   /** Makes the store synchronous, so that a test can write and load without anything else running. */
-  private answersAtOnce = false;
+  private respondsImmediately = false;
 
   constructor(world: World, nodeId: string) {
     this.world = world;
     this.nodeId = nodeId;
     this.stores = new MemoryStores(world.time);
-    this.store = new MemoryStore((run) => (this.answersAtOnce ? run() : void world.time.after(0.5, run)));
+    this.store = new MemoryStore((run) => (this.respondsImmediately ? run() : void world.time.after(0.5, run)));
     this.stateMachine = this.loaded();
     this.sender = this.createSender();
     this.receiver = this.createReceiver();
@@ -227,14 +227,14 @@ export class Machine {
     const nowMs = Math.floor(this.world.time.nowMs);
     const times = { clusterTimeMs: nowMs, wallTimeMs: nowMs };
     const entry = { index, term: 3, times, commands };
-    this.answersAtOnce = true;
+    this.respondsImmediately = true;
     for (let step = this.stateMachine.applyEntry(entry); step.kind === 'needs';) {
       const { range } = step;
       this.store.fetchRange(range, (_error, records) => this.stateMachine.provide(range, records));
       step = this.stateMachine.applyEntry(entry);
     }
     this.makeDurable();
-    this.answersAtOnce = false;
+    this.respondsImmediately = false;
     this.world.states.set(index, this.store.snapshot());
   }
 
@@ -253,7 +253,7 @@ export class Machine {
   /** Starts a new process on the durable state. */
   restart(): void {
     this.world.cut(this.nodeId);
-    this.life++;
+    this.incarnation++;
     this.stores.crash();
     this.sender = this.createSender();
     this.receiver = this.createReceiver();
@@ -283,25 +283,25 @@ export class Machine {
   private loaded(): StateMachine {
     const machine = machineOf(this.store);
     let outcome: Error | 'none' | undefined;
-    this.answersAtOnce = true;
+    this.respondsImmediately = true;
     machine.load((error) => (outcome = error ?? 'none'));
-    this.answersAtOnce = false;
+    this.respondsImmediately = false;
     if (outcome !== 'none') throw outcome ?? new Error('load did not finish');
     return machine;
   }
 
   /** The timers and links of this process, which stop working when it crashes. */
   private process(): { timers: Timers; send: (peer: string, frame: SnapshotFrame) => boolean } {
-    const { life } = this;
+    const { incarnation } = this;
     const { timers } = this.world.time;
-    const alive = (run: () => void) => (): void => (life === this.life ? run() : undefined);
+    const alive = (run: () => void) => (): void => (incarnation === this.incarnation ? run() : undefined);
     return {
       timers: {
         set: (delayMs, callback) => timers.set(delayMs, alive(callback)),
         clear: (handle) => timers.clear(handle),
         defer: (callback) => timers.defer(alive(callback)),
       },
-      send: (peer, frame) => life === this.life && this.world.send(this.nodeId, peer, frame),
+      send: (peer, frame) => incarnation === this.incarnation && this.world.send(this.nodeId, peer, frame),
     };
   }
 
@@ -333,7 +333,7 @@ export class Machine {
     const { timers, send } = this.process();
     return new SnapshotReceiver({
       stores: this.stores,
-      software: thisSoftware,
+      software: currentSoftware,
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),
@@ -362,8 +362,8 @@ export class World {
   /** The chunk size of machines created from now on. */
   chunkBytesMax = 4_000;
   /** Bytes in flight, now and at their peak. */
-  bytesOnTheWay = 0;
-  bytesOnTheWayMost = 0;
+  bytesInFlight = 0;
+  bytesInFlightMax = 0;
   frames = 0;
   private readonly epochs = new Map<string, number>();
   private sendingIds = 1_000;
@@ -386,10 +386,10 @@ export class World {
     this.frames++;
     if (changed === undefined) return true;
     const bytes = encodePeerFrames([changed]);
-    this.bytesOnTheWay += bytes.length;
-    this.bytesOnTheWayMost = Math.max(this.bytesOnTheWayMost, this.bytesOnTheWay);
+    this.bytesInFlight += bytes.length;
+    this.bytesInFlightMax = Math.max(this.bytesInFlightMax, this.bytesInFlight);
     this.time.after(this.latencyMs, () => {
-      this.bytesOnTheWay -= bytes.length;
+      this.bytesInFlight -= bytes.length;
       if (epoch === this.epoch(from, to)) this.deliver(from, to, bytes);
     });
     return true;

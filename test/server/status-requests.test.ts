@@ -16,16 +16,16 @@ function world() {
   return { statuses, made: () => made, woken: () => woken };
 }
 
-const kinds = ({ answers: responses }: FakeCaller): string[] => responses.map(({ kind }) => kind);
+const kinds = ({ responses }: FakeCaller): string[] => responses.map(({ kind }) => kind);
 
 describe('the status', () => {
   test('carries the health only to a client that can read it', () => {
     const { statuses } = world();
-    const [old, current] = [new FakeCaller(), Object.assign(new FakeCaller(), { knowsHealth: true })];
+    const [old, current] = [new FakeCaller(), Object.assign(new FakeCaller(), { supportsHealth: true })];
     for (const caller of [current, old]) statuses.submit(caller, 1);
     statuses.flush();
-    expect(current.answers).toMatchObject([{ health: { failuresTolerated: 1 } }]);
-    expect(old.answers).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
+    expect(current.responses).toMatchObject([{ health: { failuresTolerated: 1 } }]);
+    expect(old.responses).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
   });
 
   test('is computed once for all requests of a tick', () => {
@@ -36,7 +36,7 @@ describe('the status', () => {
     statuses.flush();
     expect(made()).toBe(1);
     callers.forEach((caller, requestId) =>
-      expect(caller.answers).toEqual([{ kind: 'status', requestId, status: { pid: 1 } }]),
+      expect(caller.responses).toEqual([{ kind: 'status', requestId, status: { pid: 1 } }]),
     );
   });
 
@@ -45,9 +45,9 @@ describe('the status', () => {
     const [greedy, modest] = [new FakeCaller(), new FakeCaller()];
     for (let id = 0; id < 24_000; id++) statuses.submit(greedy, id);
     statuses.submit(modest, 1);
-    expect(greedy.answers.length).toBe(24_000 - 16);
-    expect(greedy.answers[0]).toMatchObject({ kind: 'error', requestId: 16, code: 'OVERLOADED' });
-    expect(greedy.answers[0]?.kind === 'error' && greedy.answers[0].message).toMatch(
+    expect(greedy.responses.length).toBe(24_000 - 16);
+    expect(greedy.responses[0]).toMatchObject({ kind: 'error', requestId: 16, code: 'OVERLOADED' });
+    expect(greedy.responses[0]?.kind === 'error' && greedy.responses[0].message).toMatch(
       /has 16 pending status requests/,
     );
     statuses.flush();
@@ -56,7 +56,7 @@ describe('the status', () => {
     expect(kinds(modest)).toEqual(['status']);
     statuses.submit(greedy, 30_000);
     statuses.flush();
-    expect(greedy.answers.at(-1)).toMatchObject({ kind: 'status', requestId: 30_000 });
+    expect(greedy.responses.at(-1)).toMatchObject({ kind: 'status', requestId: 30_000 });
   });
 
   test('is sent to a bounded number of callers per tick, and to the rest in the next', () => {
@@ -64,10 +64,10 @@ describe('the status', () => {
     const callers = Array.from({ length: 50 }, () => new FakeCaller());
     callers.forEach((caller) => statuses.submit(caller, 1));
     statuses.flush();
-    expect(callers.filter(({ answers: responses }) => responses.length > 0).length).toBe(32);
+    expect(callers.filter(({ responses }) => responses.length > 0).length).toBe(32);
     expect(woken()).toBe(2);
     statuses.flush();
-    expect(callers.every(({ answers: responses }) => responses.length === 1)).toBe(true);
+    expect(callers.every(({ responses }) => responses.length === 1)).toBe(true);
     expect(made()).toBe(2);
   });
 

@@ -8,7 +8,7 @@ import { Prng } from '../../src/base/prng.js';
 import { appliedKey, configurationPrefix, encodeApplied } from '../../src/kv/records/schema.js';
 import { configurationRecord, type AppliedConfiguration } from '../../src/kv/tables/configuration.js';
 import { hashTableRecord } from '../../src/kv/tables/table.js';
-import { thisSoftware, type Software } from '../../src/kv/format-level.js';
+import { currentSoftware, type Software } from '../../src/kv/format-level.js';
 import type { OpenStore, Stores } from '../../src/kv/store.js';
 import { openDataDir, type BootOptions } from '../../src/server/lifecycle/data-dir.js';
 import { writeClusterRecord, type ClusterRecord } from '../../src/server/cluster/cluster-record.js';
@@ -99,8 +99,8 @@ export const appliedAt = (
 export class StorageBench {
   readonly world: World;
   readonly stores: MemoryStores;
-  readonly formation: BootstrapRecord;
-  software: Software = thisSoftware;
+  readonly bootstrap: BootstrapRecord;
+  software: Software = currentSoftware;
 
   constructor(world: World, stores?: MemoryStores) {
     this.world = world;
@@ -110,20 +110,20 @@ export class StorageBench {
     const { instanceId } = openDataDirectory({ disk, entropy, nodeId: 'n1' });
     const ids = ['n1', 'n2', 'n3'];
     const members = ids.map((nodeId) => ({ nodeId, instanceId, address: `${nodeId}:1` }));
-    this.formation = { clusterId: 'c'.repeat(32), members, formatLevel: 1 };
+    this.bootstrap = { clusterId: 'c'.repeat(32), members, formatLevel: 1 };
   }
 
-  /** The cluster record as earlier builds wrote it, without `namesPair`. */
+  /** The cluster record as earlier builds wrote it, without `hasCurrentFile`. */
   get record(): ClusterRecord {
-    return { state: 'formed', formation: this.formation, secret: new ClusterSecret(new Uint8Array(32)) };
+    return { state: 'formed', bootstrap: this.bootstrap, secret: new ClusterSecret(new Uint8Array(32)) };
   }
 
   /** If `last` is given, the last entry is a command entry with that payload. */
   static fresh(seed: number, last?: Uint8Array, currentTerm = 4): StorageBench {
     const bench = new StorageBench(new World(seed));
-    const { clusterId } = bench.formation;
+    const { clusterId } = bench.bootstrap;
     writeCurrent(bench.world.disk, firstCurrent);
-    writeClusterRecord(bench.world.disk, { ...bench.record, namesPair: true });
+    writeClusterRecord(bench.world.disk, { ...bench.record, hasCurrentFile: true });
     const entries = Array.from({ length: 8 }, (_, i) => {
       const term = i < 5 ? 2 : 3;
       if (i === 7 && last !== undefined) return { index: 8, term, kind: 'command', payload: last } as const;
@@ -173,7 +173,7 @@ export class StorageBench {
   describe(): string {
     const { current, found } = this.restart();
     const inUse = `${current.store} ${current.log}${current.catchingUp ? ' catching up' : ''}`;
-    if (found.kind === 'damaged') return `${inUse}: damaged ${found.damage.what}`;
+    if (found.kind === 'corrupt') return `${inUse}: damaged ${found.corruption.what}`;
     const { opened, log } = found;
     if (log === undefined) return `${inUse}: no log`;
     const { hardState, log: recovered } = log.recovered;

@@ -60,10 +60,10 @@ describe('a snapshot install', () => {
     let ended: InstallOutcome | undefined;
     const promised = { currentTerm, votedFor: 'n3', commitIndex: 5 };
     const host: Replaced = {
-      formation: bench.formation,
+      bootstrap: bench.bootstrap,
       current: readCurrent(bench.world.disk) ?? firstCurrent,
       isNeeded,
-      promised: () => promised,
+      hardState: () => promised,
       end: (done) => {
         if (lastTerm === 'never asked') expect.unreachable('the member was ended');
         ending();
@@ -122,9 +122,9 @@ describe('a snapshot install', () => {
   it('keeps a recovering member in recovery', () => {
     const bench = StorageBench.fresh(1);
     arrived(bench);
-    const damage = { what: 'log', name: 'wal', message: 'bad' } as const;
-    writeCorruptionMarker(bench.world.disk, damage);
-    rebuild(bench, damage, true);
+    const corruption = { what: 'log', name: 'wal', message: 'bad' } as const;
+    writeCorruptionMarker(bench.world.disk, corruption);
+    rebuild(bench, corruption, true);
     install(bench, 8, () => true);
     // The repair switched to the other log, so the install reuses the first name. The corruption marker does
     // not apply to it.
@@ -198,12 +198,12 @@ it('spare segments left by a crash are removed before the store, which needs spa
 });
 
 /** Returns whether the disk had space for the repair. */
-function rebuild(bench: StorageBench, damage: Corruption, hasStore: boolean): boolean {
+function rebuild(bench: StorageBench, corruption: Corruption, hasStore: boolean): boolean {
   const { current } = openDataDir(bench.options);
-  const { formation } = bench;
+  const { bootstrap } = bench;
   let outcome: Error | 'rebuilt' | undefined;
   const begin = (opened: Parameters<typeof repairStorage>[1]['opened']): void => {
-    repairStorage(bench.options, { formation, current, damage, opened, floor: 7 }, (error) => {
+    repairStorage(bench.options, { bootstrap, current, corruption, opened, termFloor: 7 }, (error) => {
       outcome = error ?? 'rebuilt';
     });
   };
@@ -216,21 +216,21 @@ function rebuild(bench: StorageBench, damage: Corruption, hasStore: boolean): bo
 
 describe('the repair of a corrupt disk', () => {
   it('keeps the store when the log is corrupt, and makes no promise that it may have forgotten', () => {
-    const damage = { what: 'log', name: 'wal', message: 'bad' } as const;
-    const prepare = (bench: StorageBench): void => writeCorruptionMarker(bench.world.disk, damage);
-    const states = found(prepare, (bench) => void rebuild(bench, damage, true));
+    const corruption = { what: 'log', name: 'wal', message: 'bad' } as const;
+    const prepare = (bench: StorageBench): void => writeCorruptionMarker(bench.world.disk, corruption);
+    const states = found(prepare, (bench) => void rebuild(bench, corruption, true));
     const after = 'db wal-2 catching up: applied 5, log 5/2..5, term 7 vote n1';
     expect([...states].sort()).toEqual([`at last ${after}`, 'db wal: damaged log'].sort());
   });
 
   it('starts with an empty store and the bootstrap entry when the store is corrupt', () => {
-    const damage = { what: 'store', name: 'db', message: 'bad' } as const;
+    const corruption = { what: 'store', name: 'db', message: 'bad' } as const;
     const prepare = (bench: StorageBench): void => {
       bench.stores.damaged.add('db');
       // A partial snapshot exists, and must not be used as a starting point.
       bench.stores.contents.set('db-2', appliedAt(90, 6));
     };
-    const states = found(prepare, (bench) => void rebuild(bench, damage, false));
+    const states = found(prepare, (bench) => void rebuild(bench, corruption, false));
     const after = 'db-2 wal-2 catching up: applied 0, log 0/0..1, term 7 vote n1';
     expect([...states].sort()).toEqual([`at last ${after}`, 'db wal: damaged store'].sort());
   });
@@ -239,16 +239,16 @@ describe('the repair of a corrupt disk', () => {
     for (const hasStore of [true, false]) {
       const bench = StorageBench.fresh(1);
       const what = hasStore ? 'log' : 'store';
-      const damage: Corruption = { what, name: hasStore ? 'wal' : 'db', message: 'bad' };
-      writeCorruptionMarker(bench.world.disk, damage);
+      const corruption: Corruption = { what, name: hasStore ? 'wal' : 'db', message: 'bad' };
+      writeCorruptionMarker(bench.world.disk, corruption);
       if (!hasStore) bench.stores.damaged.add('db');
       for (const spareBytes of [0, 65_600]) {
         bench.world.disk.capacityBytes = bench.world.disk.usedBytes + spareBytes;
-        expect(rebuild(bench, damage, hasStore)).toBe(false);
+        expect(rebuild(bench, corruption, hasStore)).toBe(false);
         expect(bench.afterPowerCut(7).describe()).toBe(`db wal: damaged ${what}`);
       }
       bench.world.disk.capacityBytes = Number.POSITIVE_INFINITY;
-      expect(rebuild(bench, damage, hasStore)).toBe(true);
+      expect(rebuild(bench, corruption, hasStore)).toBe(true);
       expect(bench.describe()).toMatch(/catching up: applied [05], log .*, term 7 vote n1/);
     }
   });
@@ -298,8 +298,8 @@ describe('a member whose history has diverged from its cluster', () => {
       for (const name of bench.world.disk.listSync('wal')) bench.world.disk.removeSync(`wal/${name}`);
       bench.world.disk.syncDirectorySync('wal');
     };
-    const damage = { what: 'store', name: 'db', message: 'its log was removed' } as const;
-    const states = found(prepare, (bench) => void rebuild(bench, damage, false));
+    const corruption = { what: 'store', name: 'db', message: 'its log was removed' } as const;
+    const states = found(prepare, (bench) => void rebuild(bench, corruption, false));
     const after = 'db-2 wal-2 catching up: applied 0, log 0/0..1, term 7 vote n1';
     expect([...states].sort()).toEqual([`at last ${after}`, 'db wal: damaged store'].sort());
   });

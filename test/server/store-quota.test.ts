@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { ClientCommand, ClientOperation, Compare, TransactionOperation } from '../../src/kv/commands.js';
-import { thisSoftware } from '../../src/kv/format-level.js';
+import { currentSoftware } from '../../src/kv/format-level.js';
 import { sizeKey } from '../../src/kv/records/size-record.js';
 import { task } from '../../src/kit/index.js';
 import { RequestService } from '../../src/server/api/request-service.js';
@@ -34,8 +34,8 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
     config,
     raft,
     stateMachine: bench.machine,
-    software: thisSoftware,
-    formatLevel: thisSoftware.formatLevelMax,
+    software: currentSoftware,
+    formatLevel: currentSoftware.formatLevelMax,
     wake: () => undefined,
     fail: () => undefined,
   };
@@ -310,7 +310,7 @@ test('each kind of write fills only its share of the reserve, and a restart adds
 test('a full store gains a bounded number of leases', () => {
   const bench = benchWith(1_000);
   leaderOf(bench).fill((at) => ({ kind: 'grantLease', leaseId: at + 1, ttlMs: 60_000 }));
-  expect(bench.machine.sizeOf('leases')).toBe(1_024);
+  expect(bench.machine.tableSize('leases')).toBe(1_024);
 });
 
 test('a store far above a lowered quota has a reserve too', () => {

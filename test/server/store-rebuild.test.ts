@@ -28,9 +28,9 @@ function history(compacts: boolean): { early: Records; final: Records } {
   if (compacts) bench.run({ kind: 'compact', revision: bench.machine.revision });
   bench.runAll([put('c', '2'), put('d', '1'), del('d')]);
   bench.write();
-  const { removal } = bench.machine;
-  while (removal.isDue) {
-    removal.gather(() => bench.store.writeBatch(removal.take(), () => removal.written()));
+  const { gc } = bench.machine;
+  while (gc.isDue) {
+    gc.gather(() => bench.store.writeBatch(gc.take(), () => gc.written()));
     bench.store.drain();
   }
   return { early, final: bench.store.records };
@@ -106,7 +106,7 @@ describe.each([false, true])('a rebuild (history removed: %s)', (compacts) => {
     const message = expect.stringContaining('failed its verification') as unknown;
     expect(bench.restart().found).toMatchObject({
       kind: 'damaged',
-      damage: { what: 'store', name: 'db', message },
+      corruption: { what: 'store', name: 'db', message },
     });
     expectUntouched(bench, records);
   });
@@ -114,7 +114,7 @@ describe.each([false, true])('a rebuild (history removed: %s)', (compacts) => {
   test('reports a revoked lease that has come back', () => {
     const { found } = upgraded(benchWith(reverted(states, (key) => key.startsWith('E/')))).restart();
     const message = expect.stringContaining('table hash') as unknown;
-    expect(found).toMatchObject({ kind: 'damaged', damage: { what: 'store', message } });
+    expect(found).toMatchObject({ kind: 'damaged', corruption: { what: 'store', message } });
   });
 });
 

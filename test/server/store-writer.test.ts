@@ -44,7 +44,7 @@ function heldWriter(): {
   const fail = (error: Error): void => expect.unreachable(error.message);
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail },
-    { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => true },
+    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   const applyNoop = (index: number): void => {
     stateMachine.applyEntry({ index, term: 1, times: undefined, commands: [] });
@@ -88,7 +88,7 @@ it('stops the node when a batch fails, and treats none of it as durable', () => 
   store.writeBatch = (_operations, done) => done(rejection);
   const writer = new StoreWriter(
     { env: envOf(timers), config, stateMachine, store, fail: (error) => failures.push(error) },
-    { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => true },
+    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   stateMachine.applyEntry({ index: 1, term: 1, times: undefined, commands: [] });
   writer.noteApplied();
@@ -107,7 +107,7 @@ describe('compacted history', () => {
   const fail = (error: Error): void => expect.unreachable(error.message);
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail },
-    { mayFreeze: () => true, onProgress: () => undefined, mayRemove: () => mayRemove },
+    { mayFreeze: () => true, onProgress: () => undefined, mayCollectGarbage: () => mayRemove },
   );
   const versions = (): number => [...store.records.keys()].filter((key) => key.startsWith('V/')).length;
   const apply = (...operations: ClientOperation[]): void => {
@@ -137,7 +137,7 @@ describe('compacted history', () => {
     writer.remove();
     settle();
     expect(versions()).toBe(2);
-    expect(stateMachine.removal.isDue).toBe(false);
+    expect(stateMachine.gc.isDue).toBe(false);
   });
 
   it('waits for the flush in progress, and a drain waits for the removal', () => {

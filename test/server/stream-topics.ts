@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../src/base/errors.js';
 import type { Caller } from '../../src/server/api/caller.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../../src/server/api/streams.js';
+import type { StreamSink, StreamSource, StreamTopic } from '../../src/server/api/streams.js';
 
 export interface NumbersArgument {
   readonly count: number;
@@ -22,16 +22,16 @@ export function numberOf(payload: Uint8Array): number {
 /** Counts open streams and polls. */
 export class Numbers implements StreamTopic {
   openNow = 0;
-  asked = 0;
+  requested = 0;
 
-  open(argument: Uint8Array, out: StreamOut): StreamSource {
+  open(argument: Uint8Array, out: StreamSink): StreamSource {
     const { count, bytes } = JSON.parse(Buffer.from(argument).toString()) as NumbersArgument;
     if (count === 0) throw new KvorumError('INVALID_ARGUMENT', 'count must be at least 1');
     let given = 0;
     this.openNow++;
     return {
       next: () => {
-        this.asked++;
+        this.requested++;
         const payload = new Uint8Array(bytes);
         new DataView(payload.buffer).setUint32(0, ++given);
         if (given === count) out.end('OK', '');
@@ -45,15 +45,15 @@ export class Numbers implements StreamTopic {
 /** One stream of the topic `held`, controlled by the test. */
 export class HeldSource implements StreamSource {
   readonly argument: string;
-  readonly out: StreamOut;
+  readonly out: StreamSink;
   readonly caller: Caller;
   readonly frames: Uint8Array[] = [];
-  asked = 0;
+  requested = 0;
   closed = 0;
   onNext: () => void = () => undefined;
   onClose: () => void = () => undefined;
 
-  constructor(argument: Uint8Array, out: StreamOut, caller: Caller) {
+  constructor(argument: Uint8Array, out: StreamSink, caller: Caller) {
     this.argument = Buffer.from(argument).toString();
     this.out = out;
     this.caller = caller;
@@ -66,7 +66,7 @@ export class HeldSource implements StreamSource {
 
   next(): Uint8Array | undefined {
     if (this.closed > 0) throw new Error('asked after it was closed');
-    this.asked++;
+    this.requested++;
     this.onNext();
     return this.frames.shift();
   }
@@ -81,7 +81,7 @@ export class Held implements StreamTopic {
   readonly sources: HeldSource[] = [];
   onOpen: (source: HeldSource) => void = () => undefined;
 
-  open(argument: Uint8Array, out: StreamOut, caller: Caller): StreamSource {
+  open(argument: Uint8Array, out: StreamSink, caller: Caller): StreamSource {
     const source = new HeldSource(argument, out, caller);
     this.onOpen(source);
     this.sources.push(source);

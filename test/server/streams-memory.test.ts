@@ -9,14 +9,14 @@ test('streams opened and closed by a client that does not read do not accumulate
   world.connect(1);
   world.buffered.set(1, 100_000_000);
   const open = (requestId: number): void =>
-    world.say(1, { kind: 'openStream', requestId, topic: 'held', argument: Buffer.of(), creditBytes: 100 });
+    world.send(1, { kind: 'openStream', requestId, topic: 'held', argument: Buffer.of(), creditBytes: 100 });
   open(1);
   world.held.sources.pop()?.put(5);
   const closed: WeakRef<object>[] = [];
   for (let requestId = 2; requestId <= 500; requestId++) {
     open(requestId);
-    world.say(1, { kind: 'closeStream', requestId });
-    world.turns();
+    world.send(1, { kind: 'closeStream', requestId });
+    world.ticks();
     world.runDeferred();
     closed.push(...world.held.sources.splice(0).map(({ out }) => new WeakRef(out)));
   }
@@ -25,6 +25,6 @@ test('streams opened and closed by a client that does not read do not accumulate
   // The open stream has kept its position in the queue.
   world.buffered.set(1, 0);
   world.clients.drained(1);
-  world.turns();
+  world.ticks();
   expect(world.take(1).filter(({ kind }) => kind === 'streamData')).toMatchObject([{ requestId: 1 }]);
 });

@@ -49,7 +49,7 @@ class StreamWorld {
   /** A raw-frame client connected to node n1. */
   connect(name: string): RawClient {
     const client = new RawClient(this.world, name, 100 + this.clients++);
-    this.until(() => client.isGreeted, `the greeting of ${name}`);
+    this.until(() => client.isHandshakeDone, `the greeting of ${name}`);
     return client;
   }
 
@@ -66,7 +66,7 @@ class RawClient {
   readonly name: string;
   readonly numbers: number[] = [];
   readonly others: ServerFrame[] = [];
-  isGreeted = false;
+  isHandshakeDone = false;
   isClosed = false;
   end: string | undefined;
   endMs = 0;
@@ -82,7 +82,7 @@ class RawClient {
     this.name = name;
     this.world = world;
     const handler: ClientNetworkHandler = {
-      onOpen: () => this.say(clientHello),
+      onOpen: () => this.send(clientHello),
       onMessage: (_link, message) => {
         for (const frame of decodeServerFrames(message)) this.receive(frame);
       },
@@ -92,19 +92,19 @@ class RawClient {
     this.link = this.env.network.open(world.members[0]?.address ?? '');
   }
 
-  say(...frames: readonly ClientFrame[]): void {
+  send(...frames: readonly ClientFrame[]): void {
     expect(this.env.network.send(this.link, encodeClientFrames(frames))).toBe(true);
   }
 
   read(topic: string, count: number, creditBytes: number): void {
     const argument = numbersArgument({ count, bytes: frameBytes });
-    this.say({ kind: 'openStream', requestId: 1, topic, argument, creditBytes });
+    this.send({ kind: 'openStream', requestId: 1, topic, argument, creditBytes });
   }
 
   private receive(frame: ServerFrame): void {
     switch (frame.kind) {
       case 'hello':
-        this.isGreeted = true;
+        this.isHandshakeDone = true;
         return;
       case 'streamData':
         this.take(frame);
@@ -122,7 +122,7 @@ class RawClient {
     expect(sequence).toBe(++this.sequence);
     this.numbers.push(numberOf(payload));
     const give = (): void => {
-      if (this.end === undefined) this.say({ kind: 'streamCredit', requestId, bytes: payload.length });
+      if (this.end === undefined) this.send({ kind: 'streamCredit', requestId, bytes: payload.length });
     };
     if (this.delayMs === 0) give();
     // Frames are processed one after the other.
@@ -152,18 +152,18 @@ describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
     cut.read('cut', 100_000, 64_000);
 
     const most = { slow: 0, narrow: 0 };
-    const look = (): void => {
-      most.slow = Math.max(most.slow, topics.slow.asked - slow.numbers.length);
-      most.narrow = Math.max(most.narrow, topics.narrow.asked - narrow.numbers.length);
+    const poll = (): void => {
+      most.slow = Math.max(most.slow, topics.slow.requested - slow.numbers.length);
+      most.narrow = Math.max(most.narrow, topics.narrow.requested - narrow.numbers.length);
     };
-    streams.until(() => cut.numbers.length >= 500, 'half of what is cut', look);
+    streams.until(() => cut.numbers.length >= 500, 'half of what is cut', poll);
     world.network.reset([['n1', 'cut']]);
-    streams.until(() => fast.end !== undefined, 'the fast one', look);
+    streams.until(() => fast.end !== undefined, 'the fast one', poll);
     // By then the slow readers had barely started.
     expect(slow.numbers.length).toBeLessThan(50);
     expect(narrow.numbers.length).toBeLessThan(500);
-    streams.until(() => slow.end !== undefined && narrow.end !== undefined, 'the slow ones', look);
-    streams.until(() => cut.isClosed && topics.cut.openNow === 0, 'the end of what was cut', look);
+    streams.until(() => slow.end !== undefined && narrow.end !== undefined, 'the slow ones', poll);
+    streams.until(() => cut.isClosed && topics.cut.openNow === 0, 'the end of what was cut', poll);
 
     expect([fast.end, slow.end, narrow.end, cut.end]).toEqual(['OK', 'OK', 'OK', undefined]);
     expect(fast.numbers).toEqual(upTo(5_000));
@@ -186,7 +186,7 @@ describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
     client.read('slow', 1_000, 100_000);
     streams.until(() => client.numbers.length === 100, 'what the credit allows');
     const requestedMs = streams.nowMs;
-    client.say({ kind: 'ping', requestId: 2 }, { kind: 'status', requestId: 3, timeoutMs: 1_000 });
+    client.send({ kind: 'ping', requestId: 2 }, { kind: 'status', requestId: 3, timeoutMs: 1_000 });
     streams.until(() => client.others.length >= 2, 'the answers');
     expect(client.others.map(({ kind }) => kind).filter((kind) => kind !== 'leader')).toEqual([
       'pong',
@@ -201,7 +201,7 @@ describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
     const { world, held } = streams;
     for (const how of ['stop', 'kill'] as const) {
       const client = streams.connect(`of-${how}`);
-      client.say({
+      client.send({
         kind: 'openStream',
         requestId: 1,
         topic: 'held',

@@ -35,7 +35,7 @@ function connected(...links: readonly LinkId[]): ClientsWorld {
 
 /** Opens a stream whose frames the test supplies. */
 function held(world: ClientsWorld, link: LinkId, requestId: number, creditBytes = 1_000): HeldSource {
-  world.say(link, openHeld(requestId, creditBytes));
+  world.send(link, openHeld(requestId, creditBytes));
   const source = world.held.sources.at(-1);
   if (source === undefined) throw new Error('not opened');
   return source;
@@ -59,27 +59,27 @@ function data(world: ClientsWorld, link: LinkId): StreamData[] {
 describe('a tick', () => {
   test('sends no more than its budget, however often it is flushed', () => {
     const world = connected(1);
-    world.say(1, openNumbers(1, 40, 100_000, 16_000_000));
+    world.send(1, openNumbers(1, 40, 100_000, 16_000_000));
     const next = new Map<number, number>();
     for (let flushes = 0; flushes < 40; flushes++) world.streams.flush();
     expect(lengths(world, 1, next).length).toBe(11);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 1, next).length).toBe(29);
   });
 
   test('stops polling once its time slice is over, within a stream and between streams', () => {
     const world = connected(1);
     const sources = [1, 2, 3].map((requestId) => held(world, 1, requestId, 1_000));
-    world.turns();
+    world.ticks();
     for (const source of sources) {
       source.onNext = () => (world.time.nowMs += 2);
       source.frames.push(text('a'), text('b'), text('c'));
       source.out.wake();
     }
-    const askedBefore = sources.reduce((sum, { asked }) => sum + asked, 0);
-    world.turn();
-    expect(sources.reduce((sum, { asked }) => sum + asked, 0) - askedBefore).toBe(1);
-    world.turns();
+    const requestedBefore = sources.reduce((sum, { requested }) => sum + requested, 0);
+    world.tick();
+    expect(sources.reduce((sum, { requested }) => sum + requested, 0) - requestedBefore).toBe(1);
+    world.ticks();
     expect(lengths(world, 1).length).toBe(9);
   });
 });
@@ -87,8 +87,8 @@ describe('a tick', () => {
 describe('a stream', () => {
   test('delivers its frames in order, then its end, and releases its source', () => {
     const world = connected(1);
-    world.say(1, openNumbers(7, 5, 10, 1_000));
-    world.turns();
+    world.send(1, openNumbers(7, 5, 10, 1_000));
+    world.ticks();
     const frames = world.take(1);
     const numbers = frames.flatMap((frame) => (frame.kind === 'streamData' ? [numberOf(frame.payload)] : []));
     expect(numbers).toEqual([1, 2, 3, 4, 5]);
@@ -106,7 +106,7 @@ describe('a stream', () => {
 
   test('passes its argument and caller to the topic', () => {
     const world = connected(1);
-    world.say(1, openHeld(1, 10, 'what'));
+    world.send(1, openHeld(1, 10, 'what'));
     const [source] = world.held.sources;
     expect([source?.argument, source?.caller.principal.name]).toEqual(['what', 'anonymous']);
     expect(source?.caller.isGone).toBe(false);
@@ -117,15 +117,15 @@ describe('a stream', () => {
   test('is idle while its source is empty, and resumes when it is woken', () => {
     const world = connected(1);
     const source = held(world, 1, 1);
-    world.turns();
-    expect([source.asked, world.take(1)]).toEqual([1, []]);
+    world.ticks();
+    expect([source.requested, world.take(1)]).toEqual([1, []]);
     source.put(3, 4);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 1).map(([, length]) => length)).toEqual([3, 4]);
     // It was polled until it was empty, and not again.
     world.isWoken = true;
-    world.turns();
-    expect(source.asked).toBe(4);
+    world.ticks();
+    expect(source.requested).toBe(4);
   });
 
   test('can be woken while it is being polled', () => {
@@ -135,7 +135,7 @@ describe('a stream', () => {
       source.onNext = () => undefined;
       setOnce(source);
     };
-    world.turns();
+    world.ticks();
     expect(lengths(world, 1)).toEqual([[1, 9]]);
   });
 
@@ -148,21 +148,21 @@ describe('a stream', () => {
       source.out.end('INTERNAL', 'a second end');
       expect(source.closed).toBe(0);
     };
-    world.turns();
+    world.ticks();
     expect(world.take(1)).toMatchObject([{ kind: 'streamData' }, { kind: 'streamEnd', code: 'OK' }]);
-    expect([source.closed, source.asked]).toEqual([1, 1]);
+    expect([source.closed, source.requested]).toEqual([1, 1]);
   });
 
   test('does not count as a pending request', () => {
     const world = new ClientsWorld({ requestsMax: 1 });
     world.connect(1);
     for (const id of [1, 2, 3]) held(world, 1, id).put(5);
-    world.say(1, { kind: 'status', requestId: 4, timeoutMs: 1_000 });
-    world.turns();
+    world.send(1, { kind: 'status', requestId: 4, timeoutMs: 1_000 });
+    world.ticks();
     const kinds = world.take(1).map(({ kind }) => kind);
     expect(kinds).toEqual(['streamData', 'streamData', 'streamData']);
     world.requests[0]?.caller.respond({ kind: 'counted', requestId: 4, revision: 1, count: 1 });
-    world.turns();
+    world.ticks();
     expect(world.take(1)).toMatchObject([{ kind: 'counted' }]);
   });
 });
@@ -179,19 +179,19 @@ describe('credit', () => {
     const world = connected(1);
     const source = held(world, 1, 1, 10);
     source.put(6, 100, 1, 1);
-    world.turns();
+    world.ticks();
     // A credit of 10 allows 6 bytes, the remaining 4 allow 100, and the credit ends at -96.
     expect(lengths(world, 1).map(([, length]) => length)).toEqual([6, 100]);
-    const { asked } = source;
+    const { requested } = source;
     const next = new Map([[1, 2]]);
-    world.say(1, credit(1, 96));
-    world.turns();
-    expect([source.asked, world.take(1)]).toEqual([asked, []]);
-    world.say(1, credit(1, 1));
-    world.turns();
+    world.send(1, credit(1, 96));
+    world.ticks();
+    expect([source.requested, world.take(1)]).toEqual([requested, []]);
+    world.send(1, credit(1, 1));
+    world.ticks();
     expect(lengths(world, 1, next).map(([, length]) => length)).toEqual([1]);
-    world.say(1, credit(1, 50));
-    world.turns();
+    world.send(1, credit(1, 50));
+    world.ticks();
     expect(lengths(world, 1, next).map(([, length]) => length)).toEqual([1]);
   });
 
@@ -199,12 +199,12 @@ describe('credit', () => {
     const world = connected(1);
     const source = held(world, 1, 1, 1);
     source.put(1_000, 1);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 1)).toHaveLength(1);
     source.out.end('COMPACTED', 'gone');
     source.out.end('OK', 'a second end');
     expect(source.closed).toBe(1);
-    world.turns();
+    world.ticks();
     expect(world.take(1)).toEqual([{ kind: 'streamEnd', requestId: 1, code: 'COMPACTED', message: 'gone' }]);
     expect(world.streams.count).toBe(0);
   });
@@ -213,11 +213,11 @@ describe('credit', () => {
     const world = connected(1);
     const source = held(world, 1, 5);
     source.out.end('OK', '');
-    world.say(1, credit(5, 10));
-    world.turns();
+    world.send(1, credit(5, 10));
+    world.ticks();
     world.take(1);
-    world.say(1, credit(5, 10), close(5), credit(3, 1), close(3));
-    world.turns();
+    world.send(1, credit(5, 10), close(5), credit(3, 1), close(3));
+    world.ticks();
     expect([world.take(1), world.closed.size]).toEqual([[], 0]);
   });
 });
@@ -225,26 +225,26 @@ describe('credit', () => {
 describe('a slow reader', () => {
   test('without credit is never disconnected, accumulates nothing, and delays no others', () => {
     const world = connected(1, 2);
-    world.say(1, openNumbers(1, 1_000_000, 100, 500));
-    world.say(2, openNumbers(1, 1_000, 100, 1_000_000));
-    world.turns();
+    world.send(1, openNumbers(1, 1_000_000, 100, 500));
+    world.send(2, openNumbers(1, 1_000, 100, 1_000_000));
+    world.ticks();
     expect(data(world, 1)).toHaveLength(5);
     expect(data(world, 2)).toHaveLength(1_000);
-    expect(world.numbers.asked).toBe(1_005);
+    expect(world.numbers.requested).toBe(1_005);
     world.time.run(3_600_000);
-    world.turns();
-    expect([world.numbers.asked, world.closed.size, world.streams.count]).toEqual([1_005, 0, 1]);
-    world.say(1, credit(1, 100));
-    world.turns();
+    world.ticks();
+    expect([world.numbers.requested, world.closed.size, world.streams.count]).toEqual([1_005, 0, 1]);
+    world.send(1, credit(1, 100));
+    world.ticks();
     expect(data(world, 1)).toHaveLength(1);
   });
 
   test('whose link is blocked gets only one send buffer of frames until it drains', () => {
     const world = connected(1, 2);
     world.stuck.add(1);
-    world.say(1, openNumbers(1, 1_000_000, 1_000, 16_000_000));
-    world.say(2, openNumbers(1, 3_000, 1_000, 16_000_000));
-    world.turns();
+    world.send(1, openNumbers(1, 1_000_000, 1_000, 16_000_000));
+    world.send(2, openNumbers(1, 3_000, 1_000, 16_000_000));
+    world.ticks();
     expect(data(world, 2)).toHaveLength(3_000);
     const buffered = world.buffered.get(1) ?? 0;
     expect(buffered).toBeGreaterThan(100_000);
@@ -253,29 +253,29 @@ describe('a slow reader', () => {
     const before = data(world, 1).length;
     expect(before * 1_000).toBeLessThan(buffered);
     // More credit, or another wake, changes nothing.
-    world.say(1, openHeld(2));
+    world.send(1, openHeld(2));
     world.held.sources[0]?.put(5);
-    world.turns();
+    world.ticks();
     expect(world.take(1)).toEqual([]);
     world.drain(1);
-    world.turns();
+    world.ticks();
     expect(data(world, 1).some(({ requestId }) => requestId === 2)).toBe(true);
     expect(world.buffered.get(1)).toBeLessThan(140_000);
   });
 
   test('does not block requests on its connection, whose responses go first', () => {
     const world = connected(1);
-    world.say(1, openNumbers(1, 1_000_000, 1_000, 16_000_000));
-    world.turn();
+    world.send(1, openNumbers(1, 1_000_000, 1_000, 16_000_000));
+    world.tick();
     world.take(1);
-    world.say(1, { kind: 'ping', requestId: 9 });
-    world.turn();
+    world.send(1, { kind: 'ping', requestId: 9 });
+    world.tick();
     expect(world.take(1)[0]).toEqual({ kind: 'pong', requestId: 9 });
     world.stuck.add(1);
-    world.turns();
+    world.ticks();
     world.take(1);
-    world.say(1, { kind: 'ping', requestId: 10 });
-    world.turn();
+    world.send(1, { kind: 'ping', requestId: 10 });
+    world.tick();
     expect(world.take(1)).toEqual([{ kind: 'pong', requestId: 10 }]);
   });
 });
@@ -283,35 +283,35 @@ describe('a slow reader', () => {
 describe('ticks', () => {
   test('send a bounded amount, however much is ready', () => {
     const world = connected(1);
-    world.say(1, openNumbers(1, 1_000, 1_000, 16_000_000));
-    world.turn();
+    world.send(1, openNumbers(1, 1_000, 1_000, 16_000_000));
+    world.tick();
     const first = data(world, 1).length;
     expect(first).toBeGreaterThan(10);
     expect(first).toBeLessThan(20);
     expect(world.isWoken).toBe(true);
-    world.turns();
+    world.ticks();
     expect(data(world, 1)).toHaveLength(1_000 - first);
   });
 
   test('serve all connections round-robin, however many streams one has', () => {
     const world = connected(1, 2);
-    for (let id = 1; id <= 500; id++) world.say(1, openNumbers(id, 1_000, 1_000, 16_000_000));
-    world.say(2, openNumbers(1, 100, 1_000, 16_000_000));
-    let turns = 0;
-    for (let got = 0; got < 100; turns++) {
-      world.turn();
+    for (let id = 1; id <= 500; id++) world.send(1, openNumbers(id, 1_000, 1_000, 16_000_000));
+    world.send(2, openNumbers(1, 100, 1_000, 16_000_000));
+    let rounds = 0;
+    for (let got = 0; got < 100; rounds++) {
+      world.tick();
       got += data(world, 2).length;
     }
     // 100 frames in slices of 16 KiB.
-    expect(turns).toBeLessThan(10);
+    expect(rounds).toBeLessThan(10);
   });
 
   test('serve all streams of a connection round-robin', () => {
     const world = connected(1);
-    for (let id = 1; id <= 100; id++) world.say(1, openNumbers(id, 1_000, 1_000, 16_000_000));
+    for (let id = 1; id <= 100; id++) world.send(1, openNumbers(id, 1_000, 1_000, 16_000_000));
     const seen: number[] = [];
     while (new Set(seen).size < 100) {
-      world.turn();
+      world.tick();
       for (const { requestId } of data(world, 1)) seen.push(requestId);
     }
     // No stream got much more than the last one served.
@@ -325,7 +325,7 @@ describe('ticks', () => {
     const [first, second] = [held(world, 1, 1, 1), held(world, 1, 2)];
     first.put(100_000);
     second.put(3);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 1)).toEqual([
       [1, 100_000],
       [2, 3],
@@ -337,22 +337,22 @@ describe('ticks', () => {
     const first = held(world, 1, 1, 1_000_000);
     for (let i = 0; i < 200; i++) first.put(1_000);
     held(world, 1, 2).put(3);
-    world.turn();
+    world.tick();
     expect(lengths(world, 1).some(([requestId]) => requestId === 2)).toBe(true);
   });
 
   test('are shared by many connections, and end when their time or byte budget is spent', () => {
     const world = connected(...Array.from({ length: 50 }, (_, i) => i + 1));
     for (let link = 1; link <= 50; link++) {
-      for (let id = 1; id <= 8; id++) world.say(link, openNumbers(id, 1_000, 10_000, 16_000_000));
+      for (let id = 1; id <= 8; id++) world.send(link, openNumbers(id, 1_000, 10_000, 16_000_000));
     }
-    world.turn();
+    world.tick();
     let served = 0;
     for (let link = 1; link <= 50; link++) if (data(world, link).length > 0) served++;
     // 1 MiB in slices of 64 KiB.
     expect(served).toBeGreaterThanOrEqual(14);
     expect(served).toBeLessThanOrEqual(18);
-    for (let turns = 0; turns < 4; turns++) world.turn();
+    for (let rounds = 0; rounds < 4; rounds++) world.tick();
     for (let link = served + 1; link <= 50; link++) expect(data(world, link).length).toBeGreaterThan(0);
   });
 
@@ -365,9 +365,9 @@ describe('ticks', () => {
         world.time.nowMs += 3;
       };
     }
-    world.turn();
+    world.tick();
     expect([1, 2, 3].map((link) => data(world, link).length)).toEqual([1, 0, 0]);
-    world.turns();
+    world.ticks();
     expect([2, 3].map((link) => data(world, link).length)).toEqual([1, 1]);
   });
 });
@@ -377,11 +377,11 @@ describe('closing a connection or a stream from the client', () => {
     const world = connected(1, 2);
     const [a, b, c, d] = [held(world, 1, 1), held(world, 1, 2), held(world, 2, 1), held(world, 2, 2)];
     for (const source of [a, b, c, d]) source.put(5, 5);
-    world.say(2, close(1));
+    world.send(2, close(1));
     world.clients.closed(1);
     expect([a, b, c, d].map(({ closed }) => closed)).toEqual([1, 1, 1, 0]);
     expect(world.streams.count).toBe(1);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 2)).toEqual([
       [2, 5],
       [2, 5],
@@ -392,8 +392,8 @@ describe('closing a connection or a stream from the client', () => {
       source.put(1);
       source.out.end('OK', '');
     }
-    world.turns();
-    expect([world.take(1), world.take(2), a.asked, c.asked]).toEqual([[], [], 0, 0]);
+    world.ticks();
+    expect([world.take(1), world.take(2), a.requested, c.requested]).toEqual([[], [], 0, 0]);
     world.clients.closeAll('the node is stopping');
     expect([a, b, c, d].map(({ closed }) => closed)).toEqual([1, 1, 1, 1]);
     expect(world.streams.count).toBe(0);
@@ -405,7 +405,7 @@ describe('closing a connection or a stream from the client', () => {
     source.onClose = () => {
       throw new Error('cannot close');
     };
-    world.say(1, close(1));
+    world.send(1, close(1));
     expect(world.events).toEqual([{ kind: 'streamFailed', topic: 'held', reason: 'cannot close' }]);
     expect([world.closed.size, world.streams.count]).toEqual([0, 0]);
   });
@@ -414,7 +414,7 @@ describe('closing a connection or a stream from the client', () => {
 describe('a source that fails', () => {
   const rest = (world: ClientsWorld) => {
     held(world, 2, 1).put(3);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 2)).toEqual([[1, 3]]);
     expect([...world.closed.keys()]).toEqual([]);
     expect(world.streams.count).toBe(1);
@@ -427,7 +427,7 @@ describe('a source that fails', () => {
     source.onNext = () => {
       if (source.frames.length === 0) throw new KvorumError('COMPACTED', 'too old');
     };
-    world.turns();
+    world.ticks();
     const [first, end] = world.take(1);
     expect(first).toMatchObject({ kind: 'streamData', sequence: 1 });
     expect(end).toEqual({ kind: 'streamEnd', requestId: 1, code: 'COMPACTED', message: 'too old' });
@@ -446,7 +446,7 @@ describe('a source that fails', () => {
       if (error !== undefined) throw error();
     };
     source.put(length);
-    world.turns();
+    world.ticks();
     expect(world.take(1)).toMatchObject([{ kind: 'streamEnd', requestId: 1, code: 'INTERNAL' }]);
     expect(source.closed).toBe(1);
     expect(world.events).toMatchObject([{ kind: 'streamFailed', topic: 'held' }]);
@@ -454,32 +454,32 @@ describe('a source that fails', () => {
   });
 
   test('because the store is corrupt stops the node', () => {
-    const damage = new KvorumError('CORRUPT', 'rotten');
+    const corruption = new KvorumError('CORRUPT', 'rotten');
     const world = connected(1);
     const source = held(world, 1, 1);
     source.onNext = () => {
-      throw damage;
+      throw corruption;
     };
     source.put(1);
-    expect(() => world.turns()).toThrow(damage);
+    expect(() => world.ticks()).toThrow(corruption);
     world.held.onOpen = () => {
-      throw damage;
+      throw corruption;
     };
-    expect(() => world.say(1, openHeld(2))).toThrow(damage);
+    expect(() => world.send(1, openHeld(2))).toThrow(corruption);
   });
 
   test('a frame of the maximum size is not a failure', () => {
     const world = connected(1);
     held(world, 1, 1).put(wireLimits.streamPayloadBytesMax, 1);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 1)).toEqual([[1, wireLimits.streamPayloadBytesMax]]);
   });
 });
 
 describe('a stream that cannot be opened', () => {
   function endOf(world: ClientsWorld, frame: ClientFrame) {
-    world.say(1, frame);
-    world.turns();
+    world.send(1, frame);
+    world.ticks();
     const [end, ...others] = world.take(1);
     expect(others).toEqual([]);
     if (end?.kind !== 'streamEnd') throw new Error('no end');
@@ -519,7 +519,7 @@ describe('a stream that cannot be opened', () => {
     const world = connected(1);
     world.held.onOpen = ({ out }) => out.end('OK', 'nothing to say');
     expect(endOf(world, openHeld(1))).toEqual([1, 'OK', 'nothing to say']);
-    expect([world.held.sources[0]?.closed, world.held.sources[0]?.asked]).toEqual([1, 0]);
+    expect([world.held.sources[0]?.closed, world.held.sources[0]?.requested]).toEqual([1, 0]);
   });
 
   test('because of the connection or node limit succeeds once another stream ends', () => {
@@ -533,13 +533,13 @@ describe('a stream that cannot be opened', () => {
       '3 streams are open on this connection; close some or raise limits.connectionStreamsMax',
     ]);
     for (const id of [1, 2]) held(world, 2, id);
-    world.say(1, close(2));
+    world.send(1, close(2));
     held(world, 1, 5);
     expect(world.streams.count).toBe(5);
-    world.say(2, openHeld(3));
-    world.turns();
+    world.send(2, openHeld(3));
+    world.ticks();
     expect(world.take(2)).toMatchObject([{ kind: 'streamEnd', requestId: 3, code: 'OVERLOADED' }]);
-    world.say(2, close(1), openHeld(4));
+    world.send(2, close(1), openHeld(4));
     expect(world.streams.count).toBe(5);
   });
 
@@ -550,14 +550,14 @@ describe('a stream that cannot be opened', () => {
     world.stuck.add(1);
     world.buffered.set(1, 1_000_000);
     for (let id = 1; id <= 100 && !world.closed.has(1); id++) {
-      world.say(1, openHeld(id));
-      world.turns();
+      world.send(1, openHeld(id));
+      world.ticks();
     }
     expect(world.held.sources).toHaveLength(3);
     expect([...world.closed]).toEqual([[1, 'OVERLOADED: 6 streams are waiting for this client to read']]);
     expect(world.streams.count).toBe(0);
     held(world, 2, 1).put(1);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 2)).toEqual([[1, 1]]);
   });
 });
@@ -578,21 +578,21 @@ describe('protocol violations', () => {
   test.each(cases)('%s closes only its connection', (_, frame, reason) => {
     const world = connected(1, 2);
     const [source, other] = [held(world, 1, 2, 50), held(world, 2, 2)];
-    world.turns();
-    world.say(1, frame);
+    world.ticks();
+    world.send(1, frame);
     expect([...world.closed.keys()]).toEqual([1]);
     expect(world.closed.get(1)).toMatch(/^PROTOCOL: /);
     expect(world.closed.get(1)).toMatch(reason);
     expect([source.closed, other.closed, world.streams.count]).toEqual([1, 0, 1]);
     other.put(4);
-    world.turns();
+    world.ticks();
     expect(lengths(world, 2)).toEqual([[2, 4]]);
   });
 
   test('credit up to the window is not a violation', () => {
     const world = connected(1);
     held(world, 1, 1, 50);
-    world.say(1, credit(1, wireLimits.streamCreditBytesMax - 50));
+    world.send(1, credit(1, wireLimits.streamCreditBytesMax - 50));
     expect(world.closed.size).toBe(0);
   });
 });

@@ -72,7 +72,7 @@ interface Guest {
   isClosed: boolean;
 }
 
-function comeAs(leaf: TestLeaf, port: number): Guest {
+function connectAs(leaf: TestLeaf, port: number): Guest {
   const socket = connect({ port, host: '127.0.0.1', ...leaf, checkServerIdentity: () => undefined });
   const guest: Guest = { socket, text: '', isClosed: false };
   closers.push(() => socket.destroy());
@@ -95,8 +95,8 @@ describe('a cluster with certificates', () => {
     await client.put('greeting', 'hello');
     expect((await client.get('greeting'))?.text()).toBe('hello');
     expect((await client.status()).nodes).toHaveLength(3);
-    const strange = issued(caOf(), 'user/orders');
-    const tls = { ...strange, ca: ca.pem + strange.ca };
+    const foreign = issued(caOf(), 'user/orders');
+    const tls = { ...foreign, ca: ca.pem + foreign.ca };
     // On a stalled machine the deadline can pass before any node has refused the connection.
     const isRefused = (options: object, reason: string) => async (): Promise<boolean> => {
       const connecting = connectClient({ endpoints, ...options, timeoutMs: 1_000 });
@@ -115,15 +115,15 @@ describe('a cluster with certificates', () => {
   test('serves its users, and health checks on a separate address', async () => {
     const ca = caOf();
     const { ports, healthPort } = await startCluster(ca);
-    const guest = comeAs(issued(ca, 'user/orders'), ports[0] ?? 0);
+    const guest = connectAs(issued(ca, 'user/orders'), ports[0] ?? 0);
     await until(() => guest.text.startsWith('HTTP/1.1 101 '), 'the upgrade');
     const statusOf = (path: string): Promise<number | undefined> =>
       new Promise((resolve, reject) => {
-        const asked = request({ port: healthPort, path }, (response) => {
+        const requested = request({ port: healthPort, path }, (response) => {
           response.resume();
           resolve(response.statusCode);
         });
-        asked.on('error', reject).end();
+        requested.on('error', reject).end();
       });
     expect(await statusOf('/livez')).toBe(200);
     await until(async () => (await statusOf('/readyz')) === 200, 'readiness');
@@ -171,7 +171,7 @@ describe('a cluster with certificates', () => {
     const [old, next] = [caOf(), caOf()];
     const cluster = await startCluster(old, true, steadyLeader);
     const terms = termsOf(cluster);
-    const guests = cluster.ports.map((port) => comeAs(issued(old, 'user/orders'), port));
+    const guests = cluster.ports.map((port) => connectAs(issued(old, 'user/orders'), port));
     await until(() => guests.every(({ text }) => text.startsWith('HTTP/1.1 101 ')), 'upgrades');
     let tls = issued(old, 'user/stock');
     const endpoints = cluster.ports.map((port) => `127.0.0.1:${port}`);
@@ -188,7 +188,7 @@ describe('a cluster with certificates', () => {
     for (const server of cluster.servers) server.reload(() => cluster.config);
     for (const id of ids) cluster.give(id, issued(next, `node/${id}`));
     const shown = async (port: number): Promise<string> => {
-      const { socket } = comeAs(issued(old, 'user/orders'), port);
+      const { socket } = connectAs(issued(old, 'user/orders'), port);
       socket.on('error', () => undefined);
       await new Promise((resolve) => socket.once('secureConnect', resolve).once('close', resolve));
       return socket.authorized ? 'old' : 'new';
@@ -199,7 +199,7 @@ describe('a cluster with certificates', () => {
     tls = issued(next, 'user/stock');
     cluster.write('ca.crt', next.pem);
     await until(() => guests.every(({ isClosed }) => isClosed), 'the end of those with old certificates');
-    const late = cluster.ports.map((port) => comeAs(issued(next, 'user/orders'), port));
+    const late = cluster.ports.map((port) => connectAs(issued(next, 'user/orders'), port));
     await until(() => late.every(({ text }) => text.startsWith('HTTP/1.1 101 ')), 'new ones');
     const before = written;
     await until(() => written > before + 1, 'further writes');
@@ -243,14 +243,14 @@ describe('a cluster with certificates', () => {
     const ca = caOf();
     const cluster = await startCluster(ca);
     const [port = 0] = cluster.ports;
-    const [lost, kept] = ['lost', 'kept'].map((name) => comeAs(issued(ca, `user/${name}`), port));
+    const [lost, kept] = ['lost', 'kept'].map((name) => connectAs(issued(ca, `user/${name}`), port));
     await until(() => [lost, kept].every((guest) => guest?.text.startsWith('HTTP/1.1 101 ')), 'upgrades');
     cluster.write('denied', 'kvorum://shop/user/lost # left the company\n');
     await until(() => lost?.isClosed, 'the end of one');
     expect(kept?.isClosed).toBe(false);
     cluster.write('node-n1.key', 'no key');
     cluster.write('denied', '');
-    const again = comeAs(issued(ca, 'user/lost'), port);
+    const again = connectAs(issued(ca, 'user/lost'), port);
     await until(() => again.isClosed, 'a refusal, by the files before');
     expect(again.text).toMatch('kvorum://shop/user/lost is denied');
   });

@@ -6,13 +6,13 @@ import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { KeySpan } from '../../src/kv/commands.js';
 import { subMax } from '../../src/kv/records/schema.js';
-import { normalized, RangeIndex } from '../../src/server/watch/range-index.js';
+import { mergeSpans, RangeIndex } from '../../src/server/watch/range-index.js';
 import type { WatchRequest } from '../../src/wire/clients/watches.js';
 import { WatchWorld } from './watch-world.js';
 
 const keys = ['a', 'a/1', 'a/2', 'b', 'b/1', 'c', 'd'];
 
-class Dice {
+class TestRandom {
   private readonly random: Prng;
 
   constructor(seed: number) {
@@ -34,51 +34,51 @@ class Dice {
   }
 }
 
-function requestOf(dice: Dice, newest: number): Partial<WatchRequest> {
+function requestOf(prng: TestRandom, newest: number): Partial<WatchRequest> {
   return {
-    ranges: Array.from({ length: 1 + dice.below(3) }, () => dice.span()),
-    from: dice.oneOf(['now', 'place', 'place', 'current']),
-    revision: Math.max(0, newest + 2 - dice.below(12)),
-    sub: dice.oneOf([subMax, subMax, dice.below(3)]),
-    only: dice.oneOf(['all', 'all', 'puts', 'deletes']),
-    keysOnly: dice.below(5) === 0,
-    previous: dice.below(2) === 0,
-    resync: dice.below(6) > 0,
+    ranges: Array.from({ length: 1 + prng.below(3) }, () => prng.span()),
+    from: prng.oneOf(['now', 'place', 'place', 'current']),
+    revision: Math.max(0, newest + 2 - prng.below(12)),
+    sub: prng.oneOf([subMax, subMax, prng.below(3)]),
+    only: prng.oneOf(['all', 'all', 'puts', 'deletes']),
+    keysOnly: prng.below(5) === 0,
+    previous: prng.below(2) === 0,
+    resync: prng.below(6) > 0,
   };
 }
 
-function step(world: WatchWorld, dice: Dice, valueBytes: number): void {
+function step(world: WatchWorld, prng: TestRandom, valueBytes: number): void {
   const { bench, hub, time, readers } = world;
   const { revision } = bench.machine;
   const actions = [
     () => {
       const changes = new Map<string, string | undefined>();
-      for (let left = dice.oneOf([1, 1, 1, 4]); left > 0; left--) {
-        const value = dice.below(3) === 0 ? undefined : `${dice.below(1_000)}`.padEnd(dice.below(valueBytes));
-        changes.set(dice.oneOf(keys), value);
+      for (let left = prng.oneOf([1, 1, 1, 4]); left > 0; left--) {
+        const value = prng.below(3) === 0 ? undefined : `${prng.below(1_000)}`.padEnd(prng.below(valueBytes));
+        changes.set(prng.oneOf(keys), value);
       }
       world.write(changes);
     },
     () => hub.applied(),
     () => hub.applied(),
-    () => readers.at(dice.below(readers.length))?.read(1 + dice.below(4)),
-    () => readers.at(dice.below(readers.length))?.read(Infinity),
-    () => bench.store.step(dice.below(4)),
-    () => time.run(dice.oneOf([0, 5, 500])),
+    () => readers.at(prng.below(readers.length))?.read(1 + prng.below(4)),
+    () => readers.at(prng.below(readers.length))?.read(Infinity),
+    () => bench.store.step(prng.below(4)),
+    () => time.run(prng.oneOf([0, 5, 500])),
     () => {
-      if (readers.length < 12) world.open(requestOf(dice, revision));
+      if (readers.length < 12) world.open(requestOf(prng, revision));
     },
     () => {
-      if (dice.below(4) === 0) world.flush();
+      if (prng.below(4) === 0) world.flush();
     },
     () => {
-      if (dice.below(4) === 0 && revision > 0) world.compact(1 + dice.below(revision));
+      if (prng.below(4) === 0 && revision > 0) world.compact(1 + prng.below(revision));
     },
     () => {
-      if (dice.below(6) === 0) readers.at(dice.below(readers.length))?.close();
+      if (prng.below(6) === 0) readers.at(prng.below(readers.length))?.close();
     },
   ];
-  dice.oneOf(actions)();
+  prng.oneOf(actions)();
 }
 
 describe('each watch receives exactly its changes from the log', () => {
@@ -89,12 +89,12 @@ describe('each watch receives exactly its changes from the log', () => {
   ])('with %s', (_name, valueBytes, waitingBytesMax) => {
     const met = new Set<string>();
     for (let seed = 1; seed <= 150; seed++) {
-      const dice = new Dice(seed);
+      const prng = new TestRandom(seed);
       const world = new WatchWorld(waitingBytesMax);
       try {
         for (let steps = 0; steps < 200; steps++) {
           world.hasMemory = seed % 3 > 0 || steps % 50 < 30;
-          step(world, dice, valueBytes);
+          step(world, prng, valueBytes);
         }
         world.hasMemory = true;
         world.hub.applied();
@@ -173,7 +173,7 @@ describe('ranges', () => {
   test('are merged into as few as possible, covering the same keys', () => {
     fc.assert(
       fc.property(fc.array(span), (spans) => {
-        const few = normalized(spans);
+        const few = mergeSpans(spans);
         const holds = (all: readonly KeySpan[], key: string): number =>
           all.filter(({ start, end }) => key >= start && (end === undefined || key < end)).length;
         for (const key of [...keys, '', 'a/11', 'e']) {

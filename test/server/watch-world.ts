@@ -3,7 +3,7 @@
 
 import type { KeySpan } from '../../src/kv/commands.js';
 import { subMax } from '../../src/kv/records/schema.js';
-import type { StreamOut, StreamSource } from '../../src/server/api/streams.js';
+import type { StreamSink, StreamSource } from '../../src/server/api/streams.js';
 import { WatchHub } from '../../src/server/watch/hub.js';
 import {
   decodeWatchFrames,
@@ -85,13 +85,13 @@ export class WatchWorld {
   /** Flushes the applied state to the store, and removes compacted history. */
   flush(): void {
     this.bench.write();
-    const { removal } = this.bench.machine;
-    while (removal.isDue) {
-      removal.gather((error) => {
+    const { gc } = this.bench.machine;
+    while (gc.isDue) {
+      gc.gather((error) => {
         if (error !== undefined) throw error;
       });
       this.bench.store.drain();
-      this.bench.store.writeBatch(removal.take(), () => removal.written());
+      this.bench.store.writeBatch(gc.take(), () => gc.written());
       this.bench.store.drain();
     }
   }
@@ -138,7 +138,7 @@ const text = (bytes: Uint8Array | undefined): string | undefined =>
   bytes === undefined ? undefined : Buffer.from(bytes).toString();
 
 /** One watch and its reader, which throws at the first unexpected frame. */
-export class Reader implements StreamOut {
+export class Reader implements StreamSink {
   readonly request: WatchRequest;
   /** The kinds of frames received. */
   readonly met = new Set<string>();
@@ -198,8 +198,8 @@ export class Reader implements StreamOut {
         for (const [at, change] of frame.changes.entries()) {
           this.checkChange(frame.revision, change);
           const isLast = at === frame.changes.length - 1;
-          const goesOn = this.next()?.revision === frame.revision;
-          if (goesOn !== (!isLast || frame.more)) throw this.wrong(`more: ${frame.more}`);
+          const continues = this.next()?.revision === frame.revision;
+          if (continues !== (!isLast || frame.more)) throw this.wrong(`more: ${frame.more}`);
         }
         return;
       case 'mark':

@@ -5,7 +5,7 @@ import type { Identity, LinkId, Network } from '../../src/base/env.js';
 import type { KvorumError } from '../../src/base/errors.js';
 import { anonymous, type ResponseFrame, type Caller, type Principal } from '../../src/server/api/caller.js';
 import type { NodeEvent } from '../../src/server/events.js';
-import { Clients, type ClientsOptions } from '../../src/server/api/client-connections.js';
+import { ClientConnections, type ClientConnectionsOptions } from '../../src/server/api/client-connections.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
 import { Streams } from '../../src/server/api/streams.js';
 import { decodeServerFrames } from '../../src/wire/clients/response-codec.js';
@@ -22,18 +22,18 @@ export class FakeCaller implements Caller {
   principal: Principal = anonymous;
   readonly limits = { requestsMax: 1_000, streamsMax: 10 };
   address = '';
-  knowsSlots = false;
+  supportsSlots = false;
   isGone = false;
   writableBytes = 65_536;
   readonly cancelled = new Set<number>();
-  readonly answers: ResponseFrame[] = [];
+  readonly responses: ResponseFrame[] = [];
 
   isCancelled(requestId: number): boolean {
     return this.cancelled.has(requestId);
   }
 
   respond(frame: ResponseFrame): void {
-    this.answers.push(frame);
+    this.responses.push(frame);
   }
 }
 
@@ -80,12 +80,12 @@ export class ClientsWorld {
   readonly numbers = new Numbers();
   readonly held = new Held();
   readonly streams: Streams;
-  readonly clients: Clients;
+  readonly clients: ClientConnections;
   /** A flush was requested for the end of the tick. */
   isWoken = false;
   private readonly nextTick: (() => void)[] = [];
 
-  constructor(limits: Partial<WorldLimits> = {}, request?: ClientsOptions['request']) {
+  constructor(limits: Partial<WorldLimits> = {}, request?: ClientConnectionsOptions['request']) {
     const { requestsMax, streamsMax, nodeStreamsMax } = { ...defaultLimits, ...limits };
     this.streams = new Streams({
       topics: { numbers: this.numbers, held: this.held },
@@ -96,8 +96,8 @@ export class ClientsWorld {
       wake: () => (this.isWoken = true),
       defer: (callback) => this.nextTick.push(callback),
     });
-    this.clients = new Clients({
-      tokens: { authenticate: unexpected, hold: unexpected },
+    this.clients = new ClientConnections({
+      tokens: { authenticate: unexpected, watchToken: unexpected },
       network: this.network(),
       report: (event) => this.events.push(event),
       timers: this.time.timers,
@@ -116,11 +116,11 @@ export class ClientsWorld {
   /** Opens a connection and completes its handshake. */
   connect(link: LinkId): void {
     this.clients.accept(link);
-    this.say(link, clientHello);
-    this.turn();
+    this.send(link, clientHello);
+    this.tick();
   }
 
-  say(link: LinkId, ...frames: readonly ClientFrame[]): void {
+  send(link: LinkId, ...frames: readonly ClientFrame[]): void {
     this.clients.receive(link, encodeClientFrames(frames));
   }
 
@@ -132,7 +132,7 @@ export class ClientsWorld {
   }
 
   /** Ends the tick, if a flush was requested. */
-  turn(): void {
+  tick(): void {
     if (!this.isWoken) return;
     this.isWoken = false;
     this.clients.flush();
@@ -141,10 +141,10 @@ export class ClientsWorld {
   }
 
   /** Runs ticks until no more are requested. */
-  turns(): void {
-    for (let turns = 0; this.isWoken; turns++) {
-      if (turns > 100_000) throw new Error('it does not come to rest');
-      this.turn();
+  ticks(): void {
+    for (let rounds = 0; this.isWoken; rounds++) {
+      if (rounds > 100_000) throw new Error('it does not come to rest');
+      this.tick();
     }
   }
 

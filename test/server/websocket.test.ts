@@ -15,13 +15,13 @@ const counted = (requestId: number): ResponseFrame => ({ kind: 'counted', reques
 
 function got(requestId: number, change: Partial<KeyRecord>): ResponseFrame {
   const record = { key: 'k', value: new Uint8Array(1), createRevision: 1, modRevision: 1, version: 1 };
-  return { kind: 'got', requestId, revision: 1, record: { ...record, leaseId: 0, ...change } };
+  return { kind: 'getResponse', requestId, revision: 1, record: { ...record, leaseId: 0, ...change } };
 }
 
 /** A record whose value throws when it is read. */
 function throwing(requestId: number): ResponseFrame {
   const frame = got(requestId, {});
-  if (frame.kind !== 'got' || frame.record === undefined) throw new Error('not a record');
+  if (frame.kind !== 'getResponse' || frame.record === undefined) throw new Error('not a record');
   Object.defineProperty(frame.record, 'value', {
     get: () => {
       throw new Error('broken encoder');
@@ -34,14 +34,14 @@ describe('a caller', () => {
   test('gets its responses at the end of the tick, in one message and in order', () => {
     const world = new ClientsWorld();
     world.connect(1);
-    world.say(1, status(1), status(2));
+    world.send(1, status(1), status(2));
     expect(world.requests.map(({ frame }) => frame.requestId)).toEqual([1, 2]);
     const [caller] = world.requests.map((request) => request.caller);
     expect(caller?.principal.name).toBe('anonymous');
     caller?.respond(counted(2));
     caller?.respond(counted(1));
     expect(world.take(1)).toEqual([]);
-    world.turn();
+    world.tick();
     expect(world.take(1)).toEqual([counted(2), counted(1)]);
   });
 
@@ -51,7 +51,7 @@ describe('a caller', () => {
     world.identities.set(2, { cluster: 'shop', kind: 'node', name: 'n1' });
     for (const link of [1, 2, 3]) {
       world.connect(link);
-      world.say(link, status(1));
+      world.send(link, status(1));
     }
     const names = world.requests.map(({ caller }) => caller.principal.name);
     expect(names).toEqual(['kvorum://shop/user/ada', 'kvorum://shop/node/n1', 'anonymous']);
@@ -61,8 +61,8 @@ describe('a caller', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.connect(2);
-    world.say(1, status(1), status(2));
-    world.say(2, status(1));
+    world.send(1, status(1), status(2));
+    world.send(2, status(1));
     const [a, b, c] = world.requests.map(({ caller }) => caller);
     expect(a).toBe(b);
     expect(a).not.toBe(c);
@@ -71,38 +71,38 @@ describe('a caller', () => {
   test('has requests over its limit rejected until one completes', () => {
     const world = new ClientsWorld({ requestsMax: 2 });
     world.connect(1);
-    world.say(1, status(1), status(2), status(3));
-    world.turn();
+    world.send(1, status(1), status(2), status(3));
+    world.tick();
     expect(world.take(1)).toMatchObject([{ kind: 'error', requestId: 3, code: 'OVERLOADED' }]);
     expect(world.requests).toHaveLength(2);
     // The rejection has not freed a slot.
-    world.say(1, status(4));
-    world.turn();
+    world.send(1, status(4));
+    world.tick();
     expect(world.take(1)).toMatchObject([{ requestId: 4, code: 'OVERLOADED' }]);
     world.requests[0]?.caller.respond(counted(1));
-    world.say(1, status(5));
+    world.send(1, status(5));
     expect(world.requests.at(-1)?.frame.requestId).toBe(5);
   });
 
   test('gets no response to a cancelled request, and reports it as cancelled', () => {
     const world = new ClientsWorld();
     world.connect(1);
-    world.say(1, status(1), status(2), { kind: 'cancel', requestId: 1 }, { kind: 'cancel', requestId: 99 });
+    world.send(1, status(1), status(2), { kind: 'cancel', requestId: 1 }, { kind: 'cancel', requestId: 99 });
     const caller = world.requests[0]?.caller;
     expect([1, 2].map((id) => caller?.isCancelled(id))).toEqual([true, false]);
     caller?.respond(counted(1));
     caller?.respond(counted(2));
-    world.turn();
+    world.tick();
     expect(world.take(1)).toEqual([counted(2)]);
     // With nothing pending, cancellations of unknown ids are forgotten and the ids can be reused.
-    world.say(1, status(99));
+    world.send(1, status(99));
     expect(caller?.isCancelled(99)).toBe(false);
   });
 
   test('that has disconnected is marked as gone, and its responses are dropped', () => {
     const world = new ClientsWorld();
     world.connect(1);
-    world.say(1, status(1));
+    world.send(1, status(1));
     const caller = world.requests[0]?.caller;
     expect(caller?.isGone).toBe(false);
     world.clients.closed(1);
@@ -116,11 +116,11 @@ describe('a caller', () => {
     const world = new ClientsWorld();
     world.connect(1);
     world.connect(2);
-    world.say(1, status(1));
-    world.say(2, status(1));
+    world.send(1, status(1));
+    world.send(2, status(1));
     world.full.add(1);
     for (const { caller } of world.requests) caller.respond(counted(1));
-    world.turn();
+    world.tick();
     expect([...world.closed.keys()]).toEqual([1]);
     expect(world.closed.get(1)).toMatch(/^OVERLOADED: /);
     expect(world.take(2)).toEqual([counted(1)]);
@@ -139,14 +139,14 @@ describe('a response that cannot be encoded', () => {
       const world = new ClientsWorld();
       world.connect(1);
       world.connect(2);
-      world.say(1, status(1), status(2), status(3));
-      world.say(2, status(1));
+      world.send(1, status(1), status(2), status(3));
+      world.send(2, status(1));
       const [one, , , two] = world.requests.map(({ caller }) => caller);
       one?.respond(counted(1));
       expect(() => one?.respond(broken(2))).not.toThrow();
       one?.respond(counted(3));
       two?.respond(counted(1));
-      expect(() => world.turn()).not.toThrow();
+      expect(() => world.tick()).not.toThrow();
       const [first, second, third] = world.take(1);
       expect([first, third]).toEqual([counted(1), counted(3)]);
       expect(second).toMatchObject({ kind: 'error', requestId: 2, code, outcome: 'none' });
@@ -155,9 +155,9 @@ describe('a response that cannot be encoded', () => {
       expect(world.closed.size).toBe(0);
       expect(world.events.map(({ kind }) => kind)).toEqual(['frameNotEncoded']);
       // The connection and its accounting keep working.
-      world.say(1, status(4));
+      world.send(1, status(4));
       one?.respond(counted(4));
-      world.turn();
+      world.tick();
       expect(world.take(1)).toEqual([counted(4)]);
     });
   }
@@ -165,7 +165,7 @@ describe('a response that cannot be encoded', () => {
   test('gives a format upgrade an unknown outcome', () => {
     const world = new ClientsWorld();
     world.connect(1);
-    world.say(1, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1_000, level: 2 });
+    world.send(1, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1_000, level: 2 });
     world.requests[0]?.caller.respond({
       kind: 'formatRaised',
       requestId: 1,
@@ -173,19 +173,19 @@ describe('a response that cannot be encoded', () => {
         throw new Error('broken encoder');
       },
     });
-    world.turn();
+    world.tick();
     expect(world.take(1)).toMatchObject([{ kind: 'error', requestId: 1, outcome: 'unknown' }]);
   });
 
   test('gives a write an unknown outcome', () => {
     const world = new ClientsWorld();
     world.connect(1);
-    world.say(1, status(1));
+    world.send(1, status(1));
     const record = throwing(1);
-    const current = record.kind === 'got' ? record.record : undefined;
+    const current = record.kind === 'getResponse' ? record.record : undefined;
     const written = { kind: 'written', requestId: 1, revision: 1, count: 0 } as const;
     world.requests[0]?.caller.respond({ ...written, code: 'CONFLICT', current });
-    world.turn();
+    world.tick();
     expect(world.take(1)).toMatchObject([{ kind: 'error', code: 'INTERNAL', outcome: 'unknown' }]);
   });
 
@@ -195,11 +195,11 @@ describe('a response that cannot be encoded', () => {
     world.hello = undefined;
     world.clients.accept(1);
     world.hello = { kind: 'hello' } as never;
-    world.say(1, clientHello);
-    world.turn();
+    world.send(1, clientHello);
+    world.tick();
     expect(world.closed.get(1)).toMatch(/^INTERNAL: the frame hello cannot be encoded/);
-    world.say(2, { kind: 'ping', requestId: 5 });
-    world.turn();
+    world.send(2, { kind: 'ping', requestId: 5 });
+    world.tick();
     expect(world.take(2)).toEqual([{ kind: 'pong', requestId: 5 }]);
   });
 });
@@ -208,7 +208,7 @@ describe('a connection', () => {
   test('that does not begin with a hello is closed', () => {
     const world = new ClientsWorld();
     world.clients.accept(1);
-    world.say(1, status(1));
+    world.send(1, status(1));
     expect(world.closed.get(1)).toBe('PROTOCOL: the first frame on a client connection must be a hello');
   });
 
@@ -251,17 +251,17 @@ describe('when all client slots are taken', () => {
     const world = fullWorld(5);
     // One has a pending request, one has a stream, and one sends a request during the search for idle
     // clients.
-    world.say(1, status(1));
-    world.say(2, openStream);
+    world.send(1, status(1));
+    world.send(2, openStream);
     world.clients.accept(11);
-    world.say(11, clientHello);
+    world.send(11, clientHello);
     expect([...world.closed]).toEqual([[11, 'OVERLOADED: full']]);
-    world.say(3, status(1));
+    world.send(3, status(1));
     world.requests.at(-1)?.caller.respond(counted(1));
     world.time.run(10_000);
     for (const link of [12, 13, 14]) {
       world.clients.accept(link);
-      world.say(link, clientHello);
+      world.send(link, clientHello);
     }
     const idle = 'OVERLOADED: this idle connection was closed to free a slot for a new client';
     expect([...world.closed].slice(1)).toEqual([

@@ -22,13 +22,13 @@ function checkerAfter(talk: (checker: AttackerChecker) => void): string[] {
   const violations = new Violations(() => 0);
   const checker = new AttackerChecker(violations, 'stranger', (nodeId) => nodeId !== 'empty');
   checker.recordSecrets({
-    kind: 'formation',
-    formation: encodeBootstrap({ clusterId, members, formatLevel: 1 }),
+    kind: 'bootstrap',
+    bootstrap: encodeBootstrap({ clusterId, members, formatLevel: 1 }),
     secret: new Uint8Array(32).fill(9),
     formatLevel: 1,
     echoes: [],
   });
-  checker.eventBegins();
+  checker.onEventStart();
   talk(checker);
   return violations.list.map(({ id, message }) => `${id}: ${message}`);
 }
@@ -38,21 +38,21 @@ describe('a node contacted by an attacker', () => {
 
   it('may reject it, and handle its own links normally', () => {
     const found = checkerAfter((checker) => {
-      checker.heard('stranger', 'n1');
+      checker.onReceived('stranger', 'n1');
       checker.sentToAttacker('n1', { kind: 'refusal', code: 'noMember', message: 'n9 is not a member' });
       checker.closed('n1', 'stranger', 'no proof');
-      checker.stepped('n1', { kind: 'timeout', now: 0 });
-      checker.stepped('n2', down);
-      checker.eventBegins();
+      checker.onRaftStep('n1', { kind: 'timeout', now: 0 });
+      checker.onRaftStep('n2', down);
+      checker.onEventStart();
       checker.closed('n1', 'n2', 'a link that broke');
-      checker.stepped('n1', down);
+      checker.onRaftStep('n1', down);
     });
     expect(found).toEqual([]);
   });
 
   it('may accept its rejection while it has no data', () => {
     const found = checkerAfter((checker) => {
-      checker.heard('stranger', 'empty');
+      checker.onReceived('stranger', 'empty');
       checker.closed('empty', 'n2', 'the node has stopped');
     });
     expect(found).toEqual([]);
@@ -60,9 +60,9 @@ describe('a node contacted by an attacker', () => {
 
   it('must not let it affect another link or Raft', () => {
     const found = checkerAfter((checker) => {
-      checker.heard('stranger', 'n1');
+      checker.onReceived('stranger', 'n1');
       checker.closed('n1', 'n2', 'replaced');
-      checker.stepped('n1', down);
+      checker.onRaftStep('n1', down);
     });
     expect(found).toEqual([
       expect.stringContaining('closed its link with n2'),
@@ -88,8 +88,8 @@ describe('a node contacted by an attacker', () => {
 
 it('every forged frame is a valid peer frame', () => {
   for (const forgery of forgeries) {
-    for (let turn = 0; turn < 25; turn++) {
-      for (const frames of forge(forgery, { from: 'n1', to: 'n2', term: 9, turn })) {
+    for (let firstFrameIndex = 0; firstFrameIndex < 25; firstFrameIndex++) {
+      for (const frames of forge(forgery, { from: 'n1', to: 'n2', term: 9, firstFrameIndex })) {
         const read = decodePeerFrames(encodePeerFrames(frames));
         expect(read.map(({ kind }) => kind)).toEqual(frames.map(({ kind }) => kind));
       }

@@ -88,7 +88,7 @@ describe('the index of a read', () => {
 describe('a leader', () => {
   const leader: Fake = { role: 'leader', term: 3, votedFor: 'a' };
   const timer = (timeMs: number): Input => ({ kind: 'timeout', now: timeMs });
-  const heard = (timeMs: number): Input => {
+  const received = (timeMs: number): Input => {
     const result = {
       kind: 'heartbeatResult',
       from: 'b',
@@ -109,16 +109,16 @@ describe('a leader', () => {
   it('hears from a majority while it leads', () => {
     expect(led(timer(0), timer(300))).toEqual([]);
     expect(led(timer(0), timer(301))).toEqual(['leaderWithoutQuorum']);
-    expect(led(timer(0), heard(200), timer(500))).toEqual([]);
-    expect(led(timer(0), heard(200), timer(501))).toEqual(['leaderWithoutQuorum']);
+    expect(led(timer(0), received(200), timer(500))).toEqual([]);
+    expect(led(timer(0), received(200), timer(501))).toEqual(['leaderWithoutQuorum']);
   });
 
   it('must run its timer while busy, but may be paused', () => {
     const busyFrom = (fromMs: number): Input[] =>
-      Array.from({ length: 16 }, (_, i) => heard(fromMs + 20 * (i + 1)));
+      Array.from({ length: 16 }, (_, i) => received(fromMs + 20 * (i + 1)));
     expect(led(timer(0), ...busyFrom(0))).toEqual(['leaderUnchecked']);
     expect(led(timer(0), ...busyFrom(0).slice(0, 15), timer(310), ...busyFrom(310).slice(0, 15))).toEqual([]);
-    expect(led(timer(0), heard(10), heard(5_000), timer(5_001))).toEqual([]);
+    expect(led(timer(0), received(10), received(5_000), timer(5_001))).toEqual([]);
     // That the timer comes late is not the leader's fault.
     const overloaded = new CheckerFixture().start('a', { ...leader, deadlineMs: 50 });
     for (const input of [timer(0), ...busyFrom(0)]) overloaded.step('a', input);
@@ -140,8 +140,8 @@ describe('a leader', () => {
   });
 
   it('cannot count vote requests or responses from earlier terms as contact', () => {
-    const asked = { kind: 'requestVote', from: 'b', to: 'a', term: 4, preVote: true } as unknown as Message;
-    expect(led(timer(0), { kind: 'message', now: 200, message: asked }, timer(400))).toHaveLength(1);
+    const requested = { kind: 'requestVote', from: 'b', to: 'a', term: 4, preVote: true } as unknown as Message;
+    expect(led(timer(0), { kind: 'message', now: 200, message: requested }, timer(400))).toHaveLength(1);
     const late: Message = {
       kind: 'heartbeatResult',
       from: 'b',

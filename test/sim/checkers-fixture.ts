@@ -92,7 +92,7 @@ export class CheckerFixture {
   /** Reports a Raft step. */
   step(nodeId: string, input: Input, output: Partial<Output> = {}): this {
     const view = this.views.get(nodeId) ?? viewOf({ term: 0 });
-    this.checkers.stepped(nodeId, input, { ...noOutput, ...output }, view);
+    this.checkers.onRaftStep(nodeId, input, { ...noOutput, ...output }, view);
     return this;
   }
 

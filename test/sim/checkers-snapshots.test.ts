@@ -286,9 +286,9 @@ describe('the replica comparison', () => {
   });
 
   it('reports one differing record at the same index', () => {
-    const contradiction = expect.stringContaining("replicaEquality: the store's table hash is") as unknown;
+    const divergence = expect.stringContaining("replicaEquality: the store's table hash is") as unknown;
     expect(verify(store, changed('S/', flip(-1)))).toEqual([
-      contradiction,
+      divergence,
       expect.stringContaining('replicaEquality: at index'),
     ]);
     expect(
@@ -297,7 +297,7 @@ describe('the replica comparison', () => {
         changed('S/', () => undefined),
       ),
     ).toHaveLength(2);
-    expect(verify(changed('S/', flip(-1)))).toEqual([contradiction]);
+    expect(verify(changed('S/', flip(-1)))).toEqual([divergence]);
   });
 
   it('reports a store that is inconsistent with itself', () => {
@@ -308,8 +308,8 @@ describe('the replica comparison', () => {
       return encodeApplied({ ...applied, contentLow: (applied.contentLow ^ 1) >>> 0 });
     };
     expect(verify(changed('M/applied', otherHash))).toEqual([expect.stringContaining('content hash')]);
-    const stranger = [...store, { key: 'X/1', value: new Uint8Array(1) }];
-    expect(verify(stranger)).toEqual([expect.stringContaining('the record "X/1" has an unknown kind')]);
+    const outsider = [...store, { key: 'X/1', value: new Uint8Array(1) }];
+    expect(verify(outsider)).toEqual([expect.stringContaining('the record "X/1" has an unknown kind')]);
     expect(verify(changed('L/', () => undefined))).toEqual([
       expect.stringContaining('the current record of key'),
     ]);

@@ -9,7 +9,7 @@ import type {
   BatchSeen,
   EventSeen,
   WatchSession,
-  WatchNote,
+  WatchObservation,
   WatchRecord,
 } from '../../src/sim/history/watches.js';
 
@@ -56,18 +56,18 @@ function entries(revision: number, keys: readonly VersionFact[], fields?: Partia
   return { kind: 'resync', revision, events, more: false, isFirst: true, reason: 'compacted', ...fields };
 }
 
-function given(batch: BatchSeen, compactedRevision = 0): WatchNote {
+function given(batch: BatchSeen, compactedRevision = 0): WatchObservation {
   return { kind: 'batch', batch, compactedRevision };
 }
 
-const mark = (revision: number): WatchNote => ({ kind: 'mark', revision });
+const mark = (revision: number): WatchObservation => ({ kind: 'mark', revision });
 const all = [1, 2, 3, 4, 5].map((revision) => given(changes(revision)));
 
-function life(notes: readonly WatchNote[], fields: Partial<WatchSession> = {}): WatchSession {
-  return { openedUs: 0, position: { revision: 0 }, notes: [...notes], readCount: 0, ...fields };
+function incarnation(notes: readonly WatchObservation[], fields: Partial<WatchSession> = {}): WatchSession {
+  return { openedUs: 0, position: { revision: 0 }, observations: [...notes], readCount: 0, ...fields };
 }
 
-function foundIn(lives: readonly WatchSession[], fields: Partial<WatchRecord> = {}): string[] {
+function foundIn(sessions: readonly WatchSession[], fields: Partial<WatchRecord> = {}): string[] {
   const violations = new Violations(() => 0);
   const watch = { name: 'w1', prefix: '', from: 'place' as const, previous: true, ...fields };
   const result = { kind: 'read' as const, revision: 4, records: [] };
@@ -79,12 +79,12 @@ function foundIn(lives: readonly WatchSession[], fields: Partial<WatchRecord> = 
     returnedUs: 2,
     result,
   };
-  checkWatches([{ ...watch, lives: [...lives] }], [operation], facts, violations);
+  checkWatches([{ ...watch, sessions: [...sessions] }], [operation], facts, violations);
   return violations.list.map(({ id, message }) => `${id}: ${message}`);
 }
 
-function foundAfter(notes: readonly WatchNote[], fields: Partial<WatchRecord> = {}): string {
-  return foundIn([life(notes)], fields).join();
+function foundAfter(notes: readonly WatchObservation[], fields: Partial<WatchRecord> = {}): string {
+  return foundIn([incarnation(notes)], fields).join();
 }
 
 describe('the checker accepts a correct watch', () => {
@@ -104,18 +104,18 @@ describe('the checker accepts a correct watch', () => {
 
   it('that starts from the current state, or resyncs after compaction', () => {
     const set = entries(4, [put(3, 'b', 2, 2)], { reason: 'current' });
-    const begun = life([given(set), given(changes(5))], { position: undefined });
+    const begun = incarnation([given(set), given(changes(5))], { position: undefined });
     expect(foundIn([begun], { from: 'current' })).toEqual([]);
     const lost = [...all.slice(0, 2), given(entries(4, [put(3, 'b', 2, 2)]), 3), given(changes(5))];
     expect(foundAfter(lost)).toBe('');
   });
 
   it('that resumes in another process from its read position', () => {
-    const first = life(all.slice(0, 3), { readCount: 2 });
-    expect(foundIn([first, life(all.slice(2), { position: { revision: 2 } })])).toEqual([]);
-    const inPart = life([...all.slice(0, 2), given(changes(3, [0]))], { readCount: 3 });
+    const first = incarnation(all.slice(0, 3), { readCount: 2 });
+    expect(foundIn([first, incarnation(all.slice(2), { position: { revision: 2 } })])).toEqual([]);
+    const inPart = incarnation([...all.slice(0, 2), given(changes(3, [0]))], { readCount: 3 });
     const rest = [given(changes(3, [1])), ...all.slice(3)];
-    expect(foundIn([inPart, life(rest, { position: { revision: 3, sub: 0 } })])).toEqual([]);
+    expect(foundIn([inPart, incarnation(rest, { position: { revision: 3, sub: 0 } })])).toEqual([]);
   });
 });
 
@@ -172,7 +172,7 @@ describe('the checker reports a watch that', () => {
 
   it('resyncs needlessly, or with the wrong state', () => {
     const state = [put(3, 'b', 2, 2)];
-    const [one, two] = all as [WatchNote, WatchNote];
+    const [one, two] = all as [WatchObservation, WatchObservation];
     expect(foundAfter([one, two, given(entries(4, state), 2)])).toMatch(/^watchResync: .*unnecessarily/);
     expect(foundAfter([one, two, given(entries(4, state, { reason: 'current' }), 3)])).toMatch(
       /unnecessarily/,
@@ -183,7 +183,7 @@ describe('the checker reports a watch that', () => {
   });
 
   it('starts before a revision that was known when it was opened', () => {
-    const late = life([{ kind: 'began', revision: 3 }], { position: undefined, openedUs: 3 });
+    const late = incarnation([{ kind: 'began', revision: 3 }], { position: undefined, openedUs: 3 });
     expect(foundIn([late], { from: 'now' }).join()).toMatch(
       /starts after revision 3, although revision 4 was acknowledged/,
     );
@@ -191,8 +191,8 @@ describe('the checker reports a watch that', () => {
   });
 
   it('resumes in another process at the wrong position', () => {
-    const first = life(all.slice(0, 3), { readCount: 2 });
-    const found = foundIn([first, life(all.slice(3), { position: { revision: 3 } })]).join();
+    const first = incarnation(all.slice(0, 3), { readCount: 2 });
+    const found = foundIn([first, incarnation(all.slice(3), { position: { revision: 3 } })]).join();
     expect(found).toMatch(/process 2\).*resumes after revision 3.*next unread event is revision 3, key a/);
   });
 

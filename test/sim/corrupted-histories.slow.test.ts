@@ -30,7 +30,7 @@ function honestHistory(prng: Prng, options: ClientOptions): HistoryOperation[] {
 }
 
 /** The checkers' findings; empty if the history passes. */
-function complaints(operations: readonly HistoryOperation[]): string[] {
+function problems(operations: readonly HistoryOperation[]): string[] {
   const found = checkLinearizability(operations);
   const box = found.result === 'violation' ? [`linearizability: ${found.explanation}`] : [];
   const findings = [...checkByRevisions(operations), ...checkExactlyOnce(operations)];
@@ -43,7 +43,7 @@ describe('correct histories', () => {
     const seen = { unknown: 0, again: 0, refused: 0, sweeps: 0 };
     for (let i = 0; i < 600; i++) {
       const operations = honestHistory(prng, drawOptions(prng, 160));
-      expect([i, complaints(operations)]).toEqual([i, []]);
+      expect([i, problems(operations)]).toEqual([i, []]);
       const values = operations.flatMap(({ v }) => v ?? []);
       seen.again += values.length - new Set(values).size;
       seen.unknown += operations.filter(({ out }) => out.st === 'unknown').length;
@@ -63,7 +63,7 @@ describe('one error in a correct history', () => {
       const options = { operations: 80, keys: 3, clients: 5, unknown: 0.06, isTerse: i % 2 === 0 };
       const operations = corruptedHistory(name, prng, options);
       const lines = operations.map(describeHistoryOperation);
-      expect([lines, complaints(operations).length > 0]).toEqual([lines, true]);
+      expect([lines, problems(operations).length > 0]).toEqual([lines, true]);
     }
   });
 });
@@ -95,7 +95,7 @@ describe('compared with a model that tries every order and revision', () => {
       const honest = honestHistory(prng, drawOptions(prng, 7));
       expect([i, isPossible(honest)]).toEqual([i, true]);
       const operations = withOtherResponse(honest, prng);
-      const found = complaints(operations);
+      const found = problems(operations);
       if (isPossible(operations)) {
         expect([i, operations, found]).toEqual([i, operations, []]);
         verdicts.possible++;

@@ -43,7 +43,7 @@ describe('a disk', () => {
     for (let i = 0; i <= 20; i++) {
       const { machine, stores, disk } = diskWith();
       const before = fileOfTen(disk).readSync(0, 10_000);
-      expect(corruptDisk('bitFlip', i / 20, machine, stores)?.words).toMatch(/^bit \d of byte \d+ of file 1/);
+      expect(corruptDisk('bitFlip', i / 20, machine, stores)?.description).toMatch(/^bit \d of byte \d+ of file 1/);
       machine.crash({ kind: 'power', unsynced: 'none', entries: 'none' });
       const after = disk.openSync('log', { create: false }).readSync(0, 10_000);
       const changed = [...after.keys()].filter((at) => after[at] !== before[at]);
@@ -55,7 +55,7 @@ describe('a disk', () => {
   it('has a sector written to the wrong location', () => {
     const { machine, stores, disk } = diskWith();
     fileOfTen(disk);
-    const description = corruptDisk('misdirected', 0.1, machine, stores)?.words ?? '';
+    const description = corruptDisk('misdirected', 0.1, machine, stores)?.description ?? '';
     expect(description).toMatch(/^sector 1 of file 1 was written to sector \d+$/);
     const to = 512 * Number(description.split(' ').at(-1));
     expect(to).toBeGreaterThan(512);
@@ -68,8 +68,8 @@ describe('a disk', () => {
   it('is not corrupted while all its data is new', () => {
     const { machine, stores, disk } = diskWith();
     disk.openSync('log', { create: true }).writeSync(0, filled(1_000, 1));
-    for (const damage of ['bitFlip', 'misdirected', 'storeOpen', 'storeValue'] as const) {
-      expect(corruptDisk(damage, 0.5, machine, stores)).toBeUndefined();
+    for (const corruption of ['bitFlip', 'misdirected', 'storeOpen', 'storeValue'] as const) {
+      expect(corruptDisk(corruption, 0.5, machine, stores)).toBeUndefined();
     }
   });
 
@@ -133,8 +133,8 @@ describe('a disk', () => {
     machine.spikes = { chance: 0.5, spikeUs: 100_000 };
     const tookUs: number[] = [];
     for (let i = 0; i < 40; i++) {
-      const askedUs = scheduler.nowUs;
-      file.read(0, 1, () => tookUs.push(scheduler.nowUs - askedUs));
+      const requestedUs = scheduler.nowUs;
+      file.read(0, 1, () => tookUs.push(scheduler.nowUs - requestedUs));
       runFor(scheduler, 200_000);
     }
     const late = tookUs.filter((us) => us > 100_000).length;
@@ -160,9 +160,9 @@ function runCorrupted(damages: readonly CorruptionKind[], more: Partial<Plan> = 
 
 describe('a member', () => {
   it('with a corrupt log or store repairs itself from its peers and votes again', () => {
-    for (const damage of ['bitFlip', 'misdirected', 'storeOpen'] as const) {
-      const { violations, coverage } = runCorrupted([damage]);
-      expect(violations, damage).toEqual([]);
+    for (const corruption of ['bitFlip', 'misdirected', 'storeOpen'] as const) {
+      const { violations, coverage } = runCorrupted([corruption]);
+      expect(violations, corruption).toEqual([]);
       expect(coverage).toMatchObject({
         'corruption detected': 1,
         'member rebuilt': 1,

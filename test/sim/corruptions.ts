@@ -32,7 +32,7 @@ function edit(change: (one: HistoryOperation, all: readonly HistoryOperation[]) 
     const keys = sureKeys(clients);
     const honest = serve(clients, new Store(), isTerse);
     const sure = honest.filter((one) => keysOf(one).every((key) => keys.has(key)));
-    const places = sure.map((one) => change(one, honest)).filter((answers) => answers.length > 0);
+    const places = sure.map((one) => change(one, honest)).filter((responses) => responses.length > 0);
     if (places.length === 0) return undefined;
     const changes = new Map(prng.pick(places));
     return honest.map((one) => ({ ...one, out: changes.get(one) ?? one.out }));
@@ -54,26 +54,26 @@ function otherReads(read: HistoryOperation, all: readonly HistoryOperation[]): H
 }
 
 /**
- * A store that mishandles one put. `isOccasion` picks a put whose following operations expose or hide the
+ * A store that mishandles one put. `isOpportunity` picks a put whose following operations expose or hide the
  * error as intended.
  */
 function fault(
-  goWrong: (store: Store, put: (other?: string) => Reported, key: string) => Reported,
-  isOccasion: (put: HistoryOperation, next: readonly HistoryOperation[]) => boolean,
+  injectError: (store: Store, put: (other?: string) => Reported, key: string) => Reported,
+  isOpportunity: (put: HistoryOperation, next: readonly HistoryOperation[]) => boolean,
 ): Corruption {
   return (clients, prng, isTerse) => {
     const keys = sureKeys(clients);
     const honest = serve(clients, new Store(), isTerse);
     const places = honest.filter((one, i) => {
       const next = honest.slice(i + 1).filter((other) => keysOf(other).includes(one.k));
-      return one.op === 'put' && isPut(one) && keys.has(one.k) && isOccasion(one, next);
+      return one.op === 'put' && isPut(one) && keys.has(one.k) && isOpportunity(one, next);
     });
     if (places.length === 0) return undefined;
     const { v: wrong } = prng.pick(places);
     class FaultyStore extends Store {
       override put(key: string, value: string): Reported {
         const put = (other = value): Reported => super.put(key, other);
-        return value === wrong ? goWrong(this, put, key) : put();
+        return value === wrong ? injectError(this, put, key) : put();
       }
     }
     return serve(clients, new FaultyStore(), isTerse);

@@ -46,11 +46,11 @@ describe('two runs of one plan', () => {
   it('that diverge only once are still reported', () => {
     let runs = 0;
     const run = fakeRun(1_000, 500, 1e9);
-    const strange = (given: unknown, options: SimulationOptions): SimulationResult => {
+    const foreign = (given: unknown, options: SimulationOptions): SimulationResult => {
       const result = run(given, options);
       return ++runs === 2 ? { ...result, hash: 'another' } : result;
     };
-    const divergence = findDivergence(plan, strange(plan, {}), strange);
+    const divergence = findDivergence(plan, foreign(plan, {}), foreign);
     expect(divergence).toMatchObject({ first: undefined, hashes: [expect.any(String), 'another'] });
   });
 });

@@ -7,15 +7,15 @@ import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
 import { VirtualDisk, type DiskCrash } from '../../src/sim/world/disk/disk.js';
-import { sectorBytes, type UnsyncedFate } from '../../src/sim/world/disk/file.js';
-import type { EntryFate } from '../../src/sim/world/disk/directories.js';
+import { sectorBytes, type SurvivingWrites } from '../../src/sim/world/disk/file.js';
+import type { SurvivingEntries } from '../../src/sim/world/disk/directories.js';
 import { VirtualStore } from '../../src/sim/world/disk/store.js';
 import type { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
 const times = { writeUsMin: 5, writeUsMean: 50, syncUsMin: 20, syncUsMean: 200 };
-const unsyncedFates: readonly UnsyncedFate[] = ['none', 'prefix', 'subset', 'all'];
-const entryFates: readonly EntryFate[] = ['none', 'prefix', 'subset', 'all'];
+const unsyncedFates: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'all'];
+const entryFates: readonly SurvivingEntries[] = ['none', 'prefix', 'subset', 'all'];
 
 class DiskFixture {
   readonly scheduler = new Scheduler();
@@ -55,7 +55,7 @@ class DiskFixture {
   }
 }
 
-const power = (unsynced: UnsyncedFate, entries: EntryFate = 'all'): DiskCrash => ({
+const power = (unsynced: SurvivingWrites, entries: SurvivingEntries = 'all'): DiskCrash => ({
   kind: 'power',
   unsynced,
   entries,
@@ -260,7 +260,7 @@ describe('faults of the disk', () => {
   it('block all operations of a crashing process', () => {
     const bench = new DiskFixture();
     const file = bench.durableFile('a', filled(10, 1));
-    bench.process.doomed = true;
+    bench.process.isCrashing = true;
     expect(() => file.writeSync(0, filled(10, 2))).toThrow('EIO');
     file.write(0, [filled(10, 2)], () => expect.unreachable('it is gone'));
     expect(() => bench.disk.removeSync('a')).toThrow('EIO');
@@ -327,13 +327,13 @@ describe('the virtual store', () => {
     );
     runFor(scheduler, 10_000_000);
     const seen: string[] = [];
-    const ask = (limit: number, reverse: boolean): void =>
+    const request = (limit: number, reverse: boolean): void =>
       store.fetchRange({ start: 'a', end: 'd', limit, reverse }, (_error, records) => {
         seen.push(records.map(({ key, value }) => `${key}${value[0]}`).join());
       });
-    ask(10, false);
+    request(10, false);
     runFor(scheduler, 1_000_000);
-    ask(2, true);
+    request(2, true);
     runFor(scheduler, 1_000_000);
     store.fetchMany(['c', 'x'], (_error, values) => seen.push(values.map((value) => value?.[0]).join()));
     runFor(scheduler, 1_000_000);

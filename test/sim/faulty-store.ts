@@ -76,7 +76,7 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
   const intents: Intent[] = [];
   const clients = Array.from({ length: options.clients }, (_, i) => ({
     name: `c${i + 1}`,
-    lives: 0,
+    sessions: 0,
     freeAt: prng.integer(0, 50),
     again: undefined as Intent | undefined,
   }));
@@ -91,7 +91,7 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
     const isSweep = kind === 'delete' && prng.chance(0.3);
     const isUnknown = kind !== 'get' && prng.chance(options.unknown);
     const drawn: Intent = {
-      c: `${client.name}.${client.lives}`,
+      c: `${client.name}.${client.sessions}`,
       keys: isSweep ? all.filter(() => prng.chance(0.6)) : [prng.pick(all)],
       kind,
       value: `v${i}`,
@@ -107,7 +107,7 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
       again === undefined ? drawn : { ...drawn, kind: again.kind, keys: again.keys, value: again.value };
     client.again =
       intent.outcome !== 'known' && intent.kind === 'put' && prng.chance(0.5) ? intent : undefined;
-    if (intent.outcome !== 'known') client.lives++;
+    if (intent.outcome !== 'known') client.sessions++;
     if (intent.keys.length > 0) intents.push(intent);
   }
   return intents;
@@ -120,9 +120,9 @@ export function serve(intents: readonly Intent[], store: Store, isTerse: boolean
     const { c, keys, kind, call, at, ret, outcome } = intent;
     const isLate = outcome !== 'known' && at > ret;
     const target = { k: keys.join(','), ...(keys.length > 1 ? { keys } : {}) };
-    const { out, ...asked } = respond(intent, store, isTerse);
+    const { out, ...requested } = respond(intent, store, isTerse);
     const reported: HistoryOutcome = outcome === 'known' ? out : { st: 'unknown' };
-    return { c, op: kind, ...target, ...asked, call, ret: isLate ? null : ret, out: reported };
+    return { c, op: kind, ...target, ...requested, call, ret: isLate ? null : ret, out: reported };
   });
 }
 

@@ -13,7 +13,7 @@ function followersOf(c: TestCluster): [string, string] {
   return c.nodes.filter((node) => node !== c.leader) as [string, string];
 }
 
-describe('a move to an address where nothing answers', () => {
+describe('a move to an address where nothing responds', () => {
   test.each(['follower', 'leader'])('is refused for a %s that the majority needs', async (role) => {
     await using c = await testCluster();
     const kv = c.client();

@@ -27,7 +27,7 @@ class Host {
   readonly network: Network;
   /** The first byte and arrival time of each message. */
   readonly received: (readonly [first: number, atUs: number])[] = [];
-  readonly heard: string[] = [];
+  readonly messages: string[] = [];
   outbound: LinkId | undefined;
   inbound: LinkId | undefined;
 
@@ -36,14 +36,14 @@ class Host {
     const handler: NetworkHandler = {
       onPeerDialed: (link) => {
         this.outbound = link;
-        this.heard.push('dialed');
+        this.messages.push('dialed');
       },
       onPeerUnreachable: () => undefined,
       onPeerAccepted: (link) => (this.inbound = link),
       onClientAccepted: () => undefined,
       onClientDrained: () => undefined,
       onMessage: (_link, message) => this.received.push([message[0] ?? 0, world.scheduler.nowUs]),
-      onClosed: () => this.heard.push('closed'),
+      onClosed: () => this.messages.push('closed'),
     };
     this.network = world.attachNode(
       this.process,
@@ -76,7 +76,7 @@ function build() {
     scheduler,
     network,
     machines: [],
-    ordinary: calm,
+    baseline: calm,
     log: (what) => log.push(what),
     leader: () => undefined,
   });
@@ -101,7 +101,7 @@ describe('routes', () => {
     expect(b.firsts).toEqual([1, 2, 3]);
     const times = b.received.map(([, atUs]) => atUs);
     expect(Math.max(...times) - Math.min(...times)).toBeLessThan(1_000);
-    expect(a.heard).toEqual(['dialed']);
+    expect(a.messages).toEqual(['dialed']);
   });
 
   it('that are throttled delay messages by their size, and reject a send when the buffer is full', () => {
@@ -128,13 +128,13 @@ describe('routes', () => {
       runFor(scheduler, 1_000_000);
     }
     expect(b.received).toEqual([]);
-    expect(a.heard).toEqual(['dialed']);
+    expect(a.messages).toEqual(['dialed']);
     // The other direction of the link still works.
     b.network.send(b.inbound ?? 0, new Uint8Array([7]));
     runFor(scheduler, 10_000);
     expect(a.firsts).toEqual([7]);
     runFor(scheduler, 12_000_000);
-    expect(a.heard).toEqual(['dialed', 'closed', 'dialed']);
+    expect(a.messages).toEqual(['dialed', 'closed', 'dialed']);
     a.send(9);
     runFor(scheduler, 10_000);
     expect(b.firsts).toEqual([9]);
@@ -144,7 +144,7 @@ describe('routes', () => {
     const { scheduler, a, faults } = build();
     faults.begin({ kind: 'reset', atMs: 0, ways: [back] });
     runFor(scheduler, 3_000_000);
-    expect(a.heard).toEqual(['dialed', 'closed', 'dialed']);
+    expect(a.messages).toEqual(['dialed', 'closed', 'dialed']);
   });
 
   it('that are lossy do not affect other routes', () => {

@@ -15,7 +15,7 @@ const calm: Conditions = { latencyUsMin: 100, latencyUsMean: 100, loss: 0, dupli
 class Host {
   readonly process: VirtualProcess;
   readonly network: Network;
-  readonly heard: string[] = [];
+  readonly messages: string[] = [];
   readonly received: number[] = [];
   outbound: LinkId | undefined;
   inbound: LinkId | undefined;
@@ -25,20 +25,20 @@ class Host {
     const handler: NetworkHandler = {
       onPeerDialed: (link, peer) => {
         this.outbound = link;
-        this.heard.push(`dialed ${peer}`);
+        this.messages.push(`dialed ${peer}`);
       },
-      onPeerUnreachable: (peer) => this.heard.push(`unreachable ${peer}`),
+      onPeerUnreachable: (peer) => this.messages.push(`unreachable ${peer}`),
       onPeerAccepted: (link) => {
         this.inbound = link;
-        this.heard.push('accepted');
+        this.messages.push('accepted');
       },
       onClientAccepted: (link) => {
         this.inbound = link;
-        this.heard.push('client');
+        this.messages.push('client');
       },
-      onClientDrained: () => this.heard.push('drained'),
+      onClientDrained: () => this.messages.push('drained'),
       onMessage: (_link, message) => this.received.push(new DataView(message.buffer).getUint32(0)),
-      onClosed: (link) => this.heard.push(link === this.outbound ? 'outbound closed' : 'inbound closed'),
+      onClosed: (link) => this.messages.push(link === this.outbound ? 'outbound closed' : 'inbound closed'),
     };
     this.network = world.attachNode(
       this.process,
@@ -75,7 +75,7 @@ describe('links in mode tcp', () => {
       runFor(scheduler, 50);
     }
     runFor(scheduler, 1_000_000);
-    expect(a.heard).toEqual(['dialed b']);
+    expect(a.messages).toEqual(['dialed b']);
     expect(b.received).toEqual(numbers(500));
   });
 
@@ -87,8 +87,8 @@ describe('links in mode tcp', () => {
     runFor(scheduler, 2_000_000);
     expect(b.received.length).toBeLessThan(300);
     expect(b.received).toEqual(numbers(b.received.length));
-    expect(a.heard).toEqual(['dialed b', 'outbound closed', 'dialed b']);
-    expect(b.heard.filter((event) => event === 'inbound closed')).toHaveLength(1);
+    expect(a.messages).toEqual(['dialed b', 'outbound closed', 'dialed b']);
+    expect(b.messages.filter((event) => event === 'inbound closed')).toHaveLength(1);
     b.received.length = 0;
     a.send(7);
     runFor(scheduler, 100_000);
@@ -103,8 +103,8 @@ describe('links in mode tcp', () => {
     expect(a.send(9)).toBe(false);
     runFor(scheduler, 1_000_000);
     expect(b.received).toEqual(numbers(5));
-    expect(b.heard).toEqual(['accepted', 'inbound closed']);
-    expect(a.heard).toEqual(['dialed b']);
+    expect(b.messages).toEqual(['accepted', 'inbound closed']);
+    expect(a.messages).toEqual(['dialed b']);
   });
 
   it('reject sends beyond the buffer size, and count buffered bytes', () => {
@@ -125,7 +125,7 @@ describe('links in mode datagram', () => {
       runFor(scheduler, 100);
     }
     runFor(scheduler, 1_000_000);
-    expect(a.heard).toEqual(['dialed b']);
+    expect(a.messages).toEqual(['dialed b']);
     expect(b.received[0]).toBe(0);
     const distinct = new Set(b.received).size;
     expect(distinct).toBeGreaterThan(100);
@@ -160,8 +160,8 @@ describe('partitions', () => {
     ]);
     a.send(1);
     runFor(scheduler, 10_000_000);
-    expect(a.heard).toContain('outbound closed');
-    expect(a.heard).toContain('unreachable b');
+    expect(a.messages).toContain('outbound closed');
+    expect(a.messages).toContain('unreachable b');
     expect(b.received).toEqual([]);
     a.outbound = undefined;
     world.world.unblock([
@@ -169,7 +169,7 @@ describe('partitions', () => {
       ['b', 'a'],
     ]);
     runFor(scheduler, 3_000_000);
-    expect(a.heard.at(-1)).toBe('dialed b');
+    expect(a.messages.at(-1)).toBe('dialed b');
     expect(a.send(2)).toBe(true);
     runFor(scheduler, 100_000);
     expect(b.received).toEqual([2]);
@@ -205,15 +205,15 @@ describe('processes that die', () => {
     b.process.kill();
     world.detach(b.process, 'b:1', 'kill');
     runFor(scheduler, 100_000);
-    expect(a.heard.slice(0, 3)).toEqual(['dialed b', 'outbound closed', 'unreachable b']);
+    expect(a.messages.slice(0, 3)).toEqual(['dialed b', 'outbound closed', 'unreachable b']);
 
     const dark = build('tcp');
     dark.b.process.kill();
     dark.world.detach(dark.b.process, 'b:1', 'power');
     runFor(dark.scheduler, 150_000);
-    expect(dark.a.heard).toEqual(['dialed b']);
+    expect(dark.a.messages).toEqual(['dialed b']);
     runFor(dark.scheduler, 10_000_000);
-    expect(dark.a.heard.slice(1, 3)).toEqual(['outbound closed', 'unreachable b']);
+    expect(dark.a.messages.slice(1, 3)).toEqual(['outbound closed', 'unreachable b']);
   });
 
   it('are reconnected after a restart, and get no messages meant for the old process', () => {
@@ -223,9 +223,9 @@ describe('processes that die', () => {
     world.detach(b.process, 'b:1', 'kill');
     const again = new Host(world, 'b', 2);
     runFor(scheduler, 2_000_000);
-    expect(a.heard.at(-1)).toBe('dialed b');
+    expect(a.messages.at(-1)).toBe('dialed b');
     expect(again.received).toEqual([]);
-    expect(again.heard).toEqual(['accepted']);
+    expect(again.messages).toEqual(['accepted']);
     expect(b.received).toEqual([]);
   });
 });
@@ -234,14 +234,14 @@ describe('clients', () => {
   it('open links, exchange messages, and are notified of refusals and closes', () => {
     const { scheduler, world, b } = build('tcp');
     const process = processOn(scheduler, 'c1', 100);
-    const heard: string[] = [];
+    const received: string[] = [];
     const links = new VirtualClientNetwork(world, process, () => ({
       onOpen: (link) => {
-        heard.push(`open ${link}`);
+        received.push(`open ${link}`);
         links.send(link, new Uint8Array([0, 0, 0, 5]));
       },
-      onMessage: (link, message) => heard.push(`message ${link} ${message.length}`),
-      onClosed: (link, reason) => heard.push(`closed ${link} ${reason}`),
+      onMessage: (link, message) => received.push(`message ${link} ${message.length}`),
+      onClosed: (link, reason) => received.push(`closed ${link} ${reason}`),
     }));
     const first = links.open('b:1');
     runFor(scheduler, 10_000);
@@ -251,7 +251,7 @@ describe('clients', () => {
     b.network.send(b.inbound ?? 0, new Uint8Array(3));
     b.network.close(b.inbound ?? 0, 'bye');
     runFor(scheduler, 10_000);
-    expect(heard).toEqual(['open 1', 'closed 2 ECONNREFUSED', 'message 1 3', 'closed 1 connection lost']);
+    expect(received).toEqual(['open 1', 'closed 2 ECONNREFUSED', 'message 1 3', 'closed 1 connection lost']);
     expect(links.send(first, new Uint8Array(1))).toBe(false);
   });
 
@@ -269,9 +269,9 @@ describe('clients', () => {
     const link = b.inbound ?? 0;
     b.network.send(link, new Uint8Array(linkBacklogBytes));
     runFor(scheduler, 100_000);
-    expect(b.heard).not.toContain('drained');
+    expect(b.messages).not.toContain('drained');
     for (let i = 0; i < 3; i++) b.network.send(link, new Uint8Array(linkBacklogBytes));
-    while (!b.heard.includes('drained')) runFor(scheduler, 10);
+    while (!b.messages.includes('drained')) runFor(scheduler, 10);
     expect([b.network.bufferedBytes(link), received]).toEqual([0, 4 * linkBacklogBytes]);
     b.network.send(link, new Uint8Array(1));
     // Peer links have no drain callback, so no event is scheduled for them.
@@ -279,8 +279,8 @@ describe('clients', () => {
     for (let i = 0; i < 3; i++) a.network.send(a.outbound ?? 0, new Uint8Array(linkBacklogBytes));
     runFor(scheduler, 100_000);
     expect(scheduler.eventCount - eventCount).toBe(4);
-    expect(b.heard.filter((event) => event === 'drained')).toHaveLength(1);
-    expect(a.heard).toEqual(['dialed b']);
+    expect(b.messages.filter((event) => event === 'drained')).toHaveLength(1);
+    expect(a.messages).toEqual(['dialed b']);
   });
 });
 

@@ -184,20 +184,20 @@ describe('a plan is rejected', () => {
 
   it('when a fault ends before it begins, or names an unknown node or host', () => {
     const { faults: drawn, ...plan } = planOf(1, { safetyMs: 5_000, nodes: 3, families: [] });
-    const refusal = (fault: object): string =>
+    const rejection = (fault: object): string =>
       rejectionOfText(JSON.stringify({ ...plan, faults: [...drawn, fault] }));
     const cut = { kind: 'cut', atMs: 500, untilMs: 900, ways: [['n1', 'n2']] };
-    expect(refusal(cut)).toBe('none');
-    expect(refusal({ ...cut, untilMs: 100 })).toContain(
+    expect(rejection(cut)).toBe('none');
+    expect(rejection({ ...cut, untilMs: 100 })).toContain(
       "faults[0].untilMs is 100, which is earlier than the fault's start time (atMs 500)",
     );
-    expect(refusal({ ...cut, ways: [['n1', 'n9']] })).toContain('faults[0].ways[0] names "n9"');
-    expect(refusal({ ...cut, ways: [['n1']] })).toContain('faults[0].ways[0] is ["n1"], not [from, to]');
-    expect(refusal({ ...cut, until: 3 })).toContain(
+    expect(rejection({ ...cut, ways: [['n1', 'n9']] })).toContain('faults[0].ways[0] names "n9"');
+    expect(rejection({ ...cut, ways: [['n1']] })).toContain('faults[0].ways[0] is ["n1"], not [from, to]');
+    expect(rejection({ ...cut, until: 3 })).toContain(
       'faults[0].until is not a known field; the fields are kind',
     );
     const restart = { kind: 'restart', atMs: 500, node: 3, downMs: 10 };
-    expect(refusal(restart)).toContain('faults[0].node is 3, but must be an index from -1 to 2');
+    expect(rejection(restart)).toContain('faults[0].node is 3, but must be an index from -1 to 2');
     const wipe = (node: number): object => {
       return { kind: 'damage', atMs: 500, node, downMs: 10, damage: 'wipe', position: 0 };
     };

@@ -1,7 +1,7 @@
 // Tests that generated plans are survivable and as varied as intended.
 
 import { describe, expect, it } from 'vitest';
-import { checkCorruptionLimits, corruptedBy, corruptedMax } from '../../src/sim/plan/corruption-limits.js';
+import { checkCorruptionLimits, corruptedNodes, corruptedMax } from '../../src/sim/plan/corruption-limits.js';
 import { faultKinds } from '../../src/sim/plan/fault-rules.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
 import { familyNames } from '../../src/sim/plan/families.js';
@@ -10,7 +10,7 @@ import type { Plan } from '../../src/sim/plan/plan.js';
 import { scenarioNames } from '../../src/sim/plan/scenarios.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';
 import { stepKinds } from '../../src/sim/history/steps.js';
-import { nodeConfigOf } from '../../src/sim/world/machine/config.js';
+import { buildNodeConfig } from '../../src/sim/world/machine/config.js';
 
 const plans: readonly Plan[] = Array.from({ length: 400 }, (_, i) => planOf(i + 1));
 const share = (isSo: (plan: Plan) => boolean): number => plans.filter(isSo).length / plans.length;
@@ -91,9 +91,9 @@ describe('plans', () => {
   it('corrupt at most a minority, and never a single-node cluster', () => {
     for (const { machines, faults } of plans) {
       checkCorruptionLimits(machines.length, faults);
-      expect(corruptedBy(faults).length).toBeLessThanOrEqual(corruptedMax(machines.length));
+      expect(corruptedNodes(faults).length).toBeLessThanOrEqual(corruptedMax(machines.length));
     }
-    expect(share(({ faults }) => corruptedBy(faults).length > 0)).toBeGreaterThan(0.1);
+    expect(share(({ faults }) => corruptedNodes(faults).length > 0)).toBeGreaterThan(0.1);
     expect([1, 3, 5, 7].map(corruptedMax)).toEqual([0, 1, 2, 3]);
   });
 
@@ -104,13 +104,13 @@ describe('plans', () => {
       expect([...core.nodes, ...others].sort()).toEqual(machines.map((_, i) => i));
       expect(core.nodes.length).toBeGreaterThan(machines.length / 2);
       // A repair waits for all other members, so none may be missing.
-      if (corruptedBy(faults).length > 0) expect(others).toEqual(corruptedBy(faults));
+      if (corruptedNodes(faults).length > 0) expect(others).toEqual(corruptedNodes(faults));
     }
     expect(share(({ core }) => core !== undefined)).toBeGreaterThan(0.2);
   });
 
   it('use only settings that a node accepts', () => {
-    for (const { knobs } of plans) expect(() => nodeConfigOf(knobs)).not.toThrow();
+    for (const { knobs } of plans) expect(() => buildNodeConfig(knobs)).not.toThrow();
     expect(share(({ knobs }) => knobs.snapshotLogEntriesMax === 10)).toBeGreaterThan(0.2);
     expect(share(({ knobs }) => knobs.electionTimeoutMsMin === 60)).toBeGreaterThan(0.01);
   });

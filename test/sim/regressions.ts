@@ -6,7 +6,7 @@ import { readPlan } from '../../src/sim/plan/file.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { leaderPlaceholder, type Fault } from '../../src/sim/plan/faults.js';
 import type { Plan, PlannedOperation } from '../../src/sim/plan/plan.js';
-import { briskTiming } from '../../src/sim/plan/timings.js';
+import { fastTiming } from '../../src/sim/plan/timings.js';
 
 export interface Regression {
   /** What was wrong, and where. */
@@ -19,7 +19,7 @@ export function planWith(seed: number, faults: readonly Fault[], safetyMs = 8_00
   const plan = planOf(seed, { nodes: 3, safetyMs, healMs: 12_000 });
   // Everything heals at the end, whatever else the seed says.
   const core = { nodes: [0, 1, 2], others: [] };
-  const knobs = { ...briskTiming, ...plan.knobs };
+  const knobs = { ...fastTiming, ...plan.knobs };
   return {
     ...plan,
     core,
@@ -64,7 +64,7 @@ export const regressions: readonly Regression[] = [
     found:
       'sim: a log was damaged while the removal of another member was on its way to the leader, which ' +
       'left two votes and one of them without its data (seed 1704803)',
-    plan: damageBehindRemoval(),
+    plan: corruptionBeforeGc(),
   },
   {
     found:
@@ -112,7 +112,7 @@ function simultaneousCandidates(): Plan {
   };
 }
 
-function damageBehindRemoval(): Plan {
+function corruptionBeforeGc(): Plan {
   const plan = planWith(1, [
     { kind: 'changeMember', atMs: 4_000, node: 2, change: 'remove' },
     { kind: 'damage', atMs: 4_001, node: 1, downMs: 2_000, damage: 'misdirected', position: 0.1 },

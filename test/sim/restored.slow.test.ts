@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { ranked } from '../../src/backup/ranking.js';
+import { rankBackups } from '../../src/backup/ranking.js';
 import { type KvorumClient, KvorumError, type Lock, type Watch } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { saveDirectoryOf } from './offline-backup.js';
@@ -137,7 +137,7 @@ async function rescue(c: TestCluster, random: Prng): Promise<Restored> {
   const saved = [];
   for (const node of survivors) saved.push(await saveDirectoryOf(c, node));
   c.heal();
-  await c.restore(ranked(saved)[0]?.[0]?.pieces ?? []);
+  await c.restore(rankBackups(saved)[0]?.[0]?.pieces ?? []);
   return restored;
 }
 
@@ -210,7 +210,7 @@ describe('a cluster that was lost and restored', () => {
     for (const node of c.nodes) c.kill(node);
     const saved = [];
     for (const node of c.nodes) saved.push(await saveDirectoryOf(c, node));
-    const best = ranked(saved)[0]?.[0]?.header;
+    const best = rankBackups(saved)[0]?.[0]?.header;
     expect(best?.revision).toBe(revision);
     expect(best?.commitIndex).toBeLessThan(best?.index ?? 0);
   });
@@ -286,7 +286,7 @@ describe('a cluster that was lost and restored', () => {
     const kv = c.client();
     await kv.put('a', '1');
     const raises = [0];
-    for (let lives = 1; lives <= 3; lives++) {
+    for (let sessions = 1; sessions <= 3; sessions++) {
       const { pieces } = await save(c, kv);
       await kv.put('b', '1');
       await expect(c.restore(pieces.slice(0, -1))).rejects.toMatchObject({ code: 'CORRUPT' });
@@ -296,7 +296,7 @@ describe('a cluster that was lost and restored', () => {
       expect(await waiting).toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
       expect(await kv.get('c')).toBeUndefined();
       raises.push(raiseOf(c));
-      expect(raises[lives]).toBeGreaterThanOrEqual((raises[lives - 1] ?? NaN) + raisedByMin);
+      expect(raises[sessions]).toBeGreaterThanOrEqual((raises[sessions - 1] ?? NaN) + raisedByMin);
       expect([(await kv.get('a'))?.modRevision, await kv.get('b')]).toEqual([raiseOf(c) + 1, undefined]);
     }
     // @ts-expect-error: one piece is no array of pieces.

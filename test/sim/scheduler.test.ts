@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import fc from 'fast-check';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
-import { roll, roll32, streamOf } from '../../src/sim/world/hash-rng.js';
+import { hashFraction, hashUint32, streamIdFor } from '../../src/sim/world/hash-rng.js';
 import { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
@@ -130,13 +130,13 @@ describe('CPU time', () => {
 
 describe('hash-based random numbers', () => {
   it('are equal for equal inputs, and uniform over each input', () => {
-    expect(roll32(1, 2, 3)).toBe(roll32(1, 2, 3));
+    expect(hashUint32(1, 2, 3)).toBe(hashUint32(1, 2, 3));
     const samples = 20_000;
     for (const lot of [
-      (i: number) => roll(i, 7, 7),
-      (i: number) => roll(7, i, 7),
-      (i: number) => roll(7, 7, i),
-      (i: number) => roll(7, streamOf(`link ${i}`), 0),
+      (i: number) => hashFraction(i, 7, 7),
+      (i: number) => hashFraction(7, i, 7),
+      (i: number) => hashFraction(7, 7, i),
+      (i: number) => hashFraction(7, streamIdFor(`link ${i}`), 0),
     ]) {
       const buckets = new Array<number>(10).fill(0);
       for (let i = 0; i < samples; i++) {

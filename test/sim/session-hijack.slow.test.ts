@@ -46,7 +46,7 @@ describe('a cluster under constant session hijacking', () => {
   const thefts = Array.from({ length: 100 }, (_, i): Fault => {
     return { kind: 'theft', atMs: 1_500 + 60 * i, client: i % 2 };
   });
-  const robbed = (users: readonly Pick<Plan['clients'][number], 'user'>[]): Plan => {
+  const hijackPlan = (users: readonly Pick<Plan['clients'][number], 'user'>[]): Plan => {
     const clients = users.map((user, i) => ({
       name: `c${i + 1}`,
       concurrency: 4,
@@ -57,13 +57,13 @@ describe('a cluster under constant session hijacking', () => {
   };
 
   it('is unaffected, and denies the hijacker', () => {
-    const { violations, coverage } = runSimulation(robbed([{ user: 'ada' }, { user: 'bob' }]));
+    const { violations, coverage } = runSimulation(hijackPlan([{ user: 'ada' }, { user: 'bob' }]));
     expect(violations).toEqual([]);
     expect(coverage['session denied to another']).toBeGreaterThan(50);
   });
 
   it('has nothing to deny when clients are anonymous', () => {
-    const { violations, coverage } = runSimulation(robbed([{}, {}]));
+    const { violations, coverage } = runSimulation(hijackPlan([{}, {}]));
     expect(violations).toEqual([]);
     expect(coverage['session denied to another']).toBeUndefined();
   });
@@ -74,13 +74,13 @@ describe('a leader whose cluster may not support principals', () => {
   const ada = { principal: { name: 'kvorum://sim/user/ada' } };
 
   /** A new leader's responses before and after it has applied all earlier commits. */
-  const answersOf = (formatLevelMax: number, caller: object, session: object = {}): unknown[] => {
+  const responsesFor = (formatLevelMax: number, caller: object, session: object = {}): unknown[] => {
     const plan = planWith(5, []);
     const machines = plan.machines.map((machine) => ({ ...machine, formatLevelMax }));
     const world = new World({ ...plan, machines }, 'words');
     const leader = () => world.machines.find(({ node }) => node?.raft?.role === 'leader')?.node;
     const isNewest = () => leader()?.raft?.currentTerm === leader()?.stateMachine?.appliedTerm;
-    const ask = (): unknown => {
+    const request = (): unknown => {
       const { services } = leader() as unknown as {
         services: {
           api: { checkWrite(command: object, caller: object): { readonly code: string } | undefined };
@@ -90,21 +90,21 @@ describe('a leader whose cluster may not support principals', () => {
     };
     while (leader() === undefined) world.step(Infinity);
     expect(isNewest()).toBe(false);
-    const before = ask();
+    const before = request();
     while (!isNewest()) world.step(Infinity);
-    return [before, ask()];
+    return [before, request()];
   };
 
   it('accepts authenticated writes only once it knows the level, and others immediately', () => {
     // In a mixed-version run, principals belong to the newer version.
-    expect(answersOf(newerLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
-    expect(answersOf(newerLevel - 1, { principal: anonymous })).toEqual([undefined, undefined]);
-    expect(answersOf(newerLevel, ada)).toEqual([undefined, undefined]);
+    expect(responsesFor(newerLevel - 1, ada)).toEqual(['UNAVAILABLE', undefined]);
+    expect(responsesFor(newerLevel - 1, { principal: anonymous })).toEqual([undefined, undefined]);
+    expect(responsesFor(newerLevel, ada)).toEqual([undefined, undefined]);
   });
 
   it('makes the client retry a write by slot until it has applied the upgrade', () => {
     const caller = { principal: anonymous };
-    expect(answersOf(newerLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
-    expect(answersOf(newerLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);
+    expect(responsesFor(newerLevel - 1, caller, { slot: 0 })).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
+    expect(responsesFor(newerLevel, caller, { slot: 0 })).toEqual([undefined, undefined]);
   });
 });

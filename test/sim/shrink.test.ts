@@ -7,8 +7,8 @@ import { checkReferences } from '../../src/sim/plan/file-references.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import type { Plan } from '../../src/sim/plan/plan.js';
-import { type ShrinkProgress, shrinkPlan, sizeOf } from '../../src/sim/run/shrink.js';
-import { endingAt, withoutClient, withoutMachine } from '../../src/sim/plan/shrink-steps.js';
+import { type ShrinkProgress, shrinkPlan, planSize } from '../../src/sim/run/shrink.js';
+import { truncatePlan, withoutClient, withoutMachine } from '../../src/sim/plan/shrink-steps.js';
 
 const plan = planOf(2, { safetyMs: 20_000, nodes: 5, families: ['kill', 'partition', 'pause', 'storm'] });
 
@@ -17,7 +17,7 @@ function violation(id: InvariantId, timeMs = plan.safetyMs): Violation {
 }
 
 /** Fails as long as the plan has a kill, two writes of the first client and three machines. */
-function needy({ faults, operations, machines }: Plan): Violation | undefined {
+function failsWithRequiredParts({ faults, operations, machines }: Plan): Violation | undefined {
   const kills = faults.filter(({ kind }) => kind === 'crash').length;
   const writes = operations.filter(({ client, kind }) => client === 0 && kind === 'put').length;
   return kills >= 1 && writes >= 2 && machines.length >= 3 ? violation('logMatching') : undefined;
@@ -25,10 +25,10 @@ function needy({ faults, operations, machines }: Plan): Violation | undefined {
 
 describe('shrinking', () => {
   it('leaves what the failure needs, and nothing else', () => {
-    const { plan: small, violation: found } = shrinkPlan(plan, { check: needy });
+    const { plan: small, violation: found } = shrinkPlan(plan, { check: failsWithRequiredParts });
     expect(found.id).toBe('logMatching');
-    expect(needy(small)).toBeDefined();
-    expect(sizeOf(small)).toBe(3);
+    expect(failsWithRequiredParts(small)).toBeDefined();
+    expect(planSize(small)).toBe(3);
     expect(small.machines).toHaveLength(3);
     expect(small.clients).toHaveLength(1);
     expect(small.safetyMs).toBeLessThan(plan.safetyMs);
@@ -40,7 +40,7 @@ describe('shrinking', () => {
     shrinkPlan(plan, {
       check: (candidate) => {
         checkReferences(candidate);
-        return needy(candidate);
+        return failsWithRequiredParts(candidate);
       },
     });
   });
@@ -60,12 +60,12 @@ describe('shrinking', () => {
 
   it('does not accept a violation of a different invariant', () => {
     const check = (candidate: Plan): Violation | undefined => {
-      if (needy(candidate) !== undefined) return violation('logMatching');
+      if (failsWithRequiredParts(candidate) !== undefined) return violation('logMatching');
       return candidate.faults.length > 0 ? violation('electionSafety') : undefined;
     };
     const { plan: small, violation: found } = shrinkPlan(plan, { check });
     expect(found.id).toBe('logMatching');
-    expect(needy(small)).toBeDefined();
+    expect(failsWithRequiredParts(small)).toBeDefined();
   });
 
   it('cuts the run right after a violation that was seen on the way', () => {
@@ -73,7 +73,7 @@ describe('shrinking', () => {
       safetyMs > 7_000 ? violation('logMatching', 7_000) : undefined;
     const { plan: small, runs } = shrinkPlan(plan, { check });
     expect(small.safetyMs).toBe(7_001);
-    expect(sizeOf(small)).toBe(0);
+    expect(planSize(small)).toBe(0);
     expect(runs).toBeLessThan(200);
   });
 
@@ -81,7 +81,7 @@ describe('shrinking', () => {
     // Fails for two seeds in three, whatever the plan contains.
     const check = ({ seed }: Plan): Violation | undefined =>
       seed === plan.seed || seed % 3 !== 0 ? violation('logMatching') : undefined;
-    expect(sizeOf(shrinkPlan(plan, { check }).plan)).toBe(0);
+    expect(planSize(shrinkPlan(plan, { check }).plan)).toBe(0);
   });
 
   it('stops on request, with the best plan so far', () => {
@@ -90,16 +90,16 @@ describe('shrinking', () => {
     const result = shrinkPlan(plan, {
       check: (candidate) => {
         runs++;
-        return needy(candidate);
+        return failsWithRequiredParts(candidate);
       },
       runsMax: 20,
       onProgress: (progress) => seen.push(progress),
     });
     expect(result.runs).toBe(20);
     expect(runs).toBe(20);
-    expect(needy(result.plan)).toBeDefined();
+    expect(failsWithRequiredParts(result.plan)).toBeDefined();
     expect(seen.at(-1)?.runs).toBe(20);
-    expect(shrinkPlan(plan, { check: needy, isOver: () => true }).plan).toEqual(plan);
+    expect(shrinkPlan(plan, { check: failsWithRequiredParts, isOver: () => true }).plan).toEqual(plan);
   });
 
   it('rejects a plan that passes', () => {
@@ -118,11 +118,11 @@ describe('shrinking a steadiness violation', () => {
     const { plan: small } = shrinkPlan(steadyPlan, { check });
     expect(small.faults).toMatchObject([{ kind: 'stuckDisk' }]);
     expect(small.safetyMs).toBeLessThan(steadyPlan.safetyMs);
-    expect(small).toEqual({ ...endingAt(steadyPlan, small.safetyMs), faults: small.faults });
+    expect(small).toEqual({ ...truncatePlan(steadyPlan, small.safetyMs), faults: small.faults });
   });
 
   it('shrinks such a plan fully if it violates another invariant', () => {
-    expect(sizeOf(shrinkPlan(steadyPlan, { check: needy }).plan)).toBe(3);
+    expect(planSize(shrinkPlan(steadyPlan, { check: failsWithRequiredParts }).plan)).toBe(3);
   });
 });
 
@@ -135,16 +135,16 @@ describe('the steps', () => {
         const smaller = withoutMachine(drawn, node);
         if (smaller !== undefined) checkReferences(smaller);
       }
-      checkReferences(endingAt(drawn, drawn.safetyMs / 3));
+      checkReferences(truncatePlan(drawn, drawn.safetyMs / 3));
     }
   });
 
   it('never leave a cluster without machines, or a core that is a minority', () => {
     expect(withoutMachine({ ...plan, machines: plan.machines.slice(0, 1) }, 0)).toBeUndefined();
     const others = [3, 4].map((node) => ({ node, state: 'dead' as const }));
-    const cored = { ...plan, core: { nodes: [0, 1, 2], others } };
-    expect(withoutMachine(cored, 0)).toBeUndefined();
-    expect(withoutMachine(cored, 3)?.core).toEqual({
+    const withCore = { ...plan, core: { nodes: [0, 1, 2], others } };
+    expect(withoutMachine(withCore, 0)).toBeUndefined();
+    expect(withoutMachine(withCore, 3)?.core).toEqual({
       nodes: [0, 1, 2],
       others: [{ node: 3, state: 'dead' }],
     });

@@ -1,7 +1,7 @@
 // Tests session slots in a whole cluster: clients learn and use them across leader changes.
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { isBySlot } from '../../src/kv/commands.js';
+import { usesSlot } from '../../src/kv/commands.js';
 import { StateMachine } from '../../src/kv/state-machine.js';
 import { testCluster } from '../../src/sim/index.js';
 
@@ -37,7 +37,7 @@ test('clients write by slot, once each, while leaders crash and all nodes start 
     commands.flatMap((command) => {
       if (command.kind !== 'client' || command.operation.kind !== 'put') return [];
       const { session, operation } = command;
-      const way = isBySlot(session) ? `in slot ${session.slot}` : `${session.sequence} by id`;
+      const way = usesSlot(session) ? `in slot ${session.slot}` : `${session.sequence} by id`;
       return `${operation.key} ${way}`;
     }),
   );

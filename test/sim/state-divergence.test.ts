@@ -9,7 +9,7 @@ import { World } from '../../src/sim/run/world.js';
 import type { Machine } from '../../src/sim/world/machine/machine.js';
 import { planWith } from './regressions.js';
 
-class Stage {
+class Fixture {
   readonly world = new World(planWith(5, []), 'words');
   private readonly seen: { readonly who: string; readonly event: NodeEvent }[] = [];
 
@@ -29,8 +29,8 @@ class Stage {
 
   /** Whether all machines have this value, and it is equal. */
   isSame(figureOf: (machine: Machine) => unknown): boolean {
-    const figures = new Set(this.world.machines.map(figureOf));
-    return figures.size === 1 && !figures.has(undefined);
+    const stats = new Set(this.world.machines.map(figureOf));
+    return stats.size === 1 && !stats.has(undefined);
   }
 
   /** Runs events until `what` holds. Returns false if it does not within `forMs`. */
@@ -46,7 +46,7 @@ class Stage {
   }
 
   /** Alters the node's state, so that its hash differs for every later entry. */
-  spoil({ node }: Machine): void {
+  corrupt({ node }: Machine): void {
     const stateMachine = node?.stateMachine as unknown as { stateLow: number };
     stateMachine.stateLow ^= 1;
     const proposals = [{ kind: 'noop' as const, payload: new Uint8Array() }];
@@ -60,42 +60,42 @@ describe('a member with a diverged state', () => {
     ['a follower', false],
     ['the leader', true],
   ])('%s stops, is rebuilt, and all agree again', (_, isLeader) => {
-    const stage = new Stage();
-    const { machines } = stage.world;
+    const fixture = new Fixture();
+    const { machines } = fixture.world;
     const atRest = (): boolean =>
-      stage.leader !== undefined && stage.isSame(({ node }) => node?.stateMachine?.stateHash);
-    expect(stage.until(atRest)).toBe(true);
-    stage.until(() => false, 3_000);
-    expect(stage.reported('stateHashesDiffer')).toEqual([]);
-    const wrong = machines.find((machine) => (machine === stage.leader) === isLeader);
+      fixture.leader !== undefined && fixture.isSame(({ node }) => node?.stateMachine?.stateHash);
+    expect(fixture.until(atRest)).toBe(true);
+    fixture.until(() => false, 3_000);
+    expect(fixture.reported('stateHashesDiffer')).toEqual([]);
+    const wrong = machines.find((machine) => (machine === fixture.leader) === isLeader);
     if (wrong === undefined) throw new Error('there is no node to corrupt');
-    stage.spoil(wrong);
-    expect(stage.until(() => stage.reported('damageNoted').length > 0)).toBe(true);
+    fixture.corrupt(wrong);
+    expect(fixture.until(() => fixture.reported('damageNoted').length > 0)).toBe(true);
     // The divergence is recorded for the next start before anything else happens, and the node stops serving.
-    expect(stage.reported('nodeFailed')).toEqual([]);
+    expect(fixture.reported('nodeFailed')).toEqual([]);
     expect(wrong.node?.raft?.role).toBe(isLeader ? 'leader' : 'follower');
     let reason: string | undefined;
     wrong.node?.readiness((description) => (reason = description));
     expect(reason).toMatch(/^the node is stopping/);
-    expect(stage.until(() => stage.reported('nodeFailed').length > 0)).toBe(true);
-    expect(stage.reported('nodeFailed')).toMatchObject([{ who: wrong.name, event: { code: 'DIVERGED' } }]);
-    const alarmed = (): number => new Set(stage.reported('stateHashesDiffer').map(({ who }) => who)).size;
-    expect(stage.until(() => alarmed() === 3)).toBe(true);
-    if (isLeader) expect(stage.leader, 'it has handed over').not.toBe(wrong);
-    expect(stage.until(() => stage.reported('votesAgain').length > 0)).toBe(true);
-    expect(stage.reported('votesAgain')).toMatchObject([{ who: wrong.name }]);
+    expect(fixture.until(() => fixture.reported('nodeFailed').length > 0)).toBe(true);
+    expect(fixture.reported('nodeFailed')).toMatchObject([{ who: wrong.name, event: { code: 'DIVERGED' } }]);
+    const alarmed = (): number => new Set(fixture.reported('stateHashesDiffer').map(({ who }) => who)).size;
+    expect(fixture.until(() => alarmed() === 3)).toBe(true);
+    if (isLeader) expect(fixture.leader, 'it has handed over').not.toBe(wrong);
+    expect(fixture.until(() => fixture.reported('votesAgain').length > 0)).toBe(true);
+    expect(fixture.reported('votesAgain')).toMatchObject([{ who: wrong.name }]);
     const isOver = (): boolean => machines.every(({ node }) => node?.status().difference === undefined);
-    expect(stage.until(() => atRest() && isOver())).toBe(true);
-    expect(stage.reported('nodeFailed')).toHaveLength(1);
+    expect(fixture.until(() => atRest() && isOver())).toBe(true);
+    expect(fixture.reported('nodeFailed')).toHaveLength(1);
   });
 
   it('accepts no more writes if it leads and no peer takes over', () => {
-    const stage = new Stage();
-    expect(stage.until(() => (stage.leader?.node?.stateMachine?.appliedIndex ?? 0) > 1)).toBe(true);
-    const { leader: wrong } = stage;
+    const fixture = new Fixture();
+    expect(fixture.until(() => (fixture.leader?.node?.stateMachine?.appliedIndex ?? 0) > 1)).toBe(true);
+    const { leader: wrong } = fixture;
     if (wrong === undefined) throw new Error('there is no leader');
-    stage.spoil(wrong);
-    expect(stage.until(() => stage.reported('damageNoted').length > 0)).toBe(true);
+    fixture.corrupt(wrong);
+    expect(fixture.until(() => fixture.reported('damageNoted').length > 0)).toBe(true);
     const { replica, services } = wrong.node as unknown as {
       services: { api: { checkWrite(command: object): unknown } };
       replica: { raft: { state: { role: { transfer: unknown } } } };
@@ -110,13 +110,13 @@ describe('a member with a diverged state', () => {
 
 describe('a member that gets one report of a conflicting history', () => {
   it('keeps running, because it may be a bit flip', () => {
-    const stage = new Stage();
+    const fixture = new Fixture();
     const hasBegun = (): boolean =>
-      stage.leader !== undefined && stage.isSame(({ node }) => node?.stateMachine?.stateHash);
-    expect(stage.until(hasBegun)).toBe(true);
-    stage.until(() => false, 1_000);
-    const { leader } = stage;
-    const follower = stage.world.machines.find((machine) => machine !== leader);
+      fixture.leader !== undefined && fixture.isSame(({ node }) => node?.stateMachine?.stateHash);
+    expect(fixture.until(hasBegun)).toBe(true);
+    fixture.until(() => false, 1_000);
+    const { leader } = fixture;
+    const follower = fixture.world.machines.find((machine) => machine !== leader);
     const { replica } = follower?.node as unknown as { replica: { receive(message: Message): void } };
     const { currentTerm: term, commitIndex } = leader?.node?.raft ?? { currentTerm: 0, commitIndex: 0 };
     replica.receive({
@@ -129,8 +129,8 @@ describe('a member that gets one report of a conflicting history', () => {
       entries: [],
       leaderCommit: commitIndex,
     });
-    stage.until(() => false, 3_000);
-    expect(stage.reported('nodeFailed')).toEqual([]);
-    expect(stage.isSame(({ node }) => node?.stateMachine?.stateHash)).toBe(true);
+    fixture.until(() => false, 3_000);
+    expect(fixture.reported('nodeFailed')).toEqual([]);
+    expect(fixture.isSame(({ node }) => node?.stateMachine?.stateHash)).toBe(true);
   });
 });

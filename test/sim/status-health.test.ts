@@ -1,7 +1,7 @@
 // What `status` and the metrics report about voters, learners, tolerated failures and space.
 
 import { expect, test } from 'vitest';
-import { findingOf, statusLines } from '../../src/cli/commands/status.js';
+import { findClusterProblem, statusLines } from '../../src/cli/commands/status.js';
 import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { errorOf, watchUnhandled } from './test-cluster-fixture.js';
@@ -26,7 +26,7 @@ test('the failures tolerated fall with each voter that is killed or frozen', asy
   await c.advance(1_100);
   const status = await kv.status();
   expect(status).toMatchObject({ unavailable: [killed, frozen], failuresTolerated: 0, hasQuorum: true });
-  expect(findingOf(status)).toBeUndefined();
+  expect(findClusterProblem(status)).toBeUndefined();
   expect(statusLines(status, 200).join('\n')).toMatch(
     new RegExp(`^voters: .*${killed} \\(unavailable\\)`, 'm'),
   );
@@ -60,7 +60,7 @@ test('a running learner is not counted as a spare voter', async () => {
   expect(await kv.status()).toMatchObject({ learners: ['n4'], failuresTolerated: 0 });
 });
 
-test('the quorum is judged by the nodes, whichever of them the client reaches', async () => {
+test('the nodes evaluate the quorum, whichever of them the client reaches', async () => {
   await using c = await testCluster();
   const kv = c.client({ name: 'outside' });
   await kv.put('a', '1');
@@ -69,10 +69,10 @@ test('the quorum is judged by the nodes, whichever of them the client reaches', 
   for (const node of others) c.cut('outside', node);
   const status = await kv.status();
   expect(status).toMatchObject({ leader: undefined, hasQuorum: true, failuresTolerated: 1 });
-  expect(findingOf(status)).toBeUndefined();
+  expect(findClusterProblem(status)).toBeUndefined();
   for (const node of others) c.kill(node);
   await c.advance(50);
-  expect(findingOf(await kv.status())?.message).toContain('1 of 3 voters available, 2 needed');
+  expect(findClusterProblem(await kv.status())?.message).toContain('1 of 3 voters available, 2 needed');
 });
 
 test('free disk and refused writes are reported until there is space again', async () => {
@@ -86,7 +86,7 @@ test('free disk and refused writes are reported until there is space again', asy
   const status = await kv.status();
   const diskFreeBytes = disk.freeBytes();
   expect(status.nodes).toMatchObject([{ diskFreeBytes, refusedWrites: 1 }]);
-  expect(findingOf(status)).toMatchObject({
+  expect(findClusterProblem(status)).toMatchObject({
     kind: 'unavailable',
     message: 'the leader refuses writes: the disk is nearly full',
   });
@@ -99,6 +99,6 @@ test('free disk and refused writes are reported until there is space again', asy
   expect(metricOf(c, 'n1', 'writes_refused_total')).toContainEqual({ label: 'NO_SPACE', value: 1 });
   disk.capacityBytes = 2 ** 40;
   await c.advance(1_000);
-  expect(findingOf(await kv.status())).toBeUndefined();
+  expect(findClusterProblem(await kv.status())).toBeUndefined();
   expect(metricOf(c, 'n1', 'refuses_writes')).toBe(0);
 });

@@ -74,13 +74,13 @@ describe('closing the cluster', () => {
     c.partition(['c1'], [...c.nodes]);
     const range = kv.range({ prefix: 'k' });
     const fresh = range[Symbol.asyncIterator]();
-    const heard = [errorOf(kv.range().all()), errorOf(kv.range()[Symbol.asyncIterator]().next())];
+    const received = [errorOf(kv.range().all()), errorOf(kv.range()[Symbol.asyncIterator]().next())];
     void range.all();
     void fresh.next();
     void half.next();
     await c.advance(10);
     await c.close();
-    for (const error of heard) expect(await error).toMatchObject({ code: 'CLOSED' });
+    for (const error of received) expect(await error).toMatchObject({ code: 'CLOSED' });
   });
 
   test("a range otherwise behaves like the production client's", async () => {

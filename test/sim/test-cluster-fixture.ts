@@ -36,7 +36,7 @@ export function watchUnhandled(): unknown[] {
 
 /** Waits for a few ticks of the real event loop. */
 export async function realTime(): Promise<void> {
-  for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve));
+  for (let rounds = 0; rounds < 5; rounds++) await new Promise((resolve) => setImmediate(resolve));
 }
 
 export async function errorOf(promise: Promise<unknown>): Promise<KvorumError> {

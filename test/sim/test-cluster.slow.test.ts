@@ -89,13 +89,13 @@ describe('virtual time', () => {
     const kv = c.client();
     await kv.put('a', '0');
     const background = c.advance(10_000);
-    const moments: number[] = [];
+    const timesMs: number[] = [];
     for (let i = 0; i < 20; i++) {
       await kv.put('a', `${i}`);
-      moments.push(c.now);
+      timesMs.push(c.now);
     }
     // Each call takes one or two round trips, with no extra delay.
-    const gaps = moments.slice(1).map((moment, i) => moment - (moments[i] ?? 0));
+    const gaps = timesMs.slice(1).map((timeMs, i) => timeMs - (timesMs[i] ?? 0));
     expect(Math.max(...gaps)).toBeLessThan(10);
     await background;
   });
@@ -189,9 +189,9 @@ describe('waitFor', () => {
     expect(await errorOf(c.waitFor(() => Promise.resolve(false), { timeoutMs: 50 }))).toMatchObject({
       code: 'TIMEOUT',
     });
-    let asked = 0;
+    let requested = 0;
     const throwing = c.waitFor(() => {
-      if (++asked > 3) throw new RangeError('too often');
+      if (++requested > 3) throw new RangeError('too often');
       return false;
     });
     await expect(throwing).rejects.toThrow(RangeError);

@@ -190,11 +190,11 @@ describe('histories of a correct store', () => {
     return Array.from({ length: count }, (_, i) => {
       const keys = ['x', 'y', 'z'].filter(() => random.chance(0.6));
       const isKnown = random.chance(0.9);
-      const takesPlace = isKnown || random.chance(0.5);
+      const takesEffect = isKnown || random.chance(0.5);
       const steps = keys.flatMap((key): HistoryStep[] => {
         const elements = lists.get(key) ?? [];
         if (random.chance(0.5)) return [isKnown ? list(key, ...elements) : { op: 'list', k: key }];
-        if (takesPlace) lists.set(key, [...elements, `${i}`]);
+        if (takesEffect) lists.set(key, [...elements, `${i}`]);
         return [append(key, `${i}`)];
       });
       const times = [

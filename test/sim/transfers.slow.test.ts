@@ -48,8 +48,8 @@ async function work(
 ): Promise<void> {
   const random = new Prng(10 * c.seed + id);
   const kv = c.client({ name: `c${id}`, timeoutMs: random.pick([100, 1_000, 5_000]) });
-  for (let turn = 0; c.now < untilMs; turn++) {
-    const receipt = `receipts/${id}/${turn}`;
+  for (let round = 0; c.now < untilMs; round++) {
+    const receipt = `receipts/${id}/${round}`;
     try {
       if (random.chance(0.25)) await audit(kv);
       else reported.set(receipt, await transfer(kv, random, receipt));

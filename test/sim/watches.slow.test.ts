@@ -10,10 +10,10 @@ import { planWith } from './regressions.js';
 
 const safetyMs = 20_000;
 /** Enough for a watch that receives one payload per round trip. */
-const amplyMs = 160_000;
+const generousMs = 160_000;
 
 /** Round trips take half a second, and the watch has a backlog of nearly 200 writes at healing. */
-function farAway(windowBytes: number, healMs = amplyMs): Plan {
+function farAway(windowBytes: number, healMs = generousMs): Plan {
   const plan = planWith(1, [], safetyMs);
   const timing = { heartbeatIntervalMs: 100, electionTimeoutMsMin: 1_200, electionTimeoutMsMax: 1_500 };
   const operations = Array.from({ length: 200 }, (_, i): PlannedOperation => {

@@ -13,8 +13,8 @@ import {
 } from '../../src/storage/data-dir/current.js';
 import {
   clearCorruptionMarker,
-  corruptionOf,
-  corruptionMarkerOf,
+  corruptionFromError,
+  markerForError,
   readCorruptionMarker,
   writeCorruptionMarker,
 } from '../../src/storage/data-dir/corruption-marker.js';
@@ -137,14 +137,14 @@ describe('a log that is not in use', () => {
 });
 
 describe('the corruption marker', () => {
-  const damage = { what: 'log', name: 'wal', message: 'the log is damaged in wal/1' } as const;
+  const corruption = { what: 'log', name: 'wal', message: 'the log is damaged in wal/1' } as const;
 
   it('applies at the next start as long as its store or log is in use', () => {
     const disk = new FaultDisk(none);
     expect(readCorruptionMarker(disk, first)).toBeUndefined();
-    writeCorruptionMarker(disk, damage);
+    writeCorruptionMarker(disk, corruption);
     const left = disk.afterPowerCut(new Prng(1), none);
-    expect(readCorruptionMarker(left, first)).toEqual(damage);
+    expect(readCorruptionMarker(left, first)).toEqual(corruption);
     expect(readCorruptionMarker(left, second)).toBeUndefined();
     clearCorruptionMarker(left);
     clearCorruptionMarker(left);
@@ -155,8 +155,8 @@ describe('the corruption marker', () => {
     const disk = new FaultDisk(none);
     const details = { diverged: 'history' };
     const error = new KvorumError('DIVERGED', 'node n1 holds entry 7 as committed', { details });
-    expect(corruptionOf(error, second)).toBeUndefined();
-    const noted = corruptionMarkerOf(error, second);
+    expect(corruptionFromError(error, second)).toBeUndefined();
+    const noted = markerForError(error, second);
     expect(noted).toEqual({ what: 'history', name: 'wal-2', message: error.message });
     if (noted !== undefined) writeCorruptionMarker(disk, noted);
     const left = disk.afterPowerCut(new Prng(1), none);
@@ -168,19 +168,19 @@ describe('the corruption marker', () => {
 
   it('is produced only for errors about the store or log in use', () => {
     const log = corruptLog('wal/0000000003.wal', 5_000, 'bad frame');
-    expect(corruptionOf(log, first)).toEqual({ what: 'log', name: 'wal', message: log.message });
-    expect(corruptionOf(log, second)).toBeUndefined();
-    expect(corruptionOf(corruptLog('wal', 0, 'no segment'), first)?.what).toBe('log');
+    expect(corruptionFromError(log, first)).toEqual({ what: 'log', name: 'wal', message: log.message });
+    expect(corruptionFromError(log, second)).toBeUndefined();
+    expect(corruptionFromError(corruptLog('wal', 0, 'no segment'), first)?.what).toBe('log');
     const store = new KvorumError('CORRUPT', 'bad block', { details: { store: 'db' } });
-    expect(corruptionOf(store, first)).toEqual({ what: 'store', name: 'db', message: 'bad block' });
-    expect(corruptionOf(store, second)).toBeUndefined();
+    expect(corruptionFromError(store, first)).toEqual({ what: 'store', name: 'db', message: 'bad block' });
+    expect(corruptionFromError(store, second)).toBeUndefined();
     const record = new KvorumError('CORRUPT', 'bad record', { details: { record: 'L/a' } });
-    expect(corruptionOf(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
+    expect(corruptionFromError(record, second)).toEqual({ what: 'store', name: 'db-2', message: 'bad record' });
     // A newer format is not corruption, and removing the data would destroy it.
-    expect(corruptionOf(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
-    expect(corruptionOf(new KvorumError('CORRUPT', 'an unreadable entry'), first)).toBeUndefined();
+    expect(corruptionFromError(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
+    expect(corruptionFromError(new KvorumError('CORRUPT', 'an unreadable entry'), first)).toBeUndefined();
     expect(
-      corruptionOf(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first),
+      corruptionFromError(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first),
     ).toBeUndefined();
   });
 });

@@ -36,7 +36,7 @@ class System implements DescriptorCalls {
       spares,
       calls: this,
       report: (event) => this.events.push(event),
-      shed: () => this.shed++,
+      freeDescriptors: () => this.shed++,
     });
   }
 

@@ -178,10 +178,10 @@ describe('opening fails with CORRUPT for', () => {
     const gone = copyOf(whole, 'no-history');
     rmSync(join(gone, 'history'), { recursive: true });
     expect((await openingError(gone)).message).toMatch(/its directory history is missing/);
-    const beheaded = copyOf(whole, 'beheaded-history');
-    const log = fileIn(join(beheaded, 'history'), /\.log$/);
+    const withoutHeader = copyOf(whole, 'beheaded-history');
+    const log = fileIn(join(withoutHeader, 'history'), /\.log$/);
     writeFileSync(log, readFileSync(log).subarray(32_768));
-    expect((await openingError(beheaded)).message).toMatch(/in history, /);
+    expect((await openingError(withoutHeader)).message).toMatch(/in history, /);
     const short = copyOf(whole, 'short-history');
     rmSync(fileIn(join(short, 'history'), /\.ldb$/));
     expect((await openingError(short)).message).toMatch(/in history, .*\.ldb is missing/);
@@ -206,9 +206,9 @@ describe('opening fails with CORRUPT for', () => {
       (path: string) => renameSync(path, path.replace(/\d{6}/, '999999')),
       /is missing/,
     ],
-  ] as const)('a %s', async (name, pattern, damage, message) => {
+  ] as const)('a %s', async (name, pattern, corruption, message) => {
     const directory = copyOf(whole, name.replaceAll(' ', '-'));
-    damage(fileIn(directory, pattern));
+    corruption(fileIn(directory, pattern));
     const error = await openingError(directory);
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(message);

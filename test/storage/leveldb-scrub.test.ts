@@ -85,7 +85,7 @@ test('tables that a compaction deletes during a scrub are not corruption, and th
   let compacted: Promise<void> | undefined;
   const problem = await scrubStore(directory, {
     pace: () => (compacted ??= compact()),
-    problemOfRecord: (key) => void seen.add(key),
+    findRecordProblem: (key) => void seen.add(key),
   });
   expect(before).toHaveLength(3);
   expect(filesIn(directory, /\.ldb$/).filter((file) => before.includes(file))).toEqual([]);

@@ -6,7 +6,7 @@ import { assert } from '../../src/base/assert.js';
 import type { ByteString } from '../../src/base/bytes.js';
 import type { Done } from '../../src/base/env.js';
 import {
-  pageWithin,
+  truncatePage,
   type OpenStore,
   type StoreOperation,
   type StoreRange,
@@ -46,7 +46,7 @@ export class MemoryStore implements OpenStore {
       ? this.keys.slice(to - count, to).reverse()
       : this.keys.slice(from, from + count);
     const records = keys.map((key) => ({ key, value: this.values.get(key) ?? new Uint8Array(0) }));
-    this.defer(() => done(undefined, pageWithin(records, range.bytesMax)));
+    this.defer(() => done(undefined, truncatePage(records, range.bytesMax)));
   }
 
   fetchMany(

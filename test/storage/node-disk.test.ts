@@ -283,7 +283,7 @@ describe('opening a data directory', () => {
   it('lets a node outside any cluster change its id, and keeps its instance id', () => {
     const { instanceId } = openDataDirectory({ disk, entropy, nodeId: 'n1' });
     const other = { bytes: (length: number) => new Uint8Array(length) };
-    const renamed = openDataDirectory({ disk, entropy: other, nodeId: 'n2', isFree: true });
+    const renamed = openDataDirectory({ disk, entropy: other, nodeId: 'n2', isUnassigned: true });
     expect(renamed).toEqual({ nodeId: 'n2', instanceId });
     expect(openDataDirectory({ disk, entropy, nodeId: 'n2' })).toEqual(renamed);
   });

@@ -23,12 +23,12 @@ import { LevelStores } from '../../src/storage/leveldb/stores.js';
 import { MemoryStore } from './memory-store.js';
 import { close, describeOrderedStore, write } from './ordered-store.contract.js';
 
-let folder: string;
+let certDirectory: string;
 let stores = 0;
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'kvorum-store-'));
+  certDirectory = mkdtempSync(join(tmpdir(), 'kvorum-store-'));
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(certDirectory, { recursive: true, force: true }));
 
 describeOrderedStore('MemoryStore', () => {
   const defer = (callback: () => void): void => void setImmediate(callback);
@@ -45,7 +45,7 @@ describeOrderedStore('MemoryStore', () => {
 });
 
 describeOrderedStore('LevelStore', async () => {
-  const directory = join(folder, `store-${stores++}`);
+  const directory = join(certDirectory, `store-${stores++}`);
   let store = await openLevelStore(directory);
   return {
     store,
@@ -60,7 +60,7 @@ describeOrderedStore('LevelStore', async () => {
 
 describe('LevelStore', () => {
   it('yields while building a large batch, unless the batch is awaited', async () => {
-    const store = await openLevelStore(join(folder, `store-${stores++}`));
+    const store = await openLevelStore(join(certDirectory, `store-${stores++}`));
     const operations = Array.from({ length: 60_000 }, (_, i) => {
       return { type: 'put', key: `L/${i}`, value: Buffer.alloc(8) } as const;
     });
@@ -98,7 +98,7 @@ describe('MemoryStore in a simulator', () => {
 
 describe('LevelStore', () => {
   it('rejects all writes after a batch failed', async () => {
-    const store = await openLevelStore(join(folder, 'poison'));
+    const store = await openLevelStore(join(certDirectory, 'poison'));
     await write(store, [{ type: 'put', key: 'a', value: Buffer.from('1') }]);
     await close(store);
     const isDiskError = (error: unknown): boolean => KvorumError.is(error, 'DISK');
@@ -109,7 +109,7 @@ describe('LevelStore', () => {
   });
 
   it('reports its size on disk', async () => {
-    const store = await openLevelStore(join(folder, 'size'));
+    const store = await openLevelStore(join(certDirectory, 'size'));
     const before = store.bytesOnDisk();
     await write(store, [{ type: 'put', key: 'a', value: Buffer.alloc(100_000, 1) }]);
     await store.measure();
@@ -118,14 +118,14 @@ describe('LevelStore', () => {
   });
 
   it('reports the system’s reason when it cannot be opened, so a full disk is recognizable', async () => {
-    const path = join(folder, 'a file');
+    const path = join(certDirectory, 'a file');
     writeFileSync(path, '');
     const reason = { code: 'DISK', details: { path, errno: expect.stringMatching(/ENOTDIR/) as unknown } };
     await expect(openLevelStore(path)).rejects.toMatchObject(reason);
   });
 
   it('reports a corrupt store as CORRUPT', async () => {
-    const directory = join(folder, 'damaged');
+    const directory = join(certDirectory, 'damaged');
     const store = await openLevelStore(directory);
     await close(store);
     writeFileSync(join(directory, 'CURRENT'), 'nonsense');
@@ -146,7 +146,7 @@ describe('LevelStores', () => {
     new Promise((resolve, reject) => {
       stores.remove(name, (error) => (error === undefined ? resolve() : reject(error)));
     });
-  const dataDirectory = (): string => mkdtempSync(join(folder, 'data-'));
+  const dataDirectory = (): string => mkdtempSync(join(certDirectory, 'data-'));
 
   it('keep stores apart by name, list them, and close what was left open', async () => {
     const directory = dataDirectory();
@@ -248,7 +248,7 @@ describe('LevelStores', () => {
 
 describe('the lock on a data directory', () => {
   it('rejects a second lock in this process', async () => {
-    const directory = mkdtempSync(join(folder, 'lock-'));
+    const directory = mkdtempSync(join(certDirectory, 'lock-'));
     const lock = await lockDataDirectory(directory);
     await expect(lockDataDirectory(directory)).rejects.toThrow(
       `the data directory ${directory} is in use by this process`,
@@ -258,7 +258,7 @@ describe('the lock on a data directory', () => {
   });
 
   it('names the process that holds it, and is gone when that process is killed', async () => {
-    const directory = mkdtempSync(join(folder, 'held-'));
+    const directory = mkdtempSync(join(certDirectory, 'held-'));
     const script = `
       const { Level } = require('level');
       const folder = process.argv[1] + '/lock';
@@ -283,7 +283,7 @@ describe('the lock on a data directory', () => {
   });
 
   it('rejects a store that a process without the lock has open', async () => {
-    const directory = mkdtempSync(join(folder, 'older-'));
+    const directory = mkdtempSync(join(certDirectory, 'older-'));
     const store = await openLevelStore(join(directory, 'db'));
     await expect(openLevelStore(join(directory, 'db'))).rejects.toSatisfy((error) => {
       return KvorumError.is(error, 'IDENTITY');

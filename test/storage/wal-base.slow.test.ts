@@ -115,16 +115,16 @@ describe('a log truncated while running', () => {
   it('gives a read in progress all requested entries or none, never a gap', () => {
     for (let steps = 0; steps < 40; steps++) {
       const { world, wal } = filled();
-      const answers: (readonly LogEntry[])[] = [];
+      const responses: (readonly LogEntry[])[] = [];
       wal.readEntries({ firstIndex: 5, lastIndex: 150, bytesMax: 1e6 }, (error, entries) => {
         expect(error).toBeUndefined();
-        answers.push(entries);
+        responses.push(entries);
       });
       for (let i = 0; i < steps; i++) world.step();
       wal.truncatePrefix(120);
       world.run();
-      expect(answers).toHaveLength(1);
-      const indexes = (answers[0] ?? []).map(({ index }) => index);
+      expect(responses).toHaveLength(1);
+      const indexes = (responses[0] ?? []).map(({ index }) => index);
       expect(indexes).toEqual(indexes.length === 0 ? [] : indexes.map((_, i) => 5 + i));
       expect(readAll(world, wal, 121, 200)).toHaveLength(80);
     }

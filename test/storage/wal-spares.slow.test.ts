@@ -202,17 +202,17 @@ describe('recycled segments', () => {
     };
     const open = world.disk.openSync.bind(world.disk);
     world.disk.openSync = () => file;
-    const answers: unknown[] = [];
-    wal.readEntries({ firstIndex: 1, lastIndex: 12, bytesMax: 1e6 }, (...answer) => answers.push(answer));
+    const responses: unknown[] = [];
+    wal.readEntries({ firstIndex: 1, lastIndex: 12, bytesMax: 1e6 }, (...response) => responses.push(response));
     world.run();
     world.disk.openSync = open;
     bench.cut();
     bench.fill(5);
     expect(world.disk.log).toContain('write wal/0000000001.spare');
-    expect(answers).toEqual([]);
+    expect(responses).toEqual([]);
     resume?.();
     world.run();
-    expect(answers).toEqual([[undefined, []]]);
+    expect(responses).toEqual([[undefined, []]]);
   });
 
   it.each(['open', 'write', 'sync'])('stop the log when one fails in %s', (failing) => {

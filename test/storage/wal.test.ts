@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { LogEntry } from '../../src/raft/types.js';
-import { corruptionOf } from '../../src/storage/data-dir/corruption-marker.js';
+import { corruptionFromError } from '../../src/storage/data-dir/corruption-marker.js';
 import { createWal, type Wal, type WalUnit } from '../../src/storage/wal/wal.js';
 import { segmentHeaderBytes } from '../../src/storage/wal/format.js';
 import { listSegments, segmentPath } from '../../src/storage/wal/segments.js';
@@ -63,8 +63,8 @@ describe('group commit', () => {
     const wal = ready(world);
     const reported: string[] = [];
     const append = (index: number, bytes?: number): void => {
-      const say = (what: string) => () => reported.push(`${index} ${what}`);
-      wal.append({ entries: [entry(index, bytes)] }, say('done'), say('held up'));
+      const send = (what: string) => () => reported.push(`${index} ${what}`);
+      wal.append({ entries: [entry(index, bytes)] }, send('done'), send('held up'));
     };
     append(2, 3_500);
     world.step();
@@ -462,7 +462,7 @@ describe('identity and format', () => {
     const world = newWorld();
     const bytes = Buffer.from(world.disk.bytesOf(segmentPath('wal', 1)));
     bytes.writeUInt32LE(2, 8);
-    const refusal = (): KvorumError => {
+    const rejection = (): KvorumError => {
       world.disk.files.set(segmentPath('wal', 1), new Contents(bytes));
       try {
         world.open();
@@ -473,12 +473,12 @@ describe('identity and format', () => {
     };
     const current = { log: 'wal', store: 'db', catchingUp: false };
     // A flipped bit must not look like a newer format, which would never be repaired.
-    expect(refusal().message).toMatch(/the checksum of its header is wrong/);
-    expect(corruptionOf(refusal(), current)?.what).toBe('log');
+    expect(rejection().message).toMatch(/the checksum of its header is wrong/);
+    expect(corruptionFromError(rejection(), current)?.what).toBe('log');
     bytes.writeUInt32LE(0, 12);
     bytes.writeUInt32LE(crc32(bytes.subarray(0, segmentHeaderBytes)), 12);
-    expect(refusal().message).toMatch(/format version 2 .* up to 1: use a newer kvorum/);
-    expect(corruptionOf(refusal(), current)).toBeUndefined();
+    expect(rejection().message).toMatch(/format version 2 .* up to 1: use a newer kvorum/);
+    expect(corruptionFromError(rejection(), current)).toBeUndefined();
   });
 
   it('rejects creating a log over an existing one, and invalid sizes', () => {

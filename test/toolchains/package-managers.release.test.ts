@@ -122,9 +122,9 @@ class Project {
   }
 
   start(command: string, args: readonly string[], variables = {}): RunningCommand {
-    const [program = '', ...words] = command.split(' ');
+    const [program = '', ...message] = command.split(' ');
     const environment = { ...this.environment, ...variables };
-    return startProgram(program, [...words, ...args], { cwd: this.directory, environment, ownGroup: true });
+    return startProgram(program, [...message, ...args], { cwd: this.directory, environment, ownGroup: true });
   }
 
   async run(command: string, args: readonly string[] = [], variables = {}): Promise<CommandResult> {

@@ -17,7 +17,7 @@ const programMsMax = 15 * 60_000;
 export interface Outcome {
   readonly name: string;
   /** The output, if it failed. */
-  readonly complaint?: string;
+  readonly problem?: string;
 }
 
 export class Workspace {
@@ -80,16 +80,16 @@ export class Workspace {
     } catch (error) {
       const { message, stdout = '' } = error as Error & { stdout?: string };
       console.log(`FAILS  ${name}`);
-      return { name, complaint: `${message}\n${stdout}` };
+      return { name, problem: `${message}\n${stdout}` };
     }
   }
 }
 
 /** Cleans up the directory and the cluster, and exits with 1 if anything failed. */
 export async function finish(outcomes: readonly Outcome[]): Promise<void> {
-  for (const { name, complaint } of outcomes) {
-    if (complaint !== undefined) console.error(`\n--- ${name}\n${complaint}`);
+  for (const { name, problem } of outcomes) {
+    if (problem !== undefined) console.error(`\n--- ${name}\n${problem}`);
   }
   await cleanUpAll();
-  process.exitCode = outcomes.some(({ complaint }) => complaint !== undefined) ? 1 : 0;
+  process.exitCode = outcomes.some(({ problem }) => problem !== undefined) ? 1 : 0;
 }

@@ -3,40 +3,40 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Origin } from '../../src/base/env.js';
-import { Admission, originOf, type AdmissionLimits } from '../../src/transport/admission.js';
+import { Admission, toOrigin, type AdmissionLimits } from '../../src/transport/admission.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, type RawSocket } from './harness.js';
 
 afterEach(stopAll);
 
-const limits: AdmissionLimits = { strangersMax: 3, clientsMax: 4, addressClientsMax: 2, membersMax: 2 };
+const limits: AdmissionLimits = { unauthenticatedMax: 3, clientsMax: 4, addressClientsMax: 2, membersMax: 2 };
 const from = (address: string, isLocal = false): Origin => ({ address, isLocal });
 const here = from('127.0.0.1', true);
 
 describe('an unauthenticated connection', () => {
   it('is evicted for a new one if it has been idle longest', () => {
     const admission = new Admission<string>(limits);
-    for (const name of ['a', 'b', 'c']) expect(admission.arrive(name, here)).toBeUndefined();
+    for (const name of ['a', 'b', 'c']) expect(admission.accept(name, here)).toBeUndefined();
     admission.touch('a');
-    expect(admission.arrive('d', here)).toBe('b');
-    expect(admission.arrive('e', here)).toBe('c');
-    expect(admission.arrive('f', here)).toBe('a');
+    expect(admission.accept('d', here)).toBe('b');
+    expect(admission.accept('e', here)).toBe('c');
+    expect(admission.accept('f', here)).toBe('a');
   });
 
   it('is evicted before those from addresses with fewer connections', () => {
     const admission = new Admission<string>(limits);
-    admission.arrive('only one', from('10.0.0.1'));
-    admission.arrive('x1', from('10.0.0.2'));
-    expect(admission.arrive('x2', from('10.0.0.2'))).toBeUndefined();
-    expect(admission.arrive('x3', from('10.0.0.2'))).toBe('x1');
-    expect(admission.arrive('x4', from('10.0.0.2'))).toBe('x2');
-    expect(admission.arrive('other', from('10.0.0.3'))).toBe('x3');
+    admission.accept('only one', from('10.0.0.1'));
+    admission.accept('x1', from('10.0.0.2'));
+    expect(admission.accept('x2', from('10.0.0.2'))).toBeUndefined();
+    expect(admission.accept('x3', from('10.0.0.2'))).toBe('x1');
+    expect(admission.accept('x4', from('10.0.0.2'))).toBe('x2');
+    expect(admission.accept('other', from('10.0.0.3'))).toBe('x3');
   });
 
   it('cannot take a client or member slot, and those pools are separate too', () => {
     const admission = new Admission<string>(limits);
     const admit = (name: string, kind: 'client' | 'member'): unknown => {
-      admission.arrive(name, here);
+      admission.accept(name, here);
       return admission.admit(name, kind);
     };
     for (const name of ['c1', 'c2', 'c3', 'c4']) expect(admit(name, 'client')).toBeUndefined();
@@ -46,7 +46,7 @@ describe('an unauthenticated connection', () => {
     expect([admission.count('client'), admission.count('member'), admission.unauthenticatedCount]).toEqual([
       4, 2, 1,
     ]);
-    for (let i = 0; i < 20; i++) admission.arrive(`s${i}`, here);
+    for (let i = 0; i < 20; i++) admission.accept(`s${i}`, here);
     expect([admission.count('client'), admission.count('member'), admission.unauthenticatedCount]).toEqual([
       4, 2, 3,
     ]);
@@ -58,7 +58,7 @@ describe('an unauthenticated connection', () => {
   it('is not admitted above the per-address client limit, except from loopback', () => {
     const admission = new Admission<string>(limits);
     const admit = (name: string, origin: Origin): unknown => {
-      admission.arrive(name, origin);
+      admission.accept(name, origin);
       return admission.admit(name, 'client');
     };
     expect([admit('a', from('x')), admit('b', from('x')), admit('c', from('x'))]).toEqual([
@@ -67,19 +67,19 @@ describe('an unauthenticated connection', () => {
       'address',
     ]);
     expect([admit('d', here), admit('e', here), admit('f', here)]).toEqual([undefined, undefined, 'full']);
-    admission.leave('a');
+    admission.remove('a');
     expect(admission.admit('c', 'client')).toBeUndefined();
   });
 
   it('is what a closing connection counts as', () => {
     const admission = new Admission<string>(limits);
-    admission.arrive('client', here);
+    admission.accept('client', here);
     admission.admit('client', 'client');
-    for (const name of ['a', 'b', 'c']) admission.arrive(name, here);
+    for (const name of ['a', 'b', 'c']) admission.accept(name, here);
     expect(admission.release('client')).toBe('a');
     expect([admission.count('client'), admission.unauthenticatedCount]).toEqual([0, 3]);
-    admission.leave('client');
-    admission.leave('client');
+    admission.remove('client');
+    admission.remove('client');
     expect(admission.unauthenticatedCount).toBe(2);
   });
 });
@@ -98,14 +98,14 @@ describe('under random arrivals and departures', () => {
         const kinds = new Map<number, { kind: string; address: string }>();
         const gone = (id: number | undefined): void => {
           if (id === undefined) return;
-          expect(kinds.get(id)?.kind).toBe('stranger');
+          expect(kinds.get(id)?.kind).toBe('unauthenticated');
           kinds.delete(id);
         };
         for (const { what, id, address } of steps) {
           const known = kinds.get(id);
           if (what === 'arrive' && known === undefined) {
-            kinds.set(id, { kind: 'stranger', address });
-            gone(admission.arrive(id, originOf(address)));
+            kinds.set(id, { kind: 'unauthenticated', address });
+            gone(admission.accept(id, toOrigin(address)));
           } else if (what === 'touch') admission.touch(id);
           else if (what === 'client' || what === 'member') {
             const before = admission.count(what);
@@ -113,22 +113,22 @@ describe('under random arrivals and departures', () => {
             if (admission.count(what) > before && known !== undefined)
               kinds.set(id, { ...known, kind: what });
           } else if (what === 'release') {
-            if (known !== undefined && known.kind !== 'stranger')
-              kinds.set(id, { ...known, kind: 'stranger' });
+            if (known !== undefined && known.kind !== 'unauthenticated')
+              kinds.set(id, { ...known, kind: 'unauthenticated' });
             gone(admission.release(id));
           } else if (what === 'leave') {
-            admission.leave(id);
+            admission.remove(id);
             kinds.delete(id);
           } else if (what === 'shed') gone(admission.evict());
           const count = (kind: string, of?: string): number =>
             [...kinds.values()].filter((each) => each.kind === kind && (of ?? each.address) === each.address)
               .length;
-          expect(admission.unauthenticatedCount).toBe(count('stranger'));
+          expect(admission.unauthenticatedCount).toBe(count('unauthenticated'));
           expect([admission.count('client'), admission.count('member')]).toEqual([
             count('client'),
             count('member'),
           ]);
-          expect(count('stranger')).toBeLessThanOrEqual(limits.strangersMax);
+          expect(count('unauthenticated')).toBeLessThanOrEqual(limits.unauthenticatedMax);
           expect(count('client')).toBeLessThanOrEqual(limits.clientsMax);
           expect(count('member')).toBeLessThanOrEqual(limits.membersMax);
           for (const other of ['10.0.0.1', '10.0.0.2']) {
@@ -152,7 +152,7 @@ describe('an address', () => {
     ['2001:db8::9', '2001:db8:0:0::/64', false],
     ['fe80::1%eth0', 'fe80:0:0:0::/64', false],
   ])('%s counts as %s', (remote, address, isLocal) => {
-    expect(originOf(remote)).toEqual({ address, isLocal });
+    expect(toOrigin(remote)).toEqual({ address, isLocal });
   });
 });
 
@@ -160,7 +160,7 @@ describe('with real sockets', () => {
   it('idle connections are evicted for ones that authenticate', async () => {
     // No connection times out during the test.
     const node = await startNode({
-      limits: { strangersMax: 4, clientsMax: 3, httpTimeoutMs: 2 * waitTimeoutMs },
+      limits: { unauthenticatedMax: 4, clientsMax: 3, httpTimeoutMs: 2 * waitTimeoutMs },
     });
     const silent: RawSocket[] = [];
     for (let i = 0; i < 20; i++) silent.push(await openSocket(node.port));
@@ -191,7 +191,7 @@ describe('with real sockets', () => {
   });
 
   it('a connection closed by this node frees its slot without waiting for the remote side', async () => {
-    const node = await startNode({ limits: { clientsMax: 1, strangersMax: 2 } });
+    const node = await startNode({ limits: { clientsMax: 1, unauthenticatedMax: 2 } });
     const first = await openSocket(node.port);
     first.socket.write(
       'GET /client HTTP/1.1\r\nhost: x\r\nupgrade: websocket\r\nconnection: upgrade\r\n' +

@@ -24,13 +24,13 @@ test('a flood from one address does not starve other addresses', () => {
   const come = (): void => {
     const socket = from('10.0.0.1');
     silent.push(socket);
-    handshakes.arrive(socket);
+    handshakes.accept(socket);
   };
   for (let i = 0; i < 100; i++) come();
   const [guest, member] = [from('10.0.0.2'), from('10.0.0.9')];
-  handshakes.arrive(guest);
+  handshakes.accept(guest);
   come();
-  handshakes.arrive(member);
+  handshakes.accept(member);
   // Two flood connections arrive per handshake.
   for (let i = 0; i < 100; i++) {
     come();
@@ -43,16 +43,16 @@ test('a flood from one address does not starve other addresses', () => {
   expect(silent.indexOf(begun[3] as Socket)).toBeGreaterThan(100);
   for (const socket of silent) handshakes.end(socket);
   const [early, late] = [from('10.0.0.1'), from('10.0.0.1')];
-  for (const socket of [early, late]) handshakes.arrive(socket);
+  for (const socket of [early, late]) handshakes.accept(socket);
   vi.advanceTimersByTime(200);
   expect(begun.slice(-2)).toContain(early);
 });
 
 test('a flood from the address of a member does not starve others', () => {
   const { begun, handshakes, from } = flood();
-  for (let i = 0; i < 100; i++) handshakes.arrive(from('10.0.0.9'));
+  for (let i = 0; i < 100; i++) handshakes.accept(from('10.0.0.9'));
   const guests = [from('10.0.0.2'), from('10.0.0.3')];
-  for (const guest of guests) handshakes.arrive(guest);
+  for (const guest of guests) handshakes.accept(guest);
   vi.advanceTimersByTime(12);
   expect(begun.map((socket) => guests.includes(socket))).toEqual([false, true, false, true, false]);
 });
@@ -67,7 +67,7 @@ test('new connections are accepted before the next handshake, but cannot delay i
     const socket = from('10.0.0.1');
     all.push(socket);
     handshakes.accepted();
-    handshakes.arrive(socket);
+    handshakes.accept(socket);
     for (const run of due.splice(0)) run();
     vi.advanceTimersByTime(3);
   }

@@ -24,11 +24,11 @@ test('probes get a response despite any number of idle connections', async () =>
   const silent: RawSocket[] = [];
   for (let count = 0; count < 100; count++) silent.push(await openSocket(port));
   const status = await new Promise((resolve, reject) => {
-    const asked = request({ port, path: '/livez', agent: false }, (response) => {
+    const requested = request({ port, path: '/livez', agent: false }, (response) => {
       response.resume();
       resolve(response.statusCode);
     });
-    asked.on('error', reject).end();
+    requested.on('error', reject).end();
   });
   expect(status).toBe(200);
   await until(() => silent.filter(({ isClosed }) => !isClosed()).length < 65, 'the end of the others');

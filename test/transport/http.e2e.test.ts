@@ -38,11 +38,11 @@ function echo(): { readonly seen: HttpRequest[]; readonly routes: HttpRoutes } {
 async function start(limits: Parameters<typeof startNode>[0] = {}) {
   const { seen, routes } = echo();
   const node = await startNode({ routes, ...limits });
-  const ask = async (path: string, init?: RequestInit) => {
+  const request = async (path: string, init?: RequestInit) => {
     const response = await fetch(`http://${node.address}${path}`, init);
     return { status: response.status, headers: response.headers, body: await response.text() };
   };
-  return { node, seen, ask };
+  return { node, seen, request };
 }
 
 async function raw(port: number, ...parts: readonly string[]): Promise<RawSocket> {
@@ -53,57 +53,57 @@ async function raw(port: number, ...parts: readonly string[]): Promise<RawSocket
 
 describe('a request', () => {
   it('reaches its handler with method, path, query, headers and body', async () => {
-    const { seen, ask } = await start();
+    const { seen, request: sendRequest } = await start();
     const headers = { 'x-Thing': 'some', 'content-type': 'application/json' };
-    const { status, body } = await ask('/both?a=1?b', { method: 'POST', headers, body: '{"some": "body"}' });
+    const { status, body } = await sendRequest('/both?a=1?b', { method: 'POST', headers, body: '{"some": "body"}' });
     expect([status, body]).toEqual([200, 'POST {"some": "body"}']);
     const [request] = seen;
     expect(request).toMatchObject({ method: 'POST', path: '/both', query: 'a=1?b' });
     expect(request?.headers).toMatchObject({ 'x-thing': 'some', 'content-type': 'application/json' });
-    expect((await ask('/both')).body).toBe('GET ');
+    expect((await sendRequest('/both')).body).toBe('GET ');
     expect(seen[1]).toMatchObject({ method: 'GET', query: '' });
     expect(seen[1]?.body).toHaveLength(0);
-    expect((await ask('/later')).status).toBe(503);
+    expect((await sendRequest('/later')).status).toBe(503);
   });
 
   it('with HEAD is served like GET, without the body', async () => {
-    const { seen, ask } = await start();
-    const { status, headers, body } = await ask('/read', { method: 'HEAD' });
+    const { seen, request } = await start();
+    const { status, headers, body } = await request('/read', { method: 'HEAD' });
     expect([status, headers.get('content-length'), body]).toEqual([200, '4', '']);
     expect(seen.map(({ method }) => method)).toEqual(['GET']);
-    expect((await ask('/write', { method: 'HEAD' })).status).toBe(405);
+    expect((await request('/write', { method: 'HEAD' })).status).toBe(405);
   });
 
   it('for an unknown path gets the list of paths', async () => {
-    const { ask } = await start();
-    const { status, body } = await ask(`/nothing${'x'.repeat(1_000)}`);
+    const { request } = await start();
+    const { status, body } = await request(`/nothing${'x'.repeat(1_000)}`);
     expect(status).toBe(404);
     expect(body).toMatch(/^\/nothingx{92} not found; available paths: \/both, \/read, \/write, /);
     for (const path of ['/constructor', '/__proto__', '/', '/both/', '//both', '/client']) {
-      expect([path, (await ask(path)).status]).toEqual([path, 404]);
+      expect([path, (await request(path)).status]).toEqual([path, 404]);
     }
   });
 
   it('with an unsupported method gets the list of allowed methods', async () => {
-    const { seen, ask } = await start();
-    const found = await ask('/both', { method: 'DELETE' });
+    const { seen, request } = await start();
+    const found = await request('/both', { method: 'DELETE' });
     expect([found.status, found.headers.get('allow')]).toEqual([405, 'GET, HEAD, POST']);
     expect(found.body).toBe('/both allows only GET and HEAD and POST\n');
-    expect((await ask('/write')).headers.get('allow')).toBe('PUT');
+    expect((await request('/write')).headers.get('allow')).toBe('PUT');
     for (const method of ['constructor', 'OPTIONS', 'PATCH']) {
-      expect((await ask('/read', { method })).status).toBe(method === 'constructor' ? 400 : 405);
+      expect((await request('/read', { method })).status).toBe(method === 'constructor' ? 400 : 405);
     }
     expect(seen).toEqual([]);
   });
 
   it('whose handler fails gets an error without the cause', async () => {
-    const { ask } = await start();
+    const { request } = await start();
     for (const path of ['/throws', '/rejects']) {
-      const { status, body } = await ask(path);
+      const { status, body } = await request(path);
       expect(status).toBe(500);
       expect(body).not.toContain('secret');
     }
-    expect((await ask('/read')).status).toBe(200);
+    expect((await request('/read')).status).toBe(200);
   });
 });
 
@@ -111,10 +111,10 @@ describe('a body', () => {
   const limits = { httpBodyBytesMax: 1_000 };
 
   it('up to the limit arrives whole, one over it is refused with the limit', async () => {
-    const { seen, ask } = await start({ limits });
-    expect((await ask('/both', { method: 'POST', body: 'x'.repeat(1_000) })).status).toBe(200);
+    const { seen, request } = await start({ limits });
+    expect((await request('/both', { method: 'POST', body: 'x'.repeat(1_000) })).status).toBe(200);
     expect(seen[0]?.body).toHaveLength(1_000);
-    const { status, headers, body } = await ask('/both', { method: 'POST', body: 'x'.repeat(1_001) });
+    const { status, headers, body } = await request('/both', { method: 'POST', body: 'x'.repeat(1_001) });
     expect([status, headers.get('connection')]).toEqual([413, 'close']);
     expect(body).toBe('the body is over the limit of 1000 bytes; send less\n');
     expect(seen).toHaveLength(1);
@@ -140,11 +140,11 @@ describe('a body', () => {
   });
 
   it('of an aborted request reaches no handler', async () => {
-    const { node, seen, ask } = await start({ limits });
+    const { node, seen, request } = await start({ limits });
     const head = 'POST /both HTTP/1.1\r\nhost: x\r\ncontent-length: 900\r\n\r\n';
     const { socket } = await raw(node.port, head, 'x'.repeat(500));
     socket.destroy();
-    expect((await ask('/read')).status).toBe(200);
+    expect((await request('/read')).status).toBe(200);
     expect(seen.map(({ path }) => path)).toEqual(['/read']);
   });
 });
@@ -167,15 +167,15 @@ describe('a slow client', () => {
   }
 
   it('that does not read its response times out and frees its slot', async () => {
-    const { node, ask } = await start({
-      limits: { ...limits, strangersMax: 2 },
+    const { node, request } = await start({
+      limits: { ...limits, unauthenticatedMax: 2 },
     });
     const { socket, isClosed, text: response } = await raw(node.port);
     socket.pause();
     socket.write('GET /long HTTP/1.1\r\nhost: x\r\n\r\n');
     await until(() => node.network.unauthenticatedCount === 0, 'the place');
     // On a busy machine, this request can exceed the short timeout too.
-    await until(async () => (await ask('/read')).status === 200, 'a response to another client');
+    await until(async () => (await request('/read')).status === 200, 'a response to another client');
     socket.resume();
     await until(isClosed, 'the close');
     expect(response().length).toBeLessThan(64 * 1_048_576);

@@ -81,7 +81,7 @@ describe('a denied CA', () => {
     onTestFinished(() => void socket.destroy());
     socket.resume().write(upgradeRequest('/client'));
     await until(() => node.handler.links('client').length > 0, 'a link');
-    node.network.renew(policyOf(n1, [root, services], fingerprintOf(services.certificate)));
+    node.network.applyTlsPolicy(policyOf(n1, [root, services], fingerprintOf(services.certificate)));
     await until(() => socket.closed, 'the connection to close');
   });
 
@@ -107,7 +107,7 @@ test('nodes that trust only an intermediate link up, also after a reload', async
   const start = (id: string): Promise<TestNode> =>
     startNode({ tls: policyOf(makeNode(id, services), [services]), routes });
   const [a, b] = [await start('n1'), await start('n2')];
-  b.network.renew(policyOf(makeNode('n2', services), [services]));
+  b.network.applyTlsPolicy(policyOf(makeNode('n2', services), [services]));
   a.network.dial('n2', b.address);
   await until(() => a.handler.links('dialed').length > 0, 'a link');
   expect(await responseOf(b, orders)).toBe('ok');

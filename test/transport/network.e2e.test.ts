@@ -287,10 +287,10 @@ describe('the address', () => {
     const [a, b] = [await startNode(), await startNode()];
     await pair(a, b);
     const client = await openClient(a.address);
-    const heard = { ...a.handler, closed: [...a.handler.closed] };
+    const received = { ...a.handler, closed: [...a.handler.closed] };
     await Promise.all([a.network.stop(), a.network.stop()]);
     await until(() => client.closed !== undefined, 'the end of the client');
-    expect(a.handler.closed).toEqual(heard.closed);
+    expect(a.handler.closed).toEqual(received.closed);
     await until(() => b.handler.closed.length === 1, 'the loss at b');
     const again = await startNode({ port: a.port });
     expect(again.port).toBe(a.port);

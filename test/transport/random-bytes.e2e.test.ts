@@ -196,7 +196,7 @@ async function openHealth(): Promise<TestListener> {
   const { port } = server.address() as { port: number };
   const work = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const asked = httpRequest({ port, path: '/livez', agent: false }, (response) => {
+      const requested = httpRequest({ port, path: '/livez', agent: false }, (response) => {
         response.resume().once('end', () => {
           if (response.statusCode === 200) resolve();
           else if (response.statusCode === 408) work().then(resolve, reject);
@@ -204,7 +204,7 @@ async function openHealth(): Promise<TestListener> {
         });
       });
       // Like a real probe, this retries if it is evicted as the oldest connection, or is too slow.
-      asked.once('error', () => void work().then(resolve, reject)).end();
+      requested.once('error', () => void work().then(resolve, reject)).end();
     });
   return { port, server, unauthenticatedCount: () => 0, work };
 }

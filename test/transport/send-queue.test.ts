@@ -83,7 +83,7 @@ describe('the budget', () => {
 
 test('shared values are forgotten beyond their limit, the least recently used first', () => {
   const values = new SharedValues<object>(25);
-  const obtain = (name: string): object => values.obtain(name, 10, () => ({}));
+  const obtain = (name: string): object => values.getOrCreate(name, 10, () => ({}));
   const [a, b] = [obtain('a'), obtain('b'), obtain('a'), obtain('c')];
   expect([obtain('a') === a, obtain('b') === b]).toEqual([true, false]);
 });

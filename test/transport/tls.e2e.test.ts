@@ -113,11 +113,11 @@ describe('nodes with certificates', () => {
     expect(await identityAt(node, 'client')).toEqual({ cluster: 'shop', kind: 'user', name: 'orders' });
     const options = { host: '127.0.0.1', port: node.port, path: '/livez', rejectUnauthorized: false };
     const status = await new Promise((resolve, reject) => {
-      const asked = get({ ...options, ...orders, agent: false }, (response) => {
+      const requested = get({ ...options, ...orders, agent: false }, (response) => {
         response.resume();
         resolve(response.statusCode);
       });
-      asked.on('error', reject);
+      requested.on('error', reject);
     });
     expect(status).toBe(200);
   });
@@ -248,13 +248,13 @@ describe('an inbound connection', () => {
     'may be signed by a clock that is less than an hour ahead: %s',
     async (path, listener) => {
       const node = await startNode({ tls: policyOf(n1) });
-      const answerAt = async (aheadHours: number): Promise<string> => {
+      const responseAt = async (aheadHours: number): Promise<string> => {
         const during = validFor(1, Date.now() + aheadHours * 3_600_000);
         return (await come(node, { ...listener, ...issued(ca, path, { during }) })).text;
       };
-      expect(await answerAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
-      expect(await answerAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
-      expect(await answerAt(-25)).toMatch('the certificate or its CA has expired');
+      expect(await responseAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
+      expect(await responseAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
+      expect(await responseAt(-25)).toMatch('the certificate or its CA has expired');
     },
   );
 
@@ -347,8 +347,8 @@ describe('an inbound connection', () => {
 
 describe('a dialed server', () => {
   /** A server at the address of n2 that records everything it receives. */
-  async function response(leaf: TestLeaf, options = {}): Promise<{ address: string; heard: () => number }> {
-    let heard = 0;
+  async function response(leaf: TestLeaf, options = {}): Promise<{ address: string; received: () => number }> {
+    let received = 0;
     const protocols = { ALPNProtocols: ['kvorum-raft'] };
     const server = createServer({
       ...leaf,
@@ -358,14 +358,14 @@ describe('a dialed server', () => {
       ...options,
     });
     server.on('secureConnection', (socket) => {
-      socket.on('data', (data) => (heard += data.length));
+      socket.on('data', (data) => (received += data.length));
       socket.on('error', () => undefined);
     });
     server.on('tlsClientError', () => undefined);
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     closers.push(() => server.close());
     const { port } = server.address() as { port: number };
-    return { address: `127.0.0.1:${port}`, heard: () => heard };
+    return { address: `127.0.0.1:${port}`, received: () => received };
   }
 
   test.each<[string, TestLeaf, object]>([
@@ -383,8 +383,8 @@ describe('a dialed server', () => {
     const impostor = await response(leaf, options);
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', impostor.address);
-    await until(() => node.handler.unreachable.length > 1 || impostor.heard() > 0, 'two tries');
-    expect(impostor.heard()).toBe(0);
+    await until(() => node.handler.unreachable.length > 1 || impostor.received() > 0, 'two tries');
+    expect(impostor.received()).toBe(0);
     expect(node.handler.opened).toEqual([]);
   });
 
@@ -394,8 +394,8 @@ describe('a dialed server', () => {
     const impostor = await response(issued(caOf(), 'node/n2'));
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', impostor.address);
-    await until(() => node.handler.unreachable.length > 1 || impostor.heard() > 0, 'two tries');
-    expect(impostor.heard()).toBe(0);
+    await until(() => node.handler.unreachable.length > 1 || impostor.received() > 0, 'two tries');
+    expect(impostor.received()).toBe(0);
   });
 
   test('gets no link through a resumed session', async () => {
@@ -414,7 +414,7 @@ describe('a dialed server', () => {
   test('is dialed with the current certificates', async () => {
     const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
     a.network.dial('n3', '127.0.0.1:1');
-    a.network.renew(policyOf(issued(ca, 'node/renewed')));
+    a.network.applyTlsPolicy(policyOf(issued(ca, 'node/renewed')));
     a.network.dial('n2', b.address);
     expect(await identityAt(b, 'peer')).toMatchObject({ name: 'renewed' });
   });
@@ -423,7 +423,7 @@ describe('a dialed server', () => {
     const right = await response(n2);
     const node = await startNode({ tls: policyOf(n1) });
     node.network.dial('n2', right.address);
-    await until(() => right.heard() > 0, 'a request');
+    await until(() => right.received() > 0, 'a request');
   });
 });
 
@@ -448,7 +448,7 @@ describe('a link that could not be replaced', () => {
     closers.push(() => between.close());
     a.network.dial('n2', `127.0.0.1:${(between.address() as { port: number }).port}`);
     await until(() => a.handler.links('dialed').length > 0, 'a link');
-    a.network.renew(policyOf(n1));
+    a.network.applyTlsPolicy(policyOf(n1));
     await until(() => dials > 2, 'tries to replace it');
     cut();
     await until(() => a.handler.unreachable.length > 0, 'a failure to dial it again');
@@ -475,7 +475,7 @@ describe('a peer that is no longer trusted', () => {
     reader.on('error', () => undefined).on('close', () => (isClosed = true));
     reader.write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
     await until(() => text.endsWith('ok'), 'the page');
-    node.network.renew(policyOf(n1, denied));
+    node.network.applyTlsPolicy(policyOf(n1, denied));
     reader.write(upgradeRequest('/client'));
     await until(() => isClosed && raw.closed, 'the end of both');
     expect(text).not.toMatch('101');
@@ -490,7 +490,7 @@ describe('a peer that is no longer trusted', () => {
     const node = await startNode({ tls: policyOf(n1, { clients: 'none' }) });
     const raw = await come(node, { ...client, ...leaf });
     expect(raw.text).toMatch(/^HTTP\/1.1 101 /);
-    node.network.renew(policy);
+    node.network.applyTlsPolicy(policy);
     // A ping, whose pong would echo the payload.
     raw.socket.write(Buffer.concat([Buffer.of(0x89, 0x86, 0, 0, 0, 0), Buffer.from('there?')]));
     await until(() => raw.closed || raw.text.includes('there?'), 'the end, or an answer');
@@ -502,7 +502,7 @@ describe('a peer that is no longer trusted', () => {
     a.network.dial('n2', b.address);
     const link = await until(() => a.handler.links('dialed')[0], 'a link');
     vi.useFakeTimers({ toFake: ['setTimeout'] });
-    a.network.renew(policyOf(n1, { denied: ['kvorum://shop/node/n2'] }));
+    a.network.applyTlsPolicy(policyOf(n1, { denied: ['kvorum://shop/node/n2'] }));
     // The time that a replacement of the link is given.
     vi.runOnlyPendingTimers().useRealTimers();
     expect(a.network.send(link, Buffer.of(1))).toBe(false);
@@ -514,7 +514,7 @@ describe('a peer that is no longer trusted', () => {
     const node = await startNode({ tls: policyOf({ ...own, ca: next.pem + old.pem }) });
     // A proxy holds back everything after the ClientHello.
     const held: Buffer[] = [];
-    let letGo = (): void => undefined;
+    let release = (): void => undefined;
     const between = createPlainServer((near) => {
       const far = connectPlain(node.port, '127.0.0.1');
       for (const end of [near, far]) end.on('error', () => undefined);
@@ -523,7 +523,7 @@ describe('a peer that is no longer trusted', () => {
         far.write(data);
         near.on('data', (more) => held.push(more));
       });
-      letGo = () => void far.write(Buffer.concat(held));
+      release = () => void far.write(Buffer.concat(held));
       closers.push(() => near.destroy());
     });
     await new Promise<void>((resolve) => between.listen(0, '127.0.0.1', resolve));
@@ -531,8 +531,8 @@ describe('a peer that is no longer trusted', () => {
     const { port } = between.address() as { port: number };
     const coming = come({ ...node, port }, { ...client, ...issued(old, 'user/thief') });
     await until(() => held.length > 0, 'the rest of the handshake');
-    node.network.renew(policyOf(own));
-    letGo();
+    node.network.applyTlsPolicy(policyOf(own));
+    release();
     expect((await coming).text).toMatch('its CA is not trusted any more');
     expect(node.handler.opened).toEqual([]);
   });
@@ -543,7 +543,7 @@ describe('a peer that is no longer trusted', () => {
     for (let count = 0; count < 40; count++) guests.push(await come(node, { ...client, ...orders }));
     const links = node.handler.links('client');
     const linked = (): number => links.filter((link) => node.network.identityOf(link) !== undefined).length;
-    node.network.renew(policyOf(n1, denied));
+    node.network.applyTlsPolicy(policyOf(n1, denied));
     await new Promise((resolve) => setImmediate(resolve));
     expect(linked()).toBeGreaterThan(0);
     await until(() => guests.every(({ closed }) => closed), 'the end of all');

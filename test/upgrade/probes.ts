@@ -9,7 +9,7 @@ import { commandLevels } from '../../src/kv/format-level.js';
 export interface Probe {
   readonly name: string;
   readonly level: number;
-  readonly ask: (kv: KvorumClient) => Promise<unknown>;
+  readonly request: (kv: KvorumClient) => Promise<unknown>;
   /** The expected error code once the call is supported, because it names a missing lease or lock. */
   readonly code?: string;
 }
@@ -21,48 +21,48 @@ export const probes: readonly Probe[] = [
   {
     name: 'txn',
     level: commandLevels.transaction,
-    ask: (kv) => kv.txn({ success: [{ put: 'new', value: '1' }] }),
+    request: (kv) => kv.txn({ success: [{ put: 'new', value: '1' }] }),
   },
-  { name: 'access change', level: commandLevels.changeAccess, ask: (kv) => kv.access.putRole({ name: 'r' }) },
-  { name: 'compact', level: commandLevels.compact, ask: (kv) => kv.compact(1) },
-  { name: 'grantLease', level: commandLevels.grantLease, ask: (kv) => kv.grantLease({ ttlMs: 1_000 }) },
+  { name: 'access change', level: commandLevels.changeAccess, request: (kv) => kv.access.putRole({ name: 'r' }) },
+  { name: 'compact', level: commandLevels.compact, request: (kv) => kv.compact(1) },
+  { name: 'grantLease', level: commandLevels.grantLease, request: (kv) => kv.grantLease({ ttlMs: 1_000 }) },
   {
     name: 'keepLease',
     level: commandLevels.keepLeases,
-    ask: (kv) => kv.keepLease(7),
+    request: (kv) => kv.keepLease(7),
     code: 'LEASE_NOT_FOUND',
   },
   {
     name: 'revokeLease',
     level: commandLevels.revokeLease,
-    ask: (kv) => kv.revokeLease(7),
+    request: (kv) => kv.revokeLease(7),
     code: 'LEASE_NOT_FOUND',
   },
   {
     name: 'put under a lease',
     level: commandLevels.putWithLease,
-    ask: (kv) => kv.put('new', '1', { lease: 7 }),
+    request: (kv) => kv.put('new', '1', { lease: 7 }),
     code: 'LEASE_NOT_FOUND',
   },
   {
     name: 'guard',
     level: commandLevels.guard,
-    ask: (kv) => kv.put('new', '1', { guard: { key: 'none', token: 1 } }),
+    request: (kv) => kv.put('new', '1', { guard: { key: 'none', token: 1 } }),
     code: 'GUARD_FAILED',
   },
   {
     name: 'lock',
     level: commandLevels.guard,
-    ask: (kv) => kv.withLock('lock', (guard) => kv.put('new', '1', { guard })),
+    request: (kv) => kv.withLock('lock', (guard) => kv.put('new', '1', { guard })),
   },
   {
     name: 'raiseRevision',
     level: commandLevels.raiseRevision,
-    ask: async (kv) => kv.raiseRevision((await kv.put('new', '1')).revision + 1_000_000),
+    request: async (kv) => kv.raiseRevision((await kv.put('new', '1')).revision + 1_000_000),
   },
   {
     name: 'large value',
     level: commandLevels.etcdOption,
-    ask: (kv) => kv.put(largeKey, copiedValue(new Uint8Array(kvLimits.largeValueBytesMax))),
+    request: (kv) => kv.put(largeKey, copiedValue(new Uint8Array(kvLimits.largeValueBytesMax))),
   },
 ];

@@ -46,16 +46,16 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   for (const [id, build] of steps) {
     await cluster.replace(id, build);
     await untilServing();
-    for (const { name, ask } of tooNew)
-      await assert.rejects(ask(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
+    for (const { name, request } of tooNew)
+      await assert.rejects(request(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
   }
 
   await runUntil(['upgrade', '--yes', '--endpoints', endpoints.join(',')]);
   await untilServing();
   const toLevel = await untilCaughtUp(kv);
   assert.equal(toLevel, formatLevels.max);
-  for (const { ask, code } of probes)
-    await (code === undefined ? ask(kv) : assert.rejects(ask(kv), { code }));
+  for (const { request, code } of probes)
+    await (code === undefined ? request(kv) : assert.rejects(request(kv), { code }));
   if (fromLevel < commandLevels.etcdOption) await checkLargeValue(kv, oldClient);
   else assert.deepEqual((await oldClient.get(largeKey))?.value, (await kv.get(largeKey))?.value);
   await rollOutAccess(kv, oldClient, { endpoints, prefixes: ['old/', 'new/'] }, untilServing);

@@ -241,9 +241,9 @@ export const peerFrameOf = {
     catchingUp: fc.boolean(),
     proof: proofField,
   }),
-  formation: fc.record({
-    kind: fc.constant('formation' as const),
-    formation: fc.uint8Array({ maxLength: 500 }),
+  bootstrap: fc.record({
+    kind: fc.constant('bootstrap' as const),
+    bootstrap: fc.uint8Array({ maxLength: 500 }),
     secret: proofField,
     formatLevel: fc.integer({ min: 1, max: 255 }),
     echoes: fc.array(proofField, { maxLength: 16 }),
@@ -254,8 +254,8 @@ export const peerFrameOf = {
     principal: ascii,
     tokenId: fc.option(hex(16), { nil: undefined }),
     address: fc.option(ascii, { nil: undefined }),
-    knowsSlots: fc.boolean(),
-    knowsHealth: fc.boolean(),
+    supportsSlots: fc.boolean(),
+    supportsHealth: fc.boolean(),
     message: fc.uint8Array({ minLength: 1, maxLength: 100 }),
   }),
   relayResponses: fc.record({
@@ -450,8 +450,8 @@ export const serverFrameOf = {
     count: uint,
     current: fc.option(record, { nil: undefined }),
   }),
-  got: fc.record({
-    kind: fc.constant('got' as const),
+  getResponse: fc.record({
+    kind: fc.constant('getResponse' as const),
     requestId: uint,
     revision: uint,
     record: fc.option(record, { nil: undefined }),
@@ -483,8 +483,8 @@ export const serverFrameOf = {
     requestId: uint,
     formatLevel: uint,
   }),
-  changed: fc.record({
-    kind: fc.constant('changed' as const),
+  changesResponse: fc.record({
+    kind: fc.constant('changesResponse' as const),
     requestId: uint,
     revision: uint,
     changes: fc.array(
@@ -567,7 +567,7 @@ export const serverFrameOf = {
     keys: fc.array(fc.record({ key }), { maxLength: 3 }),
     more: fc.boolean(),
   }),
-  dated: fc.record({ kind: fc.constant('dated' as const), requestId: uint, revision: uint }),
+  revisionAtResponse: fc.record({ kind: fc.constant('revisionAtResponse' as const), requestId: uint, revision: uint }),
   transacted: fc.record({
     kind: fc.constant('transacted' as const),
     requestId: uint,

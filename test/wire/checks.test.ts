@@ -4,7 +4,7 @@ import { nodeIds } from './node-ids.js';
 import { describe, expect, it } from 'vitest';
 import { arrayAt, asciiAt, booleanAt, bytesAt, hexAt, keyAt, listAt } from '../../src/wire/checks.js';
 import { nodeIdAt, textAt, uintAt } from '../../src/wire/checks.js';
-import { ascii, optional, rangeBound, enumOf, type Field } from '../../src/wire/fields.js';
+import { ascii, optional, rangeBound, enumField, type Field } from '../../src/wire/fields.js';
 import { errorOf } from './arbitraries.js';
 
 const of = (length: number) => new Uint8Array(length).fill(0xff);
@@ -84,7 +84,7 @@ const cases: { name: string; check: Check; good: unknown[]; bad: unknown[] }[] =
   },
   {
     name: 'words',
-    check: by(enumOf({ b: 1, a: 0 })),
+    check: by(enumField({ b: 1, a: 0 })),
     good: [0, 1],
     bad: [2, -1, 'a', null],
   },
@@ -113,12 +113,12 @@ describe('a number', () => {
 
 describe('enums', () => {
   it('use their declared codes, which must be consecutive from 0', () => {
-    const field = enumOf({ b: 1, a: 0 });
+    const field = enumField({ b: 1, a: 0 });
     expect([field.write('a'), field.write('b')]).toEqual([0, 1]);
     expect([field.read([0], 0, 'field'), field.read([1], 0, 'field')]).toEqual(['a', 'b']);
     const wrong: Record<string, number>[] = [{ a: 1 }, { a: 0, b: 2 }, { a: 0, b: 0 }, { a: -1, b: 0 }];
     for (const numbers of wrong) {
-      expect(() => enumOf(numbers)).toThrow('the codes of an enum');
+      expect(() => enumField(numbers)).toThrow('the codes of an enum');
     }
   });
 });

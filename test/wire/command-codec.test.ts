@@ -16,13 +16,13 @@ const session = {
   acknowledgedThrough: 2,
 };
 const of = (operation: ClientOperation): Command => ({ kind: 'client', session, operation });
-const refusal = (operation: ClientOperation) => errorOf(() => decodeCommand(encodeCommand(of(operation))));
+const rejection = (operation: ClientOperation) => errorOf(() => decodeCommand(encodeCommand(of(operation))));
 const value = Uint8Array.of(1);
 
 it.each([kvLimits.leaseTtlMsMin - 1, kvLimits.leaseTtlMsMax + 1])(
   'a lease of %i ms is refused with the limits',
   (ttlMs) => {
-    expect(refusal({ kind: 'grantLease', leaseId: 1, ttlMs })).toMatchObject({
+    expect(rejection({ kind: 'grantLease', leaseId: 1, ttlMs })).toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: `ttlMs must be 1000 .. 2592000000, not ${ttlMs}`,
     });
@@ -117,23 +117,23 @@ describe('commands', () => {
     expect(bytes.length).toBeLessThanOrEqual(commandBytesMax);
     expect(plain(decodeCommand(bytes))).toEqual(plain(longest));
 
-    const key1 = refusal({ kind: 'put', key: key + 'x', value });
+    const key1 = rejection({ kind: 'put', key: key + 'x', value });
     expect(key1).toMatchObject({ code: 'TOO_LARGE', details: { bytes: 4_097, bytesMax: 4_096 } });
     expect(key1?.message).toContain('the key has 4097 bytes, over the limit of 4096');
-    expect(refusal({ kind: 'delete', key: key + 'x' })?.code).toBe('TOO_LARGE');
-    const value1 = refusal({ kind: 'put', key: 'k', value: new Uint8Array(kvLimits.largeValueBytesMax + 1) });
+    expect(rejection({ kind: 'delete', key: key + 'x' })?.code).toBe('TOO_LARGE');
+    const value1 = rejection({ kind: 'put', key: 'k', value: new Uint8Array(kvLimits.largeValueBytesMax + 1) });
     expect(value1?.message).toContain('the value has 1572865 bytes, over the limit of 1572864');
-    const value2 = refusal({ kind: 'put', key: 'k', value: new Uint8Array(3_000_000) });
+    const value2 = rejection({ kind: 'put', key: 'k', value: new Uint8Array(3_000_000) });
     expect(value2).toMatchObject({ code: 'TOO_LARGE' });
     // Just after the longest key is a bound that paging needs.
-    expect(refusal({ kind: 'deleteRange', start: key + '\0', end: key + '\0' })).toBeUndefined();
-    expect(refusal({ kind: 'deleteRange', start: key + '\0\0', end: undefined })?.message).toContain('start');
-    expect(refusal({ kind: 'deleteRange', start: '', end: key + '\0\0' })?.message).toContain('end');
+    expect(rejection({ kind: 'deleteRange', start: key + '\0', end: key + '\0' })).toBeUndefined();
+    expect(rejection({ kind: 'deleteRange', start: key + '\0\0', end: undefined })?.message).toContain('start');
+    expect(rejection({ kind: 'deleteRange', start: '', end: key + '\0\0' })?.message).toContain('end');
   });
 
   it('report invalid arguments as user errors', () => {
-    expect(refusal({ kind: 'put', key: '', value })).toMatchObject({ code: 'INVALID_ARGUMENT' });
-    expect(refusal({ kind: 'delete', key: '' })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(rejection({ kind: 'put', key: '', value })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect(rejection({ kind: 'delete', key: '' })).toMatchObject({ code: 'INVALID_ARGUMENT' });
     const conditional = encodeCommand(
       of({ kind: 'delete', key: 'k', condition: { kind: 'modRevision', revision: 1 } }),
     );

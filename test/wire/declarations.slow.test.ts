@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';
-import { declaredKeyRecord, keyRecord } from '../../src/wire/clients/key-record.js';
+import { keyRecordRow, keyRecord } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
 import { watchFrames } from '../../src/wire/clients/watches.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
@@ -15,7 +15,7 @@ import {
   extended,
   type Frame,
   type FrameCodec,
-  type Kinded,
+  type HasKind,
 } from '../../src/wire/frame.js';
 import { count, type Row } from '../../src/wire/fields.js';
 import { MessageReader } from '../../src/wire/message-reader.js';
@@ -38,13 +38,13 @@ import {
 
 interface Case {
   readonly name: string;
-  readonly declared: Frame<Kinded>;
-  readonly arbitrary: fc.Arbitrary<Kinded>;
+  readonly declared: Frame<HasKind>;
+  readonly arbitrary: fc.Arbitrary<HasKind>;
 }
 
 function casesOf(union: string, table: object, arbitraries: object): Case[] {
-  const byKind = arbitraries as Readonly<Record<string, fc.Arbitrary<Kinded>>>;
-  return Object.entries(table as Readonly<Record<string, Frame<Kinded>>>).map(([kind, declared]) => {
+  const byKind = arbitraries as Readonly<Record<string, fc.Arbitrary<HasKind>>>;
+  return Object.entries(table as Readonly<Record<string, Frame<HasKind>>>).map(([kind, declared]) => {
     const arbitrary = byKind[kind];
     if (arbitrary === undefined) throw new Error(`${union} frame ${kind} has no arbitrary`);
     return { name: `${union} ${kind}`, declared, arbitrary };
@@ -105,24 +105,24 @@ describe('a declared frame', () => {
   it('for a heartbeat response is longer only with a lease promise', () => {
     const { heartbeatResult } = raftFrames;
     const plainly = { from: 'n2', to: 'n1', term: 3, round: 4, commitIndex: 5, commitTerm: 2 };
-    const answer = { kind: 'heartbeatResult', ...plainly } as const;
-    expect(heartbeatResult.encode(answer)).toEqual([17, 'n2', 'n1', 3, 4, 5, 2]);
-    const promising = { ...answer, promisedMs: 1_000 };
-    const positions = heartbeatResult.encode(promising);
+    const response = { kind: 'heartbeatResult', ...plainly } as const;
+    expect(heartbeatResult.encode(response)).toEqual([17, 'n2', 'n1', 3, 4, 5, 2]);
+    const withPromise = { ...response, promisedMs: 1_000 };
+    const positions = heartbeatResult.encode(withPromise);
     expect(positions).toEqual([17, 'n2', 'n1', 3, 4, 5, 2, 1_000]);
-    expect(heartbeatResult.decode(sent(positions))).toEqual(promising);
+    expect(heartbeatResult.decode(sent(positions))).toEqual(withPromise);
   });
 
   it.each(['written', 'transacted'] as const)('%s is longer only if it carries a slot', (kind) => {
-    const declared = serverFrames[kind] as unknown as Frame<Kinded>;
+    const declared = serverFrames[kind] as unknown as Frame<HasKind>;
     const sessionSlot = { slot: 9_999, epochIndex: 2 ** 40, epochPosition: 3 };
     fc.assert(
       fc.property<[ServerFrame]>(serverFrameOf[kind], (given) => {
-        const telling = { ...given, sessionSlot };
+        const withSlot = { ...given, sessionSlot };
         const positions = declared.encode(given);
-        expect(plain(declared.encode(telling))).toEqual(plain([...positions, [9_999, 2 ** 40, 3]]));
-        expect(plain(decodeServerFrames(encodeServerFrames([telling, given])))).toEqual(
-          plain([telling, given]),
+        expect(plain(declared.encode(withSlot))).toEqual(plain([...positions, [9_999, 2 ** 40, 3]]));
+        expect(plain(decodeServerFrames(encodeServerFrames([withSlot, given])))).toEqual(
+          plain([withSlot, given]),
         );
         for (const odd of [null, 1, [1, 2], [1, 2, 3, 4], [10_000, 2, 3], [1, -2, 3], [1, 2, 2 ** 32]]) {
           expect(errorOf(() => declared.decode(sent([...positions, odd])))?.code).toBe('PROTOCOL');
@@ -199,10 +199,10 @@ describe('hand-written codecs', () => {
     fc.assert(
       fc.property(record, fc.nat(), fc.constantFrom(...oddValues), (given, at, odd) => {
         const positions = pushed(keyRecord, given);
-        expect(plain(positions)).toEqual(plain(pushed(declaredKeyRecord, given)));
-        expect(plain(keyRecord.read(positions, 0))).toEqual(plain(declaredKeyRecord.read(positions, 0)));
+        expect(plain(positions)).toEqual(plain(pushed(keyRecordRow, given)));
+        expect(plain(keyRecord.read(positions, 0))).toEqual(plain(keyRecordRow.read(positions, 0)));
         positions[at % positions.length] = odd;
-        const [hand, declaration] = [keyRecord, declaredKeyRecord].map((row) =>
+        const [hand, declaration] = [keyRecord, keyRecordRow].map((row) =>
           errorOf(() => row.read(positions, 0)),
         );
         expect(hand?.message).toBe(declaration?.message);
@@ -219,8 +219,8 @@ describe('fast paths', () => {
       ...each,
       arbitrary: each.arbitrary.filter(each.declared.fastPath?.supports ?? (() => true)),
     }));
-  const codecOf = (declared: Frame<Kinded>): FrameCodec<Kinded> => frameCodec({ [declared.kind]: declared });
-  const read = (declared: Frame<Kinded>, bytes: Uint8Array): Kinded | undefined => {
+  const codecOf = (declared: Frame<HasKind>): FrameCodec<HasKind> => frameCodec({ [declared.kind]: declared });
+  const read = (declared: Frame<HasKind>, bytes: Uint8Array): HasKind | undefined => {
     const reader = new MessageReader();
     reader.begin(bytes);
     const found = codecOf(declared).readFast(reader);
@@ -257,16 +257,16 @@ describe('fast paths', () => {
   });
 
   it.each(direct)('$name accepts nothing that its declaration rejects', ({ declared, arbitrary }) => {
-    const spoil = fc.record({
+    const corrupt = fc.record({
       at: fc.nat(),
       byte: fc.integer({ min: 0, max: 255 }),
       cut: fc.integer({ min: 0, max: 3 }),
     });
     let takenCount = 0;
     fc.assert(
-      fc.property(arbitrary, fc.array(spoil, { minLength: 1, maxLength: 2 }), (given, spoils) => {
+      fc.property(arbitrary, fc.array(corrupt, { minLength: 1, maxLength: 2 }), (given, corruptions) => {
         let bytes = Buffer.from(packValue(declared.encode(given)));
-        for (const { at, byte, cut } of spoils) {
+        for (const { at, byte, cut } of corruptions) {
           // Mostly where numbers and lengths are.
           bytes[at % Math.min(bytes.length, 24)] = byte;
           bytes = bytes.subarray(0, bytes.length - cut);

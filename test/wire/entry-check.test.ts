@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Command } from '../../src/kv/commands.js';
-import { formatLevels, thisSoftware, type Software } from '../../src/kv/format-level.js';
+import { formatLevels, currentSoftware, type Software } from '../../src/kv/format-level.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -30,14 +30,14 @@ const close = encodeCommand({ kind: 'client', session, operation: { kind: 'close
 /** Knows a second level, to which the deletion of ranges belongs. */
 const newer: Software = {
   formatLevelMax: 2,
-  commandLevels: { ...thisSoftware.commandLevels, deleteRange: 2 },
+  commandLevels: { ...currentSoftware.commandLevels, deleteRange: 2 },
 };
 const older: Software = { ...newer, formatLevelMax: 1 };
 
 const { max } = formatLevels;
 const entryOf = (...commands: Uint8Array[]): Uint8Array => encodeEntryPayload(times, max, commands);
 const ada = 'kvorum://shop/user/ada';
-const refusal = (payload: Uint8Array, software = thisSoftware) =>
+const rejection = (payload: Uint8Array, software = currentSoftware) =>
   errorOf(() => checkEntryPayload(payload, software));
 
 describe('an entry', () => {
@@ -48,28 +48,28 @@ describe('an entry', () => {
         const ofEntry = commands.map((one) => (one.kind === 'raiseFormat' ? { ...one, level: max } : one));
         const encoded = ofEntry.map(encodeCommand);
         fc.pre(encoded.every((bytes) => bytes.length < 50_000));
-        expect(refusal(entryOf(...encoded))).toBeUndefined();
+        expect(rejection(entryOf(...encoded))).toBeUndefined();
       }),
       runs,
     );
-    expect(refusal(entryOf(new Uint8Array(commandBytesMax)))?.code).toBe('PROTOCOL');
+    expect(rejection(entryOf(new Uint8Array(commandBytesMax)))?.code).toBe('PROTOCOL');
   });
 
   it('is rejected exactly when its decoder would reject it', () => {
     const payload = encodeEntryPayload(times, max, [expire, put, close], [undefined, ada, undefined]);
     for (let length = 0; length < payload.length; length++) {
-      expect(refusal(payload.subarray(0, length))?.code, `cut at ${length}`).toBe('PROTOCOL');
+      expect(rejection(payload.subarray(0, length))?.code, `cut at ${length}`).toBe('PROTOCOL');
     }
-    expect(refusal(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain(
+    expect(rejection(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain(
       '1 unexpected trailing bytes',
     );
     for (let at = 0; at < payload.length; at++) {
       for (let byte = 0; byte < 256; byte++) {
         const changed = Buffer.from(payload);
         changed[at] = byte;
-        const error = refusal(changed);
+        const error = rejection(changed);
         // It is as strict as the decoder.
-        const inTheEnd = errorOf(() => decodeEntryPayload(changed, thisSoftware));
+        const inTheEnd = errorOf(() => decodeEntryPayload(changed, currentSoftware));
         expect(error === undefined, `${at} ${byte}: ${inTheEnd?.message}`).toBe(inTheEnd === undefined);
         if (error === undefined) continue;
         expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'PROTOCOL');
@@ -88,8 +88,8 @@ describe('an entry', () => {
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
         fc.pre(bytes[0] !== 3);
         const payload = entryOf(bytes);
-        const inTheEnd = errorOf(() => decodeEntryPayload(payload, thisSoftware));
-        expect(refusal(payload) === undefined, inTheEnd?.message).toBe(inTheEnd === undefined);
+        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentSoftware));
+        expect(rejection(payload) === undefined, inTheEnd?.message).toBe(inTheEnd === undefined);
         if (inTheEnd === undefined) taken++;
       }),
       { ...runs, numRuns: 2_000 },
@@ -104,8 +104,8 @@ describe('an entry', () => {
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), edits), (given) => {
         const payload = given instanceof Uint8Array ? given : Buffer.from(base);
         if (!(given instanceof Uint8Array)) for (const [at, byte] of given) payload[at] = byte;
-        const inTheEnd = errorOf(() => decodeEntryPayload(payload, thisSoftware));
-        if (refusal(payload) === undefined) expect(inTheEnd).toBeUndefined();
+        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentSoftware));
+        if (rejection(payload) === undefined) expect(inTheEnd).toBeUndefined();
       }),
       { ...runs, numRuns: iterations(2_000) },
     );
@@ -126,7 +126,7 @@ describe('an entry', () => {
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
     ['with flags of a later level', (bytes) => withByte(bytes, 42, 64), /not supported by this version/],
   ])('with a command %s is rejected, naming the offset', (_name, change, message) => {
-    const error = refusal(entryOf(expire, change(Buffer.from(put))));
+    const error = rejection(entryOf(expire, change(Buffer.from(put))));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toMatch(message);
     // After the header, the first command with its lengths, and the second command's lengths.
@@ -143,10 +143,10 @@ describe('an entry', () => {
         operation: { kind: 'closeSession' },
         guard,
       });
-      expect(refusal(encodeEntryPayload(times, 6, [bytes, put]))).toBeUndefined();
+      expect(rejection(encodeEntryPayload(times, 6, [bytes, put]))).toBeUndefined();
       const early = encodeEntryPayload(times, 5, [bytes]);
-      expect(refusal(early)?.message).toContain('needs format level 6, but its entry has level 5');
-      expect(refusal(early, { ...thisSoftware, formatLevelMax: 5 })?.code).toBe('FORMAT');
+      expect(rejection(early)?.message).toContain('needs format level 6, but its entry has level 5');
+      expect(rejection(early, { ...currentSoftware, formatLevelMax: 5 })?.code).toBe('FORMAT');
     }
   });
 
@@ -171,10 +171,10 @@ describe('an entry', () => {
       /its principal tag has 162 bytes, over the limit/,
     ],
   ])('with a principal tag %s is rejected, as by its decoder', (_name, payload, message) => {
-    const error = refusal(payload);
+    const error = rejection(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: tagAt } });
     expect(error?.message).toMatch(message);
-    const inTheEnd = errorOf(() => decodeEntryPayload(payload, thisSoftware));
+    const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentSoftware));
     expect(inTheEnd).toMatchObject({ code: 'CORRUPT' });
     expect(inTheEnd?.message).toMatch(message);
   });
@@ -185,10 +185,10 @@ describe('an entry', () => {
       payload.writeUInt32LE(count, offset);
       return payload;
     };
-    expect(refusal(claim(17, 3))?.message).toContain('truncated before command 2');
-    expect(refusal(claim(17, 0xffff_ffff))?.message).toContain('4294967295 commands, over the limit');
-    expect(refusal(claim(21, 0xffff_ffff))?.message).toContain('over the limit');
-    expect(refusal(claim(27, 3))?.message).toContain('truncated inside command 1');
+    expect(rejection(claim(17, 3))?.message).toContain('truncated before command 2');
+    expect(rejection(claim(17, 0xffff_ffff))?.message).toContain('4294967295 commands, over the limit');
+    expect(rejection(claim(21, 0xffff_ffff))?.message).toContain('over the limit');
+    expect(rejection(claim(27, 3))?.message).toContain('truncated inside command 1');
   });
 });
 
@@ -201,29 +201,29 @@ describe('a format level', () => {
 
   it('above what the software reads is FORMAT, whatever the commands are', () => {
     const payload = encodeEntryPayload(times, 2, [expire]);
-    expect(refusal(payload, older)).toMatchObject({
+    expect(rejection(payload, older)).toMatchObject({
       code: 'FORMAT',
       details: { formatLevel: 2, formatLevelMax: 1 },
     });
-    expect(refusal(payload, newer)).toBeUndefined();
-    expect(refusal(encodeEntryPayload(times, 2, [Uint8Array.of(0xc1)]), older)?.code).toBe('FORMAT');
+    expect(rejection(payload, newer)).toBeUndefined();
+    expect(rejection(encodeEntryPayload(times, 2, [Uint8Array.of(0xc1)]), older)?.code).toBe('FORMAT');
   });
 
   it('of a command must be within that of its entry', () => {
-    expect(refusal(encodeEntryPayload(times, 2, [put, range]), newer)).toBeUndefined();
-    const below = refusal(encodeEntryPayload(times, 1, [put, range]), newer);
+    expect(rejection(encodeEntryPayload(times, 2, [put, range]), newer)).toBeUndefined();
+    const below = rejection(encodeEntryPayload(times, 1, [put, range]), newer);
     expect(below?.code).toBe('PROTOCOL');
     expect(below?.message).toContain('deleteRange needs format level 2, but its entry has level 1');
-    expect(refusal(encodeEntryPayload(times, 1, [put, range]), older)).toMatchObject({ code: 'FORMAT' });
-    expect(refusal(encodeEntryPayload(times, 1, [put, range]))).toBeUndefined();
+    expect(rejection(encodeEntryPayload(times, 1, [put, range]), older)).toMatchObject({ code: 'FORMAT' });
+    expect(rejection(encodeEntryPayload(times, 1, [put, range]))).toBeUndefined();
   });
 
   it('is raised by an entry of the new level', () => {
     const raise: Command = { kind: 'raiseFormat', level: 2 };
     const payload = encodeEntryPayload(times, 2, [encodeCommand(raise)]);
-    expect(refusal(payload, newer)).toBeUndefined();
-    expect(refusal(payload, older)?.code).toBe('FORMAT');
-    const other = refusal(encodeEntryPayload(times, 1, [encodeCommand(raise)]), newer);
+    expect(rejection(payload, newer)).toBeUndefined();
+    expect(rejection(payload, older)?.code).toBe('FORMAT');
+    const other = rejection(encodeEntryPayload(times, 1, [encodeCommand(raise)]), newer);
     expect(other?.code).toBe('PROTOCOL');
     expect(other?.message).toContain('raiseFormat and its entry have different format levels');
   });

@@ -114,7 +114,7 @@ describe('round trips', () => {
     fc.assert(
       fc.property(sizes, (lengths) => {
         const frames = lengths.map((length, requestId): ServerFrame => ({
-          kind: 'got',
+          kind: 'getResponse',
           requestId,
           revision: 1,
           record: record('k', length),
@@ -230,7 +230,7 @@ describe('limits of a message', () => {
     const values = new Array<ServerFrame>(elementsMax / 2).fill({ kind: 'pong', requestId: 1 });
     expect(errorOf(() => encodeServerFrames(values))).toMatchObject({ code: 'TOO_LARGE' });
     const bytes = new Array<ServerFrame>(5).fill({
-      kind: 'got',
+      kind: 'getResponse',
       requestId: 1,
       revision: 1,
       record: record('k', kvLimits.valueBytesMax),

@@ -16,7 +16,7 @@ function frameOf([length, isLast]: [number, boolean], at: number): ServerFrame {
   const value = Buffer.alloc(length, `${at}-`);
   if (isLast) return { kind: 'streamData', requestId: at + 1, sequence: 1, payload: value };
   const record = { key: 'key', value, createRevision: 1, modRevision: 2, version: 2, leaseId: 0 };
-  return { kind: 'got', requestId: at + 1, revision: 2, record };
+  return { kind: 'getResponse', requestId: at + 1, revision: 2, record };
 }
 
 test('large values among small ones keep their positions, in messages of bounded size', () => {

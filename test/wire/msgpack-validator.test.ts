@@ -9,7 +9,7 @@ import type { WireValue } from '../../src/wire/values.js';
 import { errorOf, plain, runs } from './arbitraries.js';
 
 const { depthMax, elementsMax } = wireLimits;
-const refusal = (...bytes: number[]) => errorOf(() => validateMsgpack(Uint8Array.from(bytes)));
+const rejection = (...bytes: number[]) => errorOf(() => validateMsgpack(Uint8Array.from(bytes)));
 const nested = (depth: number) => Uint8Array.from([...new Array<number>(depth).fill(0x91), 0xc0]);
 
 describe('scan', () => {
@@ -24,7 +24,7 @@ describe('scan', () => {
     ['binaries', [0x93, 0xc4, 1, 0xc1, 0xc5, 0, 1, 0xc1, 0xc6, 0, 0, 0, 1, 0xc1]],
     ['arrays', [0x93, 0x90, 0xdc, 0, 1, 0xc0, 0xdd, 0, 0, 0, 1, 0xc0]],
   ])('passes %s', (_name, bytes) => {
-    expect(refusal(...bytes)).toBeUndefined();
+    expect(rejection(...bytes)).toBeUndefined();
   });
 
   it.each([
@@ -54,7 +54,7 @@ describe('scan', () => {
     ['an array declares 65535', [0xdc, 0xff, 0xff, 0], 0],
     ['an array declares 4294967295', [0xdd, 0xff, 0xff, 0xff, 0xff, 0], 0],
   ])('refuses %s in %j', (what, bytes, offset) => {
-    const error = refusal(...bytes);
+    const error = rejection(...bytes);
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain(what);
     expect(error?.message).toContain('at byte');

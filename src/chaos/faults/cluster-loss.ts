@@ -10,19 +10,19 @@ import type { NodeControl } from '../control.js';
 import { leaseTtlMsMax } from '../load/lock-holder.js';
 import { formatCount } from '../format.js';
 
-export interface Loss {
+export interface ClusterLoss {
   /** The last revision of the backup that was restored. */
   readonly revision: number;
   /** When the last node was destroyed, in nanoseconds since the run began. */
   readonly lostNs: number;
 }
 
-export interface LossContext {
+export interface ClusterLossContext {
   readonly control: NodeControl;
   readonly clock: RunClock;
   readonly signal: AbortSignal;
   /** Called when the last node is destroyed. */
-  onLoss(loss: Loss): void;
+  onLoss(loss: ClusterLoss): void;
 }
 
 /**
@@ -32,7 +32,7 @@ export interface LossContext {
 const restoreMsMax = 60_000;
 
 /** Returns a description, or `undefined` if the run ended before a backup was saved. */
-export async function loseEverything(context: LossContext, afterMs: number): Promise<string | undefined> {
+export async function loseEverything(context: ClusterLossContext, afterMs: number): Promise<string | undefined> {
   const { control, signal } = context;
   const revision = await control.saveBackup(signal);
   await pause(afterMs, signal);
@@ -47,16 +47,16 @@ export async function loseEverything(context: LossContext, afterMs: number): Pro
  * have been following the leader, or the uncommitted entries of a deposed leader would be restored as if
  * committed.
  */
-export async function loseMajority(context: LossContext, survivors: readonly string[]): Promise<string> {
+export async function loseMajority(context: ClusterLossContext, survivors: readonly string[]): Promise<string> {
   const { control } = context;
-  const { nodeId, revision } = await control.rescue(survivors);
+  const { nodeId, revision } = await control.backUpNewestNode(survivors);
   await restoreCluster(context, revision);
   const lost = control.nodes.filter(({ id }) => !survivors.includes(id)).map(({ id }) => id);
   return `${lost.join(', ')} lost permanently; cluster restored from the data of ${nodeId} at revision ${revision}`;
 }
 
 async function restoreCluster(
-  { control, clock, signal, onLoss }: LossContext,
+  { control, clock, signal, onLoss }: ClusterLossContext,
   revision: number,
 ): Promise<void> {
   await control.destroyAll();

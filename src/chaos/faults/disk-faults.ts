@@ -9,18 +9,18 @@ import type { Prng } from '../../base/prng.js';
 import {
   fullDiskMarker,
   heldSyncsMarker,
-  syncNoteBytes,
-  syncNoteName,
+  syncOffsetsBytes,
+  syncOffsetsName,
 } from '../../storage/disk/sync-notes.js';
 
 /** A node's data directory, and the directory where the node records the synced offsets of its WAL. */
 export interface NodeDirectories {
   readonly dataDirectory: string;
-  readonly chaosFolder: string;
+  readonly syncLogDirectory: string;
 }
 
 /** A non-empty WAL segment. */
-interface NotedSegment {
+interface SyncedSegment {
   /** Relative to the data directory. */
   readonly path: string;
   readonly fullPath: string;
@@ -42,7 +42,7 @@ const inFlightWriteBytes = 16_384;
  * `undefined` if the node has no log yet.
  */
 export function tearTail(directories: NodeDirectories, prng: Prng): string | undefined {
-  const newest = notedSegments(directories)[0];
+  const newest = syncedSegments(directories)[0];
   if (newest === undefined) return undefined;
   const file = openSync(newest.fullPath, 'r+');
   try {
@@ -76,7 +76,7 @@ export function tearTail(directories: NodeDirectories, prng: Prng): string | und
  * description, or `undefined` if the log is too short for detectable corruption.
  */
 export function corruptLog(directories: NodeDirectories, prng: Prng): string | undefined {
-  const segments = notedSegments(directories).filter(({ syncedBytes }) => syncedBytes > 4 * headerBytes);
+  const segments = syncedSegments(directories).filter(({ syncedBytes }) => syncedBytes > 4 * headerBytes);
   if (segments.length === 0) return undefined;
   const segment = prng.pick(segments);
   // Stay in the first half: recovery distinguishes corruption from the end of the log by a valid batch after
@@ -121,12 +121,12 @@ function flipBit(path: string, at: number, prng: Prng): string {
 }
 
 /** Turns the simulated full disk on or off. It affects the node's log and new files. */
-export function setDiskFull({ chaosFolder: chaosDirectory }: NodeDirectories, full: boolean): void {
+export function setDiskFull({ syncLogDirectory: chaosDirectory }: NodeDirectories, full: boolean): void {
   setMarker(join(chaosDirectory, fullDiskMarker), full);
 }
 
 /** Blocks or unblocks the node's WAL syncs, so that a kill finds unsynced writes. */
-export function holdSyncs({ chaosFolder: chaosDirectory }: NodeDirectories, hold: boolean): void {
+export function holdSyncs({ syncLogDirectory: chaosDirectory }: NodeDirectories, hold: boolean): void {
   setMarker(join(chaosDirectory, heldSyncsMarker), hold);
 }
 
@@ -136,16 +136,16 @@ function setMarker(path: string, present: boolean): void {
 }
 
 /** The non-empty segments, most recently written first. */
-function notedSegments({ dataDirectory, chaosFolder: chaosDirectory }: NodeDirectories): NotedSegment[] {
-  const found: NotedSegment[] = [];
+function syncedSegments({ dataDirectory, syncLogDirectory: chaosDirectory }: NodeDirectories): SyncedSegment[] {
+  const found: SyncedSegment[] = [];
   const { log } = currentDirectories(dataDirectory);
   if (!existsSync(join(dataDirectory, log))) return found;
   for (const name of readdirSync(join(dataDirectory, log))) {
     const path = `${log}/${name}`;
-    const notePath = join(chaosDirectory, syncNoteName(path));
+    const notePath = join(chaosDirectory, syncOffsetsName(path));
     if (!name.endsWith('.wal') || !existsSync(notePath)) continue;
     const note = readFileSync(notePath);
-    if (note.length !== syncNoteBytes) continue;
+    if (note.length !== syncOffsetsBytes) continue;
     const syncedBytes = Number(note.readBigUInt64LE(0));
     const writtenBytes = Number(note.readBigUInt64LE(8));
     if (syncedBytes <= headerBytes) continue;

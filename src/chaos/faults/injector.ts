@@ -10,7 +10,7 @@ import { pause, type RunClock } from '../clock.js';
 import type { ChaosNode, NodeControl } from '../control.js';
 import { corruptLog, holdSyncs, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
 import type { LinkRule, Links } from '../links.js';
-import { loseEverything, loseMajority, type Loss, type LossContext } from './cluster-loss.js';
+import { loseEverything, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
 import { networkFault, type NetworkFault } from './network-faults.js';
 import { faultKinds, fatalFaults, type FaultName, type PlannedFault, type Scope } from '../plan.js';
 
@@ -45,7 +45,7 @@ export interface InjectorOptions {
   isHealthy(nodeId: string, afterNs: number): boolean;
   onRecord(record: FaultRecord): void;
   /** Called when all nodes are destroyed. The nodes that start afterwards form a new cluster. */
-  onLoss(loss: Loss): void;
+  onLoss(loss: ClusterLoss): void;
 }
 
 /** The range for the duration of each up or down phase of flapping. */
@@ -68,7 +68,7 @@ const leaderMsMax = 60_000;
  */
 const joinMsMax = 60_000;
 
-export class Injector {
+export class FaultInjector {
   private readonly options: InjectorOptions;
   private readonly stopping = new AbortController();
   /** Nodes whose process is controlled by an active fault. */
@@ -148,19 +148,19 @@ export class Injector {
     const names = nodes.join(', ');
     switch (kind) {
       case 'kill':
-        await this.each(nodes, (node, control) => control.kill(node.id));
+        await this.forEachNode(nodes, (node, control) => control.kill(node.id));
         await wait();
-        await this.each(nodes, (node, control) => control.start(node.id));
+        await this.forEachNode(nodes, (node, control) => control.start(node.id));
         return { words: `SIGKILL to ${names}` };
       case 'restart':
-        await this.each(nodes, (node, control) => control.stop(node.id));
+        await this.forEachNode(nodes, (node, control) => control.stop(node.id));
         await wait();
-        await this.each(nodes, (node, control) => control.start(node.id));
+        await this.forEachNode(nodes, (node, control) => control.start(node.id));
         return { words: `SIGTERM to ${names}` };
       case 'pause':
-        await this.each(nodes, (node, control) => control.signal(node.id, 'SIGSTOP'));
+        await this.forEachNode(nodes, (node, control) => control.signal(node.id, 'SIGSTOP'));
         await wait();
-        await this.each(nodes, (node, control) => control.signal(node.id, 'SIGCONT'));
+        await this.forEachNode(nodes, (node, control) => control.signal(node.id, 'SIGCONT'));
         return { words: `SIGSTOP to ${names}` };
       case 'members':
         return this.replaceMembers(nodes, prng, wait);
@@ -175,9 +175,9 @@ export class Injector {
       case 'rot':
         return this.injectDiskFault(kind, nodes, prng, wait);
       case 'disk-full':
-        await this.each(nodes, (node) => setDiskFull(node, true));
+        await this.forEachNode(nodes, (node) => setDiskFull(node, true));
         await wait();
-        await this.each(nodes, (node) => setDiskFull(node, false));
+        await this.forEachNode(nodes, (node) => setDiskFull(node, false));
         return { words: `disk full on ${names}` };
       case 'certificates': {
         const description = await this.options.control?.renewCertificates(
@@ -217,10 +217,10 @@ export class Injector {
     // Until the replacements are voters, the quorum depends on the other nodes, so the replaced nodes count
     // as recovering.
     for (const node of nodes) this.recovering.set(node, Infinity);
-    await this.each(nodes, (node, control) => control.removeNode(node.id, departure));
+    await this.forEachNode(nodes, (node, control) => control.removeNode(node.id, departure));
     await wait();
     let votes = false;
-    const joined = this.each(nodes, (node, control) => control.join(node.id)).then(() => {
+    const joined = this.forEachNode(nodes, (node, control) => control.join(node.id)).then(() => {
       for (const node of nodes) this.recovering.set(node, this.options.clock.nowNs());
       votes = true;
     });
@@ -236,8 +236,8 @@ export class Injector {
   }
 
   /** Destroys a majority. The survivors are chosen only from nodes that were healthy under a leader. */
-  private async loseQuorum(context: LossContext, prng: Prng): Promise<string | undefined> {
-    const healthy = await this.healthyUnderLeader();
+  private async loseQuorum(context: ClusterLossContext, prng: Prng): Promise<string | undefined> {
+    const healthy = await this.waitForHealthyLeader();
     if (healthy.length === 0) return undefined;
     const minority = Math.floor((this.options.nodeIds.length - 1) / 2);
     while (healthy.length > minority) healthy.splice(prng.integer(0, healthy.length - 1), 1);
@@ -245,7 +245,7 @@ export class Injector {
   }
 
   /** Waits for a leader and returns the healthy nodes. Returns none on a timeout or when the run stops. */
-  private async healthyUnderLeader(): Promise<string[]> {
+  private async waitForHealthyLeader(): Promise<string[]> {
     const { nodeIds, clock, isHealthy, leader } = this.options;
     const { signal } = this.stopping;
     const endNs = clock.nowNs() + leaderMsMax * 1e6;
@@ -260,12 +260,12 @@ export class Injector {
 
   /** Runs `destroy`, which replaces the cluster by a restored one, and returns its description. */
   private async destroyCluster(
-    destroy: (context: LossContext) => Promise<string | undefined>,
+    destroy: (context: ClusterLossContext) => Promise<string | undefined>,
   ): Promise<Effect | undefined> {
     const { control, clock } = this.options;
     if (control === undefined) return undefined;
     const { signal } = this.stopping;
-    const onLoss = (loss: Loss): void => {
+    const onLoss = (loss: ClusterLoss): void => {
       this.recovering.clear();
       this.options.onLoss(loss);
     };
@@ -283,19 +283,19 @@ export class Injector {
     const actions: string[] = [];
     if (kind === 'torn-tail') {
       // Make sure that some data is written but not synced.
-      await this.each(nodes, (node) => holdSyncs(node, true));
+      await this.forEachNode(nodes, (node) => holdSyncs(node, true));
       await pause(prng.integer(blockedSyncMs[0], blockedSyncMs[1]), this.stopping.signal);
     }
-    await this.each(nodes, (node, control) => control.kill(node.id));
-    await this.each(nodes, (node) => holdSyncs(node, false));
-    await this.each(nodes, (node) => {
+    await this.forEachNode(nodes, (node, control) => control.kill(node.id));
+    await this.forEachNode(nodes, (node) => holdSyncs(node, false));
+    await this.forEachNode(nodes, (node) => {
       const done = diskFaults[kind](node, prng);
       if (done === undefined) return;
-      if (faultKinds[kind].damages) this.recovering.set(node.id, this.options.clock.nowNs());
+      if (faultKinds[kind].destroysData) this.recovering.set(node.id, this.options.clock.nowNs());
       actions.push(`${node.id} ${done}`);
     });
     await wait();
-    await this.each(nodes, (node, control) => control.start(node.id));
+    await this.forEachNode(nodes, (node, control) => control.start(node.id));
     return actions.length === 0 ? undefined : { words: actions.join('; ') };
   }
 
@@ -306,16 +306,16 @@ export class Injector {
     durationMs: number,
   ): Promise<Effect> {
     const { nodeIds: nodes, clientIds: clients, links, clock } = this.options;
-    const { rule, words: description } = networkFault(kind, { nodes, clients, victims, dice: prng });
+    const { rule, words: description } = networkFault(kind, { nodes, clients, victims, prng });
     const pairs = this.pairs((from, to) => rule.flow?.(from, to) !== undefined);
     const { signal } = this.stopping;
     if (kind !== 'flapping') {
-      await this.whileRule(rule, durationMs);
+      await this.applyRuleFor(rule, durationMs);
       return { words: description, pairs };
     }
     const endNs = clock.nowNs() + durationMs * 1e6;
     while (clock.nowNs() < endNs && !signal.aborted) {
-      await this.whileRule(rule, prng.integer(flapMs[0], flapMs[1]));
+      await this.applyRuleFor(rule, prng.integer(flapMs[0], flapMs[1]));
       await pause(prng.integer(flapMs[0], flapMs[1]), signal);
     }
     links.remove(rule);
@@ -334,14 +334,14 @@ export class Injector {
     );
   }
 
-  private async whileRule(rule: LinkRule, durationMs: number): Promise<void> {
+  private async applyRuleFor(rule: LinkRule, durationMs: number): Promise<void> {
     this.options.links.add(rule);
     await pause(durationMs, this.stopping.signal);
     this.options.links.remove(rule);
   }
 
   /** Runs an action on the nodes concurrently. Does nothing for an external cluster. */
-  private async each(
+  private async forEachNode(
     ids: readonly string[],
     run: (node: ChaosNode, control: NodeControl) => unknown,
   ): Promise<void> {
@@ -359,15 +359,15 @@ export class Injector {
     for (const [node, atNs] of [...this.recovering]) {
       if (this.options.isHealthy(node, atNs)) this.recovering.delete(node);
     }
-    const { damages, victims } = faultKinds[kind];
-    if (damages) {
+    const { destroysData, victims } = faultKinds[kind];
+    if (destroysData) {
       const isHealthy = (node: string): boolean => this.options.isHealthy(node, 0);
-      const free = this.free(kind).filter((node) => isHealthy(node) && !this.recovering.has(node));
-      return this.recovering.size < minority ? this.one(scope, free, prng) : [];
+      const free = this.availableNodes(kind).filter((node) => isHealthy(node) && !this.recovering.has(node));
+      return this.recovering.size < minority ? this.pickNode(scope, free, prng) : [];
     }
     if (victims === 'all') return [...nodeIds];
-    const free = this.free(kind);
-    if (scope !== 'all' && scope !== 'majority') return this.one(scope, free, prng);
+    const free = this.availableNodes(kind);
+    if (scope !== 'all' && scope !== 'majority') return this.pickNode(scope, free, prng);
     const count = scope === 'all' ? nodeIds.length : nodeIds.length - minority;
     const chosen: string[] = [];
     while (chosen.length < count && free.length > 0) {
@@ -376,14 +376,14 @@ export class Injector {
     return chosen;
   }
 
-  private free(kind: FaultName): string[] {
+  private availableNodes(kind: FaultName): string[] {
     const { nodeIds } = this.options;
     const isFree = (node: string): boolean => faultKinds[kind].holds === 'nothing' || !this.busy.has(node);
     return nodeIds.filter(isFree);
   }
 
   /** Picks an available node with the wanted role, or else any available node. */
-  private one(scope: Scope, free: readonly string[], prng: Prng): string[] {
+  private pickNode(scope: Scope, free: readonly string[], prng: Prng): string[] {
     if (free.length === 0) return [];
     const leader = this.options.leader();
     if (scope === 'leader' && leader !== undefined && free.includes(leader)) return [leader];

@@ -11,14 +11,14 @@ export type NetworkFault = Extract<
   'one-way' | 'isolate' | 'split' | 'ring' | 'flapping' | 'slow' | 'lossy' | 'drop' | 'clients'
 >;
 
-export interface NetworkSituation {
+export interface NetworkFaultContext {
   /** All nodes. */
   readonly nodes: readonly string[];
   /** All load processes. */
   readonly clients: readonly string[];
   /** The target nodes. Never empty. */
   readonly victims: readonly string[];
-  readonly dice: Prng;
+  readonly prng: Prng;
 }
 
 /** A link rule and its description. */
@@ -27,10 +27,10 @@ export interface NetworkFaultEffect {
   readonly words: string;
 }
 
-const cut = { mode: 'hold' } as const;
+const cutFlow = { mode: 'hold' } as const;
 
-export function networkFault(kind: NetworkFault, situation: NetworkSituation): NetworkFaultEffect {
-  const { nodes, victims, dice: prng } = situation;
+export function networkFault(kind: NetworkFault, situation: NetworkFaultContext): NetworkFaultEffect {
+  const { nodes, victims, prng } = situation;
   const isNode = (id: string): boolean => nodes.includes(id);
   const isVictim = (id: string): boolean => victims.includes(id);
   const names = victims.join(', ');
@@ -40,7 +40,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkSituation): N
       return {
         rule: {
           flow: (from, to) =>
-            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cut : undefined,
+            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cutFlow : undefined,
         },
         words: isInboundCut
           ? `${names} can send to the other nodes but not receive from them`
@@ -52,18 +52,18 @@ export function networkFault(kind: NetworkFault, situation: NetworkSituation): N
       return {
         rule: {
           flow: (from, to) =>
-            isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cut : undefined,
+            isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cutFlow : undefined,
         },
         words: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
       };
     case 'split':
-      return split(situation);
+      return splitNetwork(situation);
     case 'ring':
-      return ring(situation);
+      return ringNetwork(situation);
     case 'slow':
     case 'lossy':
     case 'drop':
-      return impaired(kind, situation);
+      return impairNetwork(kind, situation);
     case 'clients':
       return clientsCut(situation);
     default:
@@ -71,7 +71,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkSituation): N
   }
 }
 
-function split({ nodes, clients, dice: prng }: NetworkSituation): NetworkFaultEffect {
+function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFaultEffect {
   const order = shuffled(nodes, prng);
   const size = prng.integer(1, nodes.length - 1);
   const inFirst = new Set(order.slice(0, size));
@@ -79,12 +79,12 @@ function split({ nodes, clients, dice: prng }: NetworkSituation): NetworkFaultEf
   const side = (first: boolean): string =>
     [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
   return {
-    rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : cut) },
+    rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : cutFlow) },
     words: `${side(true)} | ${side(false)}`,
   };
 }
 
-function ring({ nodes, dice: prng }: NetworkSituation): NetworkFaultEffect {
+function ringNetwork({ nodes, prng }: NetworkFaultContext): NetworkFaultEffect {
   const order = shuffled(nodes, prng);
   const distance = (from: string, to: string): number =>
     (order.indexOf(to) - order.indexOf(from) + order.length) % order.length;
@@ -93,15 +93,15 @@ function ring({ nodes, dice: prng }: NetworkSituation): NetworkFaultEffect {
   const reaches = (steps: number): boolean => steps === 1 || (order.length > 3 && steps === order.length - 1);
   return {
     rule: {
-      flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? cut : undefined),
+      flow: (from, to) => (isNode(from) && isNode(to) && !reaches(distance(from, to)) ? cutFlow : undefined),
     },
     words: `${[...order, order[0]].join(order.length > 3 ? ' – ' : ' → ')}, all other links cut`,
   };
 }
 
-function impaired(
+function impairNetwork(
   kind: 'slow' | 'lossy' | 'drop',
-  { nodes, victims, dice: prng }: NetworkSituation,
+  { nodes, victims, prng }: NetworkFaultContext,
 ): NetworkFaultEffect {
   const withClients = nodes.length < 2 || prng.chance(0.4);
   const touches = (from: string, to: string): boolean =>
@@ -137,19 +137,19 @@ function impaired(
   };
 }
 
-function clientsCut({ clients, victims, dice: prng }: NetworkSituation): NetworkFaultEffect {
+function clientsCut({ clients, victims, prng }: NetworkFaultContext): NetworkFaultEffect {
   const names = victims.join(', ');
   const between = (client: string, node: string): boolean =>
     clients.includes(client) && victims.includes(node);
   switch (prng.integer(0, 2)) {
     case 0:
       return {
-        rule: { flow: (from, to) => (between(from, to) || between(to, from) ? cut : undefined) },
+        rule: { flow: (from, to) => (between(from, to) || between(to, from) ? cutFlow : undefined) },
         words: `clients cut off from ${names}`,
       };
     case 1:
       return {
-        rule: { flow: (from, to) => (between(to, from) ? cut : undefined) },
+        rule: { flow: (from, to) => (between(to, from) ? cutFlow : undefined) },
         words: `requests reach ${names}, but its responses are blocked`,
       };
     default:

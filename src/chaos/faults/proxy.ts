@@ -19,7 +19,7 @@ export interface Flow {
   readonly bytesPerSecond: number;
 }
 
-export const freeFlow: Flow = {
+export const unimpairedFlow: Flow = {
   mode: 'pass',
   delayMs: 0,
   lossProbability: 0,
@@ -48,8 +48,8 @@ export class Proxy {
   private readonly connections = new Set<ProxiedConnection>();
   private refusing = false;
   /** `forward` is from the dialer to the node. */
-  private forward = freeFlow;
-  private backward = freeFlow;
+  private forward = unimpairedFlow;
+  private backward = unimpairedFlow;
 
   constructor(target: ProxyTarget, prng: Prng) {
     this.target = target;
@@ -163,7 +163,7 @@ class Pipe {
   private readonly sink: Socket;
   private readonly prng: Prng;
   private readonly onBroken: () => void;
-  private flow = freeFlow;
+  private flow = unimpairedFlow;
   private readonly chunks: Chunk[] = [];
   private bufferedBytes = 0;
   /** The due time of the last queued chunk. No later chunk is due earlier, which preserves the order. */

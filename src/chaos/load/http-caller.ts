@@ -47,7 +47,7 @@ type Write = Pick<HistoryOperation, 'op' | 'k' | 'v' | 'exp'>;
 
 const attemptsMax = 8;
 /** The statuses of requests that failed because of a fault, and had no effect. */
-const rejections: readonly number[] = [408, 429, 500, 503, 507];
+const faultStatuses: readonly number[] = [408, 429, 500, 503, 507];
 
 export class HttpCaller {
   private readonly name: string;
@@ -56,7 +56,7 @@ export class HttpCaller {
   private node = 0;
   /** Whether the last request succeeded. Until one does, the caller only reads, so few outcomes are unknown. */
   private isNodeHealthy = false;
-  private seen: { readonly key: string; readonly value: string; readonly etag: string } | undefined;
+  private lastRead: { readonly key: string; readonly value: string; readonly etag: string } | undefined;
   private writes = 0;
 
   constructor(name: string, prng: Prng, context: HttpCallerContext) {
@@ -67,14 +67,14 @@ export class HttpCaller {
 
   /** Performs one operation. Rejects only for a response that no fault explains. */
   async step(): Promise<void> {
-    const { prng, seen } = this;
-    if (prng.chance(0.1)) this.moveOn();
+    const { prng, lastRead } = this;
+    if (prng.chance(0.1)) this.switchNode();
     const [k, roll, v] = [this.context.key(), prng.fraction(), `${this.name}/${++this.writes}`];
     if (!this.isNodeHealthy) return this.get(k);
-    if (seen !== undefined && prng.chance(0.5)) {
-      this.seen = undefined;
-      const write = { op: 'cas', k: seen.key, v: roll < 0.85 ? v : null, exp: seen.value } as const;
-      return this.write(write, { 'if-match': seen.etag });
+    if (lastRead !== undefined && prng.chance(0.5)) {
+      this.lastRead = undefined;
+      const write = { op: 'cas', k: lastRead.key, v: roll < 0.85 ? v : null, exp: lastRead.value } as const;
+      return this.write(write, { 'if-match': lastRead.etag });
     }
     if (roll < 0.4) return this.get(k);
     if (roll < 0.85) return this.write({ op: 'put', k, v }, {});
@@ -92,7 +92,7 @@ export class HttpCaller {
       const etag = String(headers['etag']);
       const [mod, ver] = [Number(etag.slice(1, -1)), Number(headers['kvorum-version'])];
       out = status === 404 ? { st: 'ok', rev, v: null, ver: 0 } : { st: 'ok', rev, v: body, mod, ver };
-      if (status === 200) this.seen = { key: k, value: body, etag };
+      if (status === 200) this.lastRead = { key: k, value: body, etag };
     }
     this.context.record({ c: this.name, op: 'get', k, call, ret: this.context.nowNs(), out });
   }
@@ -114,7 +114,7 @@ export class HttpCaller {
         [200, 412],
       );
       if (typeof result === 'object') {
-        out = outcomeOf(write, result);
+        out = toHistoryOutcome(write, result);
         break;
       }
       // Even if a retry is rejected, this attempt may have been applied, so the outcome stays unknown.
@@ -137,20 +137,20 @@ export class HttpCaller {
     const result = await this.context.send(this.node, { method, query, headers, body, timeoutMs });
     this.isNodeHealthy = typeof result === 'object' && expected.includes(result.status);
     if (this.isNodeHealthy) return result;
-    this.moveOn();
+    this.switchNode();
     if (typeof result === 'string') return result;
     if (result.status === 504) return 'lost';
-    if (rejections.includes(result.status)) return 'unsent';
+    if (faultStatuses.includes(result.status)) return 'unsent';
     throw new Error(`${method} /v1/kv?${query} got the status ${result.status}: ${result.body}`);
   }
 
-  private moveOn(): void {
+  private switchNode(): void {
     this.node = this.prng.integer(0, this.context.nodeCount - 1);
   }
 }
 
 /** A 412 does not carry the value that was found, so it only shows that nothing was written. */
-function outcomeOf({ op }: Write, { status, body }: HttpResponse): HistoryOutcome {
+function toHistoryOutcome({ op }: Write, { status, body }: HttpResponse): HistoryOutcome {
   if (status === 412) return { st: 'fail' };
   const { revision, deleted = 0 } = JSON.parse(body) as { revision: number; deleted?: number };
   return op === 'delete' ? { st: 'ok', rev: revision, n: deleted } : { st: 'ok', rev: revision };

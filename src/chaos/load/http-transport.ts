@@ -3,7 +3,7 @@
 import { Agent, request as plainRequest, type ClientRequest, type RequestOptions } from 'node:http';
 import { Agent as SecureAgent, request as secureRequest } from 'node:https';
 import { KvorumError } from '../../base/errors.js';
-import { tlsOf } from '../../client/arguments.js';
+import { checkTls } from '../../client/arguments.js';
 import type { TlsOptions } from '../../client/index.js';
 import { readCredentials } from '../../client/links/tls-credentials.js';
 import type { HttpRequest, HttpResult } from './http-caller.js';
@@ -34,7 +34,7 @@ export class HttpTransport {
         ? plainRequest(`http://${target}`, options)
         : secureRequest(`https://${target}`, options);
     const timer = setTimeout(() => request.destroy(new Error('no response')), timeoutMs + graceMs);
-    const result = await resultOf(request.end(body), this.tls === undefined ? 'connect' : 'secureConnect');
+    const result = await awaitResponse(request.end(body), this.tls === undefined ? 'connect' : 'secureConnect');
     clearTimeout(timer);
     // The certificate files may have been replaced, so the next request reads them again.
     if (typeof result === 'string') this.close();
@@ -50,7 +50,7 @@ export class HttpTransport {
   private async createAgent(): Promise<Agent | undefined> {
     if (this.tls === undefined) return new Agent({ keepAlive: true });
     try {
-      const { context } = await readCredentials(tlsOf(this.tls));
+      const { context } = await readCredentials(checkTls(this.tls));
       // The certificate chain is verified, but the host name is not, because the connection goes to a proxy's
       // address.
       const checkServerIdentity = (): undefined => undefined;
@@ -66,7 +66,7 @@ export class HttpTransport {
  * Resolves with the response or the kind of failure. No byte of the request can have been sent before the
  * socket event `opened`.
  */
-function resultOf(request: ClientRequest, opened: 'connect' | 'secureConnect'): Promise<HttpResult> {
+function awaitResponse(request: ClientRequest, opened: 'connect' | 'secureConnect'): Promise<HttpResult> {
   return new Promise((resolve) => {
     let failure: 'unsent' | 'lost' = 'unsent';
     request.on('socket', (socket) => {

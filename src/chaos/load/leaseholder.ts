@@ -22,13 +22,13 @@ export interface LeaseholderContext {
 }
 
 /** A lease that is renewed by the client library or by hand. */
-interface Granted {
+interface GrantedLease {
   readonly id: number;
   isAlive(): boolean;
   /** Called before each read. Returns whether to keep using the lease. */
   shouldContinue(): Promise<boolean>;
   /** Stops using the lease. Returns whether it was revoked. */
-  leave(): Promise<boolean>;
+  release(): Promise<boolean>;
 }
 
 const readIntervalMs = 250;
@@ -59,18 +59,18 @@ export class Leaseholder {
     while (!stopping.aborted) {
       const ttlMs = this.prng.pick(leaseTtlsMs);
       const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewedTtlsMax * ttlMs * 1e6;
-      const lease = await resultOf(
+      const lease = await undefinedOnError(
         this.prng.chance(0.5)
           ? this.grantToRevoke(ttlMs, renewUntilNs)
           : this.grantToAbandon(ttlMs, renewUntilNs),
       );
-      if (lease !== undefined) this.context.report(await this.use(lease));
+      if (lease !== undefined) this.context.report(await this.exerciseLease(lease));
       await pause(readIntervalMs, stopping);
     }
   }
 
   /** Grants a lease that the client library renews. */
-  private async grantToRevoke(ttlMs: number, renewUntilNs: number): Promise<Granted> {
+  private async grantToRevoke(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
     const { context } = this;
     const lease = await this.client.lease({ ttlMs, ...context.options() });
     return {
@@ -78,7 +78,7 @@ export class Leaseholder {
       isAlive: () => lease.isAlive,
       shouldContinue: () => Promise.resolve(context.clock.nowNs() < renewUntilNs),
       // A lost lease is left to expire, as if its process were partitioned.
-      leave: async () => lease.isAlive && (await isDone(lease.revoke(context.options()))),
+      release: async () => lease.isAlive && (await isDone(lease.revoke(context.options()))),
     };
   }
 
@@ -86,7 +86,7 @@ export class Leaseholder {
    * Grants a lease that is renewed by hand, because the library never stops renewing. Reads continue after
    * the last renewal for as long as the lease must last.
    */
-  private async grantToAbandon(ttlMs: number, renewUntilNs: number): Promise<Granted> {
+  private async grantToAbandon(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
     const { client, context } = this;
     const { clock, stopping } = context;
     let sentNs = clock.nowNs();
@@ -100,24 +100,24 @@ export class Leaseholder {
         return true;
       },
       // Revoke the last lease, so that the run need not wait for it to expire.
-      leave: async () => stopping.aborted && (await isDone(client.revokeLease(id, context.options()))),
+      release: async () => stopping.aborted && (await isDone(client.revokeLease(id, context.options()))),
     };
   }
 
-  private async use(lease: Granted): Promise<LeaseRecord> {
+  private async exerciseLease(lease: GrantedLease): Promise<LeaseRecord> {
     const { stopping } = this.context;
     const name = `${this.settings.name}/${++this.count}`;
     const prefix = `${this.settings.keyPrefix}${name}/`;
     const written = await this.write(prefix, lease.id);
-    const looks = [];
+    const reads = [];
     while (written === 'ok' && !stopping.aborted && lease.isAlive() && (await lease.shouldContinue())) {
       const found = await this.countKeys(prefix);
-      if (found !== undefined) looks.push({ found, isAlive: lease.isAlive() });
+      if (found !== undefined) reads.push({ found, isAlive: lease.isAlive() });
       await pause(readIntervalMs, stopping);
     }
-    const record = { name, written, looks, revoked: await lease.leave() };
+    const record = { name, written, reads, revoked: await lease.release() };
     if (written !== 'ok' || !record.revoked) return record;
-    return { ...record, afterRevoke: await this.countKeys(prefix), deletion: await this.deletionOf(prefix) };
+    return { ...record, afterRevoke: await this.countKeys(prefix), deletion: await this.findDeletion(prefix) };
   }
 
   private async write(prefix: string, lease: number): Promise<LeaseRecord['written']> {
@@ -141,8 +141,8 @@ export class Leaseholder {
    * revisions. Comparing the histories of two keys is not: they could come from two clusters with different
    * revisions.
    */
-  private async deletionOf(prefix: string): Promise<LeaseRecord['deletion']> {
-    const [last] = (await resultOf(this.client.history(`${prefix}0`, this.context.options()))) ?? [];
+  private async findDeletion(prefix: string): Promise<LeaseRecord['deletion']> {
+    const [last] = (await undefinedOnError(this.client.history(`${prefix}0`, this.context.options()))) ?? [];
     if (last === undefined || last.entry !== undefined) return undefined;
     const { revision } = last;
     const before = await this.countKeys(prefix, revision - 1);
@@ -151,7 +151,7 @@ export class Leaseholder {
   }
 
   private countKeys(prefix: string, revision?: number): Promise<number | undefined> {
-    return resultOf(this.client.count({ prefix, revision, ...this.context.options() }));
+    return undefinedOnError(this.client.count({ prefix, revision, ...this.context.options() }));
   }
 }
 
@@ -168,7 +168,7 @@ export async function waitForExpiry(
   const endMs = performance.now() + waitMs;
   while (!signal.aborted) {
     const isLast = performance.now() >= endMs;
-    const left = await resultOf(client.range({ prefix, keysOnly: true, signal }).all());
+    const left = await undefinedOnError(client.range({ prefix, keysOnly: true, signal }).all());
     if (isLast || left?.length === 0) return left?.map(({ keyText }) => keyText);
     await pause(readIntervalMs, signal);
   }
@@ -176,7 +176,7 @@ export async function waitForExpiry(
 }
 
 /** Returns `undefined` if the call fails with a `KvorumError`. */
-async function resultOf<T>(call: Promise<T>): Promise<T | undefined> {
+async function undefinedOnError<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;
   } catch (error) {
@@ -186,5 +186,5 @@ async function resultOf<T>(call: Promise<T>): Promise<T | undefined> {
 }
 
 async function isDone(call: Promise<unknown>): Promise<boolean> {
-  return (await resultOf(call.then(() => true))) ?? false;
+  return (await undefinedOnError(call.then(() => true))) ?? false;
 }

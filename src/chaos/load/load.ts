@@ -44,9 +44,9 @@ export class Load {
   private readonly giveUp = new AbortController();
   private operations: HistoryOperation[] = [];
   private orders: OrderRecord[] = [];
-  private watched: WatcherRecord[] = [];
-  private held: LockRecord[] = [];
-  private leased: LeaseRecord[] = [];
+  private watcherRecords: WatcherRecord[] = [];
+  private lockRecords: LockRecord[] = [];
+  private leaseRecords: LeaseRecord[] = [];
 
   constructor(settings: LoadSettings, report: (report: LoadReport) => void) {
     this.settings = settings;
@@ -79,10 +79,10 @@ export class Load {
     }
   }
 
-  /** With `atOnce`, calls in flight are aborted too, and their outcome is unknown. */
-  stop(atOnce: boolean): void {
+  /** With `abort`, calls in flight are aborted too, and their outcome is unknown. */
+  stop(abort: boolean): void {
     this.stopping.abort();
-    if (atOnce) this.giveUp.abort();
+    if (abort) this.giveUp.abort();
   }
 
   private get timeoutsMs(): readonly number[] {
@@ -90,17 +90,17 @@ export class Load {
   }
 
   private flush(): void {
-    const { operations, orders, watched, held, leased } = this;
+    const { operations, orders, watcherRecords, lockRecords, leaseRecords } = this;
     this.operations = [];
     this.orders = [];
-    this.watched = [];
-    this.held = [];
-    this.leased = [];
+    this.watcherRecords = [];
+    this.lockRecords = [];
+    this.leaseRecords = [];
     if (operations.length > 0) this.report({ kind: 'operations', operations });
     if (orders.length > 0) this.report({ kind: 'orders', orders });
-    if (watched.length > 0) this.report({ kind: 'watched', watched });
-    if (held.length > 0) this.report({ kind: 'held', held });
-    if (leased.length > 0) this.report({ kind: 'leased', leased });
+    if (watcherRecords.length > 0) this.report({ kind: 'watched', watcherRecords });
+    if (lockRecords.length > 0) this.report({ kind: 'held', lockRecords });
+    if (leaseRecords.length > 0) this.report({ kind: 'leased', leaseRecords });
   }
 
   private async loop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
@@ -161,7 +161,7 @@ export class Load {
     const { id, keyPrefix, endpoints, tls } = this.settings;
     const watcher = new Watcher({ name: `${id}.watcher`, keyPrefix, endpoints, tls }, prng, {
       clock: this.clock,
-      report: (record) => this.watched.push(record),
+      report: (record) => this.watcherRecords.push(record),
     });
     return watcher.run(this.stopping.signal, this.giveUp.signal);
   }
@@ -173,7 +173,7 @@ export class Load {
       prng,
       {
         clock: this.clock,
-        report: (record) => this.held.push(record),
+        report: (record) => this.lockRecords.push(record),
       },
     );
     return holder.run(this.stopping.signal);
@@ -186,7 +186,7 @@ export class Load {
       clock: this.clock,
       stopping: this.stopping.signal,
       options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.giveUp.signal }),
-      report: (record) => this.leased.push(record),
+      report: (record) => this.leaseRecords.push(record),
     });
     return leaseholder.run();
   }
@@ -233,7 +233,7 @@ class LogicalClient {
   private readonly prng: Prng;
   private readonly context: LogicalContext;
   /** The last entry read. It may be stale by the time a condition uses it. */
-  private seen: { readonly key: string; readonly entry: Entry } | undefined;
+  private lastRead: { readonly key: string; readonly entry: Entry } | undefined;
   private writes = 0;
 
   constructor(client: KvorumClient, name: string, prng: Prng, context: LogicalContext) {
@@ -245,11 +245,11 @@ class LogicalClient {
 
   /** Performs one operation. Errors from the cluster never make it reject. */
   async step(): Promise<void> {
-    const { prng, seen } = this;
+    const { prng, lastRead } = this;
     const roll = prng.fraction();
-    if (seen !== undefined && prng.chance(0.5)) {
-      this.seen = undefined;
-      await (roll < 0.85 ? this.putIf(seen.key, seen.entry) : this.deleteIf(seen.key, seen.entry));
+    if (lastRead !== undefined && prng.chance(0.5)) {
+      this.lastRead = undefined;
+      await (roll < 0.85 ? this.putIf(lastRead.key, lastRead.entry) : this.deleteIf(lastRead.key, lastRead.entry));
       return;
     }
     const key = this.context.key();
@@ -274,7 +274,7 @@ class LogicalClient {
       const found = await this.client.get(key, { ...this.options, readFrom });
       return { out: { st: 'ok', ...describe(found) }, value: found };
     });
-    if (entry !== undefined) this.seen = { key, entry };
+    if (entry !== undefined) this.lastRead = { key, entry };
   }
 
   private async put(key: string): Promise<void> {

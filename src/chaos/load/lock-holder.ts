@@ -17,7 +17,7 @@ export interface LockHolderSettings {
 }
 
 /** The work done while holding the lock or leading. */
-type Use = (term: Term) => Promise<void>;
+type LockedWork = (term: Term) => Promise<void>;
 
 /** The TTLs of all leases in a run. */
 export const leaseTtlsMs = [1_500, 3_000];
@@ -82,7 +82,7 @@ export class LockHolder {
   }
 
   /** Returns whether the cluster acknowledged the release. */
-  private async lock(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: Use): Promise<boolean> {
+  private async lock(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: LockedWork): Promise<boolean> {
     const lock = await client.lock(this.lockName, { ttlMs, waitMs, signal: stopping });
     await use(lock);
     await lock.release();
@@ -90,7 +90,7 @@ export class LockHolder {
   }
 
   /** Leads for one term. An election does not report whether the resignation was acknowledged. */
-  private async lead(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: Use): Promise<void> {
+  private async lead(client: KvorumClient, ttlMs: number, stopping: AbortSignal, use: LockedWork): Promise<void> {
     const candidacy = new AbortController();
     const withdraw = (): void => candidacy.abort();
     const timer = setTimeout(withdraw, waitMs);

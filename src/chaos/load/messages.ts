@@ -45,16 +45,16 @@ export type LoadCommand =
    * process must then resume them.
    */
   | { readonly kind: 'paused'; readonly pids: readonly number[] }
-  /** Start no new operation, report those in flight when they finish, and exit. `atOnce` aborts them. */
-  | { readonly kind: 'stop'; readonly atOnce: boolean };
+  /** Start no new operation, report those in flight when they finish, and exit. `abort` aborts them. */
+  | { readonly kind: 'stop'; readonly abort: boolean };
 
 export type LoadReport =
   /** The process is ready for commands. */
   | { readonly kind: 'ready' }
   | { readonly kind: 'operations'; readonly operations: readonly HistoryOperation[] }
   | { readonly kind: 'orders'; readonly orders: readonly OrderRecord[] }
-  | { readonly kind: 'watched'; readonly watched: readonly WatcherRecord[] }
-  | { readonly kind: 'held'; readonly held: readonly LockRecord[] }
-  | { readonly kind: 'leased'; readonly leased: readonly LeaseRecord[] }
+  | { readonly kind: 'watched'; readonly watcherRecords: readonly WatcherRecord[] }
+  | { readonly kind: 'held'; readonly lockRecords: readonly LockRecord[] }
+  | { readonly kind: 'leased'; readonly leaseRecords: readonly LeaseRecord[] }
   /** An error other than a `KvorumError`. It is a bug, and the run must not hide it. */
   | { readonly kind: 'failed'; readonly message: string };

@@ -12,7 +12,7 @@ import {
 import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
 import {
-  goods,
+  products,
   initialStock,
   type FinalInventory,
   type OrderRecord,
@@ -28,7 +28,7 @@ export interface ShopSettings {
 }
 
 type Outcome = Pick<OrderRecord, 'out' | 'seen'>;
-type Good = (typeof goods)[number];
+type Product = (typeof products)[number];
 
 const done: Outcome = { out: 'done' };
 const refused: Outcome = { out: 'refused' };
@@ -46,7 +46,7 @@ export class ShopClient {
   private readonly settings: ShopSettings;
   private readonly prng: Prng;
   private readonly clock: RunClock;
-  private readonly optionsOfCall: () => CallOptions;
+  private readonly callOptions: () => CallOptions;
   private readonly report: (record: OrderRecord) => void;
   private readonly orders: string[] = [];
   private count = 0;
@@ -62,7 +62,7 @@ export class ShopClient {
     this.settings = settings;
     this.prng = prng;
     this.clock = context.clock;
-    this.optionsOfCall = () => context.options();
+    this.callOptions = () => context.options();
     this.report = (record) => context.report(record);
   }
 
@@ -98,10 +98,10 @@ export class ShopClient {
     const { out } = await this.perform('open', undefined, async () => {
       const { succeeded } = await this.client.txn(
         {
-          compare: [{ key: this.keyOf(goods[0]), exists: false }],
-          success: goods.map((good) => ({ put: this.keyOf(good), value: String(initialStock) })),
+          compare: [{ key: this.stockKey(products[0]), exists: false }],
+          success: products.map((good) => ({ put: this.stockKey(good), value: String(initialStock) })),
         },
-        this.optionsOfCall(),
+        this.callOptions(),
       );
       return succeeded ? done : refused;
     });
@@ -110,7 +110,7 @@ export class ShopClient {
 
   /** Places an order with either a single `txn` or a read-then-write `transact`. */
   private async order(): Promise<void> {
-    const good = this.prng.pick(goods);
+    const good = this.prng.pick(products);
     const id = `${this.settings.name}/${++this.count}`;
     const { out } = await this.perform('order', id, async () => {
       const isDone = await (this.prng.chance(0.5)
@@ -121,22 +121,22 @@ export class ShopClient {
     if (out === 'done') this.orders.push(id);
   }
 
-  private orderByTxn(id: string, good: Good): Promise<boolean> {
-    const order = { put: this.orderKeyOf(id), value: good };
-    return this.takeFrom(good, [order]);
+  private orderByTxn(id: string, good: Product): Promise<boolean> {
+    const order = { put: this.orderKey(id), value: good };
+    return this.decrementStock(good, [order]);
   }
 
-  private orderByReading(id: string, good: Good): Promise<boolean> {
-    const keys = { stock: this.keyOf(good), order: this.orderKeyOf(id) };
-    return this.client.transact((scope) => orderWithin(scope, keys, good), this.optionsOfCall());
+  private orderByReading(id: string, good: Product): Promise<boolean> {
+    const keys = { stock: this.stockKey(good), order: this.orderKey(id) };
+    return this.client.transact((scope) => orderInScope(scope, keys, good), this.callOptions());
   }
 
   /** If the item is in stock, decrements it and applies `rest`. */
-  private async takeFrom(good: Good, rest: readonly WriteStep[]): Promise<boolean> {
-    const stock = this.keyOf(good);
+  private async decrementStock(good: Product, rest: readonly WriteStep[]): Promise<boolean> {
+    const stock = this.stockKey(good);
     const { succeeded } = await this.client.txn(
       { compare: [{ key: stock, value: { '!=': '0' } }], success: [{ increment: stock, by: -1 }, ...rest] },
-      this.optionsOfCall(),
+      this.callOptions(),
     );
     return succeeded;
   }
@@ -144,51 +144,51 @@ export class ShopClient {
   private async cancel(): Promise<void> {
     const [id] = this.orders.splice(this.prng.integer(0, this.orders.length), 1);
     if (id === undefined) return;
-    const key = this.orderKeyOf(id);
+    const key = this.orderKey(id);
     await this.perform('cancel', id, async () => {
       const { succeeded } = await this.client.txn(
         {
           compare: [{ key, exists: true }],
-          success: [{ delete: key }, { increment: this.keyOf(this.prng.pick(goods)) }],
+          success: [{ delete: key }, { increment: this.stockKey(this.prng.pick(products)) }],
         },
-        this.optionsOfCall(),
+        this.callOptions(),
       );
       return succeeded ? done : refused;
     });
   }
 
   private async move(): Promise<void> {
-    const from = this.prng.pick(goods);
-    const to = this.prng.pick(goods.filter((good) => good !== from));
+    const from = this.prng.pick(products);
+    const to = this.prng.pick(products.filter((good) => good !== from));
     await this.perform('move', undefined, async () =>
-      (await this.takeFrom(from, [{ increment: this.keyOf(to) }])) ? done : refused,
+      (await this.decrementStock(from, [{ increment: this.stockKey(to) }])) ? done : refused,
     );
   }
 
   private async audit(): Promise<void> {
     await this.perform('look', undefined, async () => {
-      const { seen, revision } = await audit(this.client, this.settings.keyPrefix, this.optionsOfCall());
+      const { lastRead, revision } = await audit(this.client, this.settings.keyPrefix, this.callOptions());
       if (this.settings.compacts && revision > keptRevisions && this.prng.chance(0.1)) {
-        await this.client.compact(revision - keptRevisions, this.optionsOfCall());
+        await this.client.compact(revision - keptRevisions, this.callOptions());
       }
-      return { out: 'done', seen };
+      return { out: 'done', seen: lastRead };
     });
   }
 
-  private keyOf(good: Good): string {
+  private stockKey(good: Product): string {
     return `${this.settings.keyPrefix}stock/${good}`;
   }
 
-  private orderKeyOf(id: string): string {
+  private orderKey(id: string): string {
     return `${this.settings.keyPrefix}orders/${id}`;
   }
 }
 
 /** Takes one item from the stock and records the order. Returns whether the item was in stock. */
-export async function orderWithin(
+export async function orderInScope(
   scope: TransactionScope,
   keys: { readonly stock: string; readonly order: string },
-  good: Good,
+  good: Product,
 ): Promise<boolean> {
   const left = Number((await scope.get(keys.stock))?.text());
   if (left === 0) return false;
@@ -202,13 +202,13 @@ async function audit(
   client: KvorumClient,
   keyPrefix: string,
   options: CallOptions,
-): Promise<{ readonly seen: Inventory; readonly revision: number }> {
+): Promise<{ readonly lastRead: Inventory; readonly revision: number }> {
   const stock = client.range({ prefix: `${keyPrefix}stock/`, ...options });
   const left = (await stock.all()).map((entry) => Number(entry.text()));
   const revision = stock.revision ?? 0;
   const orders =
     revision === 0 ? 0 : await client.count({ prefix: `${keyPrefix}orders/`, revision, ...options });
-  return { seen: { left, orders }, revision };
+  return { lastRead: { left, orders }, revision };
 }
 
 /** Reads the final stock and orders, after the load has stopped. */
@@ -217,8 +217,8 @@ export async function readFinalInventory(
   keyPrefix: string,
   signal: AbortSignal,
 ): Promise<FinalInventory> {
-  const { seen } = await audit(client, keyPrefix, { signal });
+  const { lastRead } = await audit(client, keyPrefix, { signal });
   const prefix = `${keyPrefix}orders/`;
   const orders = await client.range({ prefix, keysOnly: true, signal }).all();
-  return { ...seen, ids: orders.map(({ keyText }) => keyText.slice(prefix.length)) };
+  return { ...lastRead, ids: orders.map(({ keyText }) => keyText.slice(prefix.length)) };
 }

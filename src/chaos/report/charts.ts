@@ -30,12 +30,12 @@ interface Scale {
 }
 
 export function renderCharts(evidence: ChaosEvidence): string {
-  const scale = binsOf(evidence);
-  return [throughput(evidence, scale), latency(evidence, scale), leaders(evidence)].join('\n');
+  const scale = binOperations(evidence);
+  return [throughputChart(evidence, scale), latencyChart(evidence, scale), leaderChart(evidence)].join('\n');
 }
 
 /** Groups operations by response time. */
-function binsOf({ operations, loadFromNs, loadToNs }: ChaosEvidence): Scale {
+function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): Scale {
   const totalMs = Math.max(1, (loadToNs - loadFromNs) / 1e6);
   const binMs = Math.max(250, Math.ceil(totalMs / binsMax / 250) * 250);
   const count = Math.max(1, Math.ceil(totalMs / binMs));
@@ -68,10 +68,10 @@ function binsOf({ operations, loadFromNs, loadToNs }: ChaosEvidence): Scale {
 
 // ---- the three charts
 
-function throughput(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): string {
+function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): string {
   const perSecond = (count: number): number => (count / binMs) * 1_000;
   const most = Math.max(1, ...bins.map((bin) => perSecond(bin.writes + bin.reads)));
-  const top = niceTop(most);
+  const top = roundAxisMax(most);
   const y = (value: number): number => height - (value / top) * height;
   const reads = bins.map((bin) => y(perSecond(bin.writes + bin.reads)));
   const writes = bins.map((bin) => y(perSecond(bin.writes)));
@@ -83,10 +83,10 @@ function throughput(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): s
     })
     .join('');
   const shapes =
-    `<path class="s-read" d="${area(reads)}"/><path class="s-write" d="${area(writes)}"/>` + unknown;
+    `<path class="s-read" d="${areaPath(reads)}"/><path class="s-write" d="${areaPath(writes)}"/>` + unknown;
   const worst = bins.filter((bin) => bin.writes === 0).length;
   const label = `Acknowledged operations per second, up to ${formatNumber(most)}; ${formatCount(worst, 'interval')} of ${formatDuration(binMs)} without an acknowledged write`;
-  return figure({
+  return renderFigure({
     title: 'Throughput',
     legend: [
       ['write', 'writes per second'],
@@ -101,7 +101,7 @@ function throughput(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): s
   });
 }
 
-function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
+function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
   const all = bins.map(({ latencies }) => Float64Array.from(latencies).sort());
   const most = Math.max(10, ...all.map((sorted) => percentile(sorted, 1)));
   const decades = Math.ceil(Math.log10(most));
@@ -111,14 +111,14 @@ function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
     return height - ((exponent - bottom) / (decades - bottom)) * height;
   };
   const line = (share: number): string =>
-    steps(all.map((sorted) => (sorted.length === 0 ? undefined : positionOf(percentile(sorted, share)))));
+    stepPath(all.map((sorted) => (sorted.length === 0 ? undefined : positionOf(percentile(sorted, share)))));
   const shapes =
     `<path class="s-max" d="${line(1)}"/><path class="s-p99" d="${line(0.99)}"/>` +
     `<path class="s-p50" d="${line(0.5)}"/>`;
   const marks = Array.from({ length: decades - bottom + 1 }, (_, index): [number, string] => {
     return [1 - index / (decades - bottom), formatDuration(10 ** (bottom + index))];
   });
-  return figure({
+  return renderFigure({
     title: 'Latency',
     legend: [
       ['p50', 'median'],
@@ -133,7 +133,7 @@ function latency(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
   });
 }
 
-function leaders(evidence: ChaosEvidence): string {
+function leaderChart(evidence: ChaosEvidence): string {
   const { leaderships, loadFromNs, loadToNs, phases } = evidence;
   const nodes = [...new Set(phases.map(({ node }) => node))].sort();
   const rowHeight = height / Math.max(1, nodes.length);
@@ -148,10 +148,10 @@ function leaders(evidence: ChaosEvidence): string {
     return `<rect class="${type}" ${positionOf} ${size}><title>${escapeHtml(title)}</title></rect>`;
   };
   const away = phases
-    .filter(({ condition }) => condition !== 'leader' && condition !== 'follower')
-    .map(({ node, condition, fromNs, toNs }) => {
-      const type = condition === 'down' ? 's-down' : 's-other';
-      return bar(type, node, fromNs, toNs, `${node}: ${condition}`);
+    .filter(({ state }) => state !== 'leader' && state !== 'follower')
+    .map(({ node, state, fromNs, toNs }) => {
+      const type = state === 'down' ? 's-down' : 's-other';
+      return bar(type, node, fromNs, toNs, `${node}: ${state}`);
     });
   const names = leaderships.map(({ node }) => node);
   const led = leaderships.map(({ node, term, fromNs, toNs }) =>
@@ -163,7 +163,7 @@ function leaders(evidence: ChaosEvidence): string {
       `${node} leads in term ${term}, ${formatDuration((toNs - fromNs) / 1e6)}`,
     ),
   );
-  return figure({
+  return renderFigure({
     title: 'Leaders by term',
     legend: [
       ['leader', 'leader'],
@@ -192,7 +192,7 @@ interface Figure {
   readonly marks: readonly (readonly [share: number, words: string])[];
 }
 
-function figure({ title, legend, label, evidence, totalMs, shapes, marks }: Figure): string {
+function renderFigure({ title, legend, label, evidence, totalMs, shapes, marks }: Figure): string {
   const grid = marks
     .map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`)
     .join('');
@@ -231,19 +231,19 @@ function timeTicks(totalMs: number): number[] {
   return Array.from({ length: Math.floor(totalMs / step) + 1 }, (_, index) => index * step);
 }
 
-function niceTop(value: number): number {
+function roundAxisMax(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   const factor = [1, 2, 4, 5, 10].find((candidate) => candidate * power >= value) ?? 10;
   return factor * power;
 }
 
 /** The path of the filled area under a step line. */
-function area(heights: readonly number[]): string {
-  return `M0 ${height}${steps(heights).replace(/M/g, 'L')}L${width} ${height}Z`;
+function areaPath(heights: readonly number[]): string {
+  return `M0 ${height}${stepPath(heights).replace(/M/g, 'L')}L${width} ${height}Z`;
 }
 
 /** The path of a step line with one step per bin, and a gap for each empty bin. */
-function steps(heights: readonly (number | undefined)[]): string {
+function stepPath(heights: readonly (number | undefined)[]): string {
   const wide = width / heights.length;
   let broken = true;
   let path = '';

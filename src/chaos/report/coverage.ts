@@ -20,8 +20,8 @@ export function renderCoverage(tested: Coverage, stats: ChaosStats, loadFromNs: 
   return `<section aria-label="How much was tested"><h2>How much was tested</h2>
 <ul class="checks">${[
     ...measures.map(renderMeasure),
-    row('acknowledged operations', kindsOf(stats)),
-    row('contention', contentionOf(stats)),
+    row('acknowledged operations', describeKinds(stats)),
+    row('contention', describeContention(stats)),
     row('had a leader', `${formatPercent(ledShare)} of the time`),
     ...nodes.map(renderNode),
   ].join('\n')}</ul>
@@ -44,12 +44,12 @@ function renderNode({ id, faults, heldMs, words: description }: NodeCoverage): s
   return row(id, description === '' ? about : `${about}; ${description}`);
 }
 
-function kindsOf({ acknowledgedByKind }: ChaosStats): string {
+function describeKinds({ acknowledgedByKind }: ChaosStats): string {
   const kinds = Object.entries(acknowledgedByKind).map(([kind, count]) => `${formatNumber(count)} ${kind}`);
   return kinds.join(', ') || 'none';
 }
 
-function contentionOf({ conflicts, unknown, carriedOver }: ChaosStats): string {
+function describeContention({ conflicts, unknown, carriedOver }: ChaosStats): string {
   return `${formatCount(conflicts, 'conditional write')} failed because another client had written; ${formatCount(unknown, 'operation')} had an unknown outcome; ${formatCount(carriedOver, 'write')} succeeded across a leader change`;
 }
 

@@ -24,8 +24,8 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
   const { loadFromNs, loadToNs, endNs } = evidence;
   const ms = (ns: number): number => Math.round((ns - loadFromNs) / 1e3) / 1e3;
   const nodes = [...new Set(evidence.phases.map(({ node }) => node))].sort();
-  const sampling = samplingOf(evidence.operations);
-  const lanes = lanesOf(evidence.operations, sampling, proof);
+  const sampling = chooseSampling(evidence.operations);
+  const lanes = groupIntoLanes(evidence.operations, sampling, proof);
   const keys = [...new Set([...lanes.values()].flat().map(({ k }) => k))];
   return {
     endMs: ms(endNs),
@@ -43,13 +43,13 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
           id,
           kind,
           group: faultKinds[kind].group,
-          words: description,
+          label: description,
           from: ms(fromNs),
           to: ms(toNs),
         };
       }),
-    phases: evidence.phases.map(({ node, condition, term, fromNs, toNs }) => {
-      return [nodes.indexOf(node), condition, term, ms(fromNs), ms(toNs)] as const;
+    phases: evidence.phases.map(({ node, state, term, fromNs, toNs }) => {
+      return [nodes.indexOf(node), state, term, ms(fromNs), ms(toNs)] as const;
     }),
   };
 }
@@ -69,14 +69,14 @@ type Sampling = Pick<TimelineData, 'oneIn' | 'othersOneIn'>;
  * Failed and unknown operations are more informative, so they are sampled only if they would crowd out the
  * successful ones.
  */
-function samplingOf(operations: readonly HistoryOperation[]): Sampling {
+function chooseSampling(operations: readonly HistoryOperation[]): Sampling {
   const plain = operations.filter(({ out }) => out.st === 'ok').length;
   const others = operations.length - plain;
-  const othersOneIn = oneInFor(others, operationsMax - Math.min(plain, successesMin));
-  return { oneIn: oneInFor(plain, operationsMax - Math.ceil(others / othersOneIn)), othersOneIn };
+  const othersOneIn = samplingInterval(others, operationsMax - Math.min(plain, successesMin));
+  return { oneIn: samplingInterval(plain, operationsMax - Math.ceil(others / othersOneIn)), othersOneIn };
 }
 
-function oneInFor(count: number, capacity: number): number {
+function samplingInterval(count: number, capacity: number): number {
   return Math.max(1, Math.ceil(count / Math.max(1, capacity)));
 }
 
@@ -84,7 +84,7 @@ function oneInFor(count: number, capacity: number): number {
  * Groups operations into one lane (timeline row) per client, in natural order with the final reader last.
  * Each lane is sorted by call time.
  */
-function lanesOf(
+function groupIntoLanes(
   operations: readonly HistoryOperation[],
   { oneIn, othersOneIn }: Sampling,
   proof: ReadonlySet<HistoryOperation>,

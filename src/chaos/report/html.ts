@@ -11,20 +11,20 @@ const entities: Readonly<Record<string, string>> = {
 
 /** Escapes text for an element or a quoted attribute, and makes invisible characters visible. */
 export function escapeHtml(text: string): string {
-  return visible(text).replace(/[&<>"']/g, (character) => entities[character] ?? '');
+  return escapeControls(text).replace(/[&<>"']/g, (character) => entities[character] ?? '');
 }
 
 /** Serializes JSON for a script element, escaped so that it cannot close the element. */
 export function scriptJson(value: unknown): string {
   return JSON.stringify(value, (_key, part: unknown) =>
-    typeof part === 'string' ? visible(part) : part,
+    typeof part === 'string' ? escapeControls(part) : part,
   ).replace(/</g, '\\u003c');
 }
 
 /**
  * Replaces invisible and bidirectional control characters by their code points. Tabs and newlines are kept.
  */
-function visible(text: string): string {
+function escapeControls(text: string): string {
   return text.replace(/(?![\t\n])[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu, (character) => {
     return `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`;
   });

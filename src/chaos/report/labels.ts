@@ -9,7 +9,7 @@ export function shortLabels(names: readonly string[]): string[] {
   const isShort = (labels: readonly string[]): boolean =>
     labels.every((label) => [...label].length <= lettersMax);
   if (isShort(names)) return [...names];
-  const [start, end] = commonEnds(names);
+  const [start, end] = commonAffixLengths(names);
   const apart = names.map((name) => {
     const own = name.slice(start, name.length - end);
     return `${start === 0 ? '' : '…'}${own}${end === 0 ? '' : '…'}`;
@@ -20,7 +20,7 @@ export function shortLabels(names: readonly string[]): string[] {
 }
 
 /** The lengths of the common prefix and suffix. They never cover a whole name. */
-function commonEnds(names: readonly string[]): [start: number, end: number] {
+function commonAffixLengths(names: readonly string[]): [start: number, end: number] {
   const [first = ''] = names;
   const shortest = Math.min(...names.map(({ length }) => length));
   if (names.length < 2) return [0, 0];

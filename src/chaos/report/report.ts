@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
-import { statsOf, type ChaosStats } from './stats.js';
+import { computeStats, type ChaosStats } from './stats.js';
 import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
 import { escapeHtml, scriptJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
@@ -20,18 +20,18 @@ import type { Coverage } from '../coverage.js';
 import type { Check, CheckResult, Verdict } from '../verdict.js';
 
 /** The content security policy allows only inline style and script. */
-const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
+const contentSecurityPolicy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string {
-  const stats = statsOf(evidence);
+  const stats = computeStats(evidence);
   const data = timelineData(evidence, new Set(verdict.checks.flatMap(({ proof }) => proof)));
   return `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="${policy}">
-<title>${escapeHtml(`kvorum chaos: ${signs[verdict.result].words}`)}</title>
+<meta http-equiv="Content-Security-Policy" content="${contentSecurityPolicy}">
+<title>${escapeHtml(`kvorum chaos: ${resultSymbols[verdict.result].label}`)}</title>
 <style>${reportStyle}</style>
 </head>
 <body><main>
@@ -51,45 +51,45 @@ ${renderFooter(evidence)}
 `;
 }
 
-const signs: Readonly<
-  Record<CheckResult | 'interrupted', { readonly sign: string; readonly words: string }>
+const resultSymbols: Readonly<
+  Record<CheckResult | 'interrupted', { readonly sign: string; readonly label: string }>
 > = {
-  holds: { sign: '✓', words: 'passed' },
-  violated: { sign: '✗', words: 'failed' },
-  undecided: { sign: '?', words: 'undecided' },
-  skipped: { sign: '–', words: 'not checked' },
-  interrupted: { sign: '–', words: 'interrupted' },
+  holds: { sign: '✓', label: 'passed' },
+  violated: { sign: '✗', label: 'failed' },
+  undecided: { sign: '?', label: 'undecided' },
+  skipped: { sign: '–', label: 'not checked' },
+  interrupted: { sign: '–', label: 'interrupted' },
 };
 
 function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats): string {
   const { plan } = evidence;
   const { tested } = verdict;
   const hasLowCoverage = verdict.result === 'holds' && !tested.isEnough;
-  const { sign, words: description } = hasLowCoverage
-    ? { sign: '–', words: 'passed with low coverage' }
-    : signs[verdict.result];
+  const { sign, label: description } = hasLowCoverage
+    ? { sign: '–', label: 'passed with low coverage' }
+    : resultSymbols[verdict.result];
   return `<header>
 <p class="brand">kvorum chaos · ${formatCount(plan.nodes, 'node')} · seed ${plan.seed}</p>
 <div class="verdict ${hasLowCoverage ? 'undecided' : verdict.result}">
 <p class="sign">${sign} ${escapeHtml(description)}</p>
 <h1>${escapeHtml(verdict.words)}</h1>
-<p>${escapeHtml(summaryOf(evidence, stats))}</p>
+<p>${escapeHtml(summarizeRun(evidence, stats))}</p>
 </div>
 <div class="verdict ${tested.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(tested.words)}</p></div>
-<dl class="facts">${facts(evidence, stats, tested).map(renderFact).join('')}</dl>
+<dl class="facts">${summaryRows(evidence, stats, tested).map(renderFact).join('')}</dl>
 </header>`;
 }
 
 /** Summarizes the run in a few sentences. */
-function summaryOf({ plan, convergence }: ChaosEvidence, stats: ChaosStats): string {
+function summarizeRun({ plan, convergence }: ChaosEvidence, stats: ChaosStats): string {
   const load =
     stats.loadSeconds === 0
       ? 'The load had not begun when the run ended.'
       : `${formatCount(stats.clients, 'client')} wrote, read and deleted a few shared keys on a ${plan.nodes}-node cluster for ${formatDuration(stats.loadSeconds * 1_000)} while faults were injected.`;
-  return `${load} ${endingOf(convergence)}`;
+  return `${load} ${describeConvergence(convergence)}`;
 }
 
-function endingOf(convergence: ChaosEvidence['convergence']): string {
+function describeConvergence(convergence: ChaosEvidence['convergence']): string {
   switch (convergence.kind) {
     case 'converged': {
       const after = formatDuration(convergence.afterMs);
@@ -104,13 +104,13 @@ function endingOf(convergence: ChaosEvidence['convergence']): string {
   }
 }
 
-type Fact = readonly [name: string, value: string, more: string];
+type SummaryRow = readonly [name: string, value: string, more: string];
 
-function facts(
+function summaryRows(
   { loadFromNs }: ChaosEvidence,
   stats: ChaosStats,
   { leaderChanges, unexplainedLeaderChanges }: Coverage,
-): Fact[] {
+): SummaryRow[] {
   const { ok, failed, unknown, longestGapMs, longestGapAtNs } = stats;
   const rate = stats.operations / Math.max(1, stats.loadSeconds);
   return [
@@ -145,13 +145,13 @@ function describeSkipped(count: number): string {
   return count === 0 ? 'none skipped' : `${formatNumber(count)} more skipped`;
 }
 
-function renderFact([name, value, more]: Fact): string {
+function renderFact([name, value, more]: SummaryRow): string {
   return `<div><dt>${escapeHtml(name)}</dt>
 <dd>${escapeHtml(value)}<small>${escapeHtml(more)}</small></dd></div>`;
 }
 
 function renderCheck({ name, result, words: description }: Check): string {
-  const { sign } = signs[result];
+  const { sign } = resultSymbols[result];
   return `<li class="${result}"><b><span>${sign}</span>${escapeHtml(name)}</b>
 <p>${escapeHtml(description)}</p></li>`;
 }
@@ -190,7 +190,7 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
 
 function renderFaults({ faults, loadFromNs }: ChaosEvidence, stats: ChaosStats): string {
   const counts = stats.faultsByKind.map(([kind, count]) => {
-    const description = kind in faultKinds ? faultKinds[kind as keyof typeof faultKinds].words : '';
+    const description = kind in faultKinds ? faultKinds[kind as keyof typeof faultKinds].description : '';
     return `<li title="${escapeHtml(description)}">${escapeHtml(kind)} <b>${count}</b></li>`;
   });
   const rows = [...faults].sort((a, b) => a.fromNs - b.fromNs).map((fault) => renderFault(fault, loadFromNs));

@@ -46,7 +46,7 @@ export function isEffectiveWrite({ op, out }: HistoryOperation): boolean {
   return op !== 'get' && out.st === 'ok' && !(op === 'delete' && out.n === 0);
 }
 
-export function statsOf(evidence: ChaosEvidence): ChaosStats {
+export function computeStats(evidence: ChaosEvidence): ChaosStats {
   const { operations, faults, leaderships, loadFromNs, loadToNs } = evidence;
   const count = { ok: 0, fail: 0, unknown: 0 };
   let [acknowledgedWrites, conflicts] = [0, 0];
@@ -79,7 +79,7 @@ export function statsOf(evidence: ChaosEvidence): ChaosStats {
     acknowledgedReads: byOperation.get ?? 0,
     acknowledgedByKind: byOperation,
     conflicts,
-    carriedOver: carriedOver(evidence),
+    carriedOver: countCarriedOver(evidence),
     clients: evidence.clients,
     keys: new Set(operations.map(({ k }) => k)).size,
     loadSeconds: Math.round((loadToNs - loadFromNs) / 1e8) / 10,
@@ -97,7 +97,7 @@ export function statsOf(evidence: ChaosEvidence): ChaosStats {
 }
 
 /** Counts the acknowledged writes that were in flight when a new leader appeared. */
-function carriedOver({ operations, leaderships }: ChaosEvidence): number {
+function countCarriedOver({ operations, leaderships }: ChaosEvidence): number {
   const begins = leaderships.map(({ fromNs }) => fromNs).sort((a, b) => a - b);
   // The first leader is not a leader change.
   begins.shift();

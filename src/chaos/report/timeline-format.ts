@@ -36,7 +36,7 @@ export interface TimelineFault {
   readonly id: number;
   readonly kind: string;
   readonly group: string;
-  readonly words: string;
+  readonly label: string;
   readonly from: number;
   readonly to: number;
 }

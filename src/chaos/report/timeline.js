@@ -384,7 +384,7 @@ function describeItemAt(at, py) {
     const fault = faults.findLast(
       ({ row, from, to }) => row === pointedRow && at >= from - slack && at <= to + slack,
     );
-    return fault && `fault ${fault.id}, ${fault.kind}: ${fault.words} (${formatSpan(fault.from, fault.to)})`;
+    return fault && `fault ${fault.id}, ${fault.kind}: ${fault.label} (${formatSpan(fault.from, fault.to)})`;
   }
   if (py < laneTop(0)) {
     const pointedNode = Math.floor((py - nodeTop(0)) / rowHeight);

@@ -5,7 +5,7 @@
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pause } from '../clock.js';
-import { reloadingTls, type ChaosNode, type Departure } from '../control.js';
+import { reloadingTls, type ChaosNode, type RemovalKind } from '../control.js';
 import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { makeJoinToken, localMemberAt } from '../../server/local-data-dir.js';
 
@@ -25,17 +25,17 @@ const retryMs = 200;
 const callTimeoutMs = 5_000;
 
 /** Deletes a stopped node's data directory, and the synced offsets that it recorded for disk faults. */
-export function removeData({ dataDirectory, chaosFolder }: ChaosNode): void {
+export function removeData({ dataDirectory, syncLogDirectory }: ChaosNode): void {
   rmSync(dataDirectory, { recursive: true, force: true, maxRetries: 5 });
-  for (const name of readdirSync(chaosFolder)) {
-    if (name.endsWith('.note')) rmSync(join(chaosFolder, name));
+  for (const name of readdirSync(syncLogDirectory)) {
+    if (name.endsWith('.note')) rmSync(join(syncLogDirectory, name));
   }
 }
 
 export class MemberChurn {
   private readonly options: MemberChurnOptions;
   /** Aborted and replaced when the cluster that the nodes were joining is destroyed. */
-  private ending = new AbortController();
+  private abortController = new AbortController();
   private readonly leaving = new Set<string>();
   /** The nodes that are not voters yet, each with the member that it replaces, if any. */
   private readonly joining = new Map<string, string | undefined>();
@@ -46,7 +46,7 @@ export class MemberChurn {
   }
 
   /** The flags that make a node join. Empty once the node belongs to a cluster. */
-  flagsOf(nodeId: string): string[] {
+  extraFlags(nodeId: string): string[] {
     const { nodes, addressOf } = this.options;
     if (!this.joining.has(nodeId) || this.memberId(nodeId) !== undefined) return [];
     const replaces = this.joining.get(nodeId);
@@ -70,15 +70,15 @@ export class MemberChurn {
   }
 
   /** The nodes that are not voters yet. */
-  get withoutVote(): string[] {
+  get nonVoters(): string[] {
     return [...this.joining.keys()];
   }
 
   /** Resolves when the node is down and its data is deleted. */
-  async takeAway(nodeId: string, departure: Departure): Promise<void> {
+  async removeNode(nodeId: string, removalKind: RemovalKind): Promise<void> {
     const { kill } = this.options;
     const memberId = this.memberId(nodeId);
-    if (departure === 'removed' && memberId !== undefined) {
+    if (removalKind === 'removed' && memberId !== undefined) {
       this.leaving.add(nodeId);
       await this.until(async (client) => {
         await client.members.remove(memberId, { timeoutMs: callTimeoutMs });
@@ -86,14 +86,14 @@ export class MemberChurn {
       });
     }
     await kill(nodeId);
-    this.joining.set(nodeId, departure === 'removed' ? undefined : memberId);
+    this.joining.set(nodeId, removalKind === 'removed' ? undefined : memberId);
     this.leaving.delete(nodeId);
     removeData(this.nodeOf(nodeId));
   }
 
   /** Starts the node if it is down, and resolves when it is a voter. */
   async join(nodeId: string): Promise<void> {
-    const { signal } = this.ending;
+    const { signal } = this.abortController;
     await this.until(async (client) => {
       // The process may have exited because no member responded to its join.
       this.options.start(nodeId);
@@ -107,21 +107,21 @@ export class MemberChurn {
 
   /** Abandons all joins, because their cluster no longer exists. */
   forget(): void {
-    this.ending.abort();
-    this.ending = new AbortController();
+    this.abortController.abort();
+    this.abortController = new AbortController();
     this.leaving.clear();
     this.joining.clear();
   }
 
   async stop(): Promise<void> {
-    this.ending.abort();
+    this.abortController.abort();
     await (await this.client)?.close();
   }
 
   /** Retries `attempt` through any cluster fault until it returns true. */
   private async until(attempt: (client: KvorumClient) => Promise<boolean>): Promise<void> {
     const { nodes, tls } = this.options;
-    const { signal } = this.ending;
+    const { signal } = this.abortController;
     const endpoints = nodes.map(({ address }) => address);
     this.client ??= connect({ endpoints, tls: reloadingTls(tls), endpointsOnly: true, lazy: true });
     const client = await this.client;

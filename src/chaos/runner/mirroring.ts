@@ -30,7 +30,7 @@ const takeOverMsMax = 60_000;
 const startMsMax = 60_000;
 
 /** The resources of a started mirror. */
-interface Sides {
+interface MirrorResources {
   readonly cluster: LocalCluster;
   readonly source: KvorumClient;
   readonly target: KvorumClient;
@@ -38,13 +38,13 @@ interface Sides {
 
 export class Mirroring implements MirrorControl {
   private readonly options: MirroringOptions;
-  private readonly ending = new AbortController();
-  private sides: Sides | undefined;
-  private following: Promise<unknown> = Promise.resolve();
+  private readonly abortController = new AbortController();
+  private sides: MirrorResources | undefined;
+  private mirrorDone: Promise<unknown> = Promise.resolve();
   private mustOverwrite = false;
-  private timesAnew = 0;
+  private fullCopyCount = 0;
   /** The reason to report if the switch-over does not complete. */
-  private trouble = 'the mirror did not catch up before the timeout';
+  private failure = 'the mirror did not catch up before the timeout';
 
   constructor(options: MirroringOptions) {
     this.options = options;
@@ -58,7 +58,7 @@ export class Mirroring implements MirrorControl {
       ports: await freePorts(1),
       onExit: (_nodeId, { expected, lastLines }) => {
         if (!expected)
-          this.trouble = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
+          this.failure = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
       },
     });
     cluster.startAll();
@@ -72,30 +72,30 @@ export class Mirroring implements MirrorControl {
       }),
       target: await connect({ endpoints: cluster.endpoints, lazy: true }),
     };
-    this.following = this.follow(this.sides, false, this.ending.signal);
+    this.mirrorDone = this.follow(this.sides, false, this.abortController.signal);
     await untilStarted(this.sides.target, signal);
   }
 
   async finish(signal: AbortSignal): Promise<MirrorResult | undefined> {
     const { sides } = this;
     if (sides === undefined) return undefined;
-    this.ending.abort();
-    await this.following;
+    this.abortController.abort();
+    await this.mirrorDone;
     const within = AbortSignal.any([signal, AbortSignal.timeout(takeOverMsMax)]);
     try {
       const revision = await this.follow(sides, true, within);
       if (revision !== undefined) return await this.compare(sides, revision, within);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      this.trouble = error.message;
+      this.failure = error.message;
     }
-    const { timesAnew, trouble } = this;
-    return signal.aborted ? undefined : { keys: 0, different: [], timesAnew, trouble };
+    const { fullCopyCount, failure } = this;
+    return signal.aborted ? undefined : { keys: 0, differingKeys: [], fullCopyCount, failure };
   }
 
   async stop(): Promise<void> {
-    this.ending.abort();
-    await this.following;
+    this.abortController.abort();
+    await this.mirrorDone;
     await this.sides?.source.close();
     await this.sides?.target.close();
     await this.sides?.cluster.stopAll();
@@ -103,21 +103,21 @@ export class Mirroring implements MirrorControl {
 
   /** Compares the target with the source at the switch-over revision. */
   private async compare(
-    { source, target }: Sides,
+    { source, target }: MirrorResources,
     revision: number,
     signal: AbortSignal,
   ): Promise<MirrorResult> {
     const { prefix } = this.options;
-    const wanted = textsOf(await source.range({ prefix, revision, signal }).all());
-    const found = textsOf(await target.range({ prefix, signal }).all());
+    const wanted = toTextMap(await source.range({ prefix, revision, signal }).all());
+    const found = toTextMap(await target.range({ prefix, signal }).all());
     const keys = new Set([...wanted.keys(), ...found.keys()]);
-    const different = [...keys].filter((key) => wanted.get(key) !== found.get(key));
-    return { keys: wanted.size, different, timesAnew: this.timesAnew };
+    const differingKeys = [...keys].filter((key) => wanted.get(key) !== found.get(key));
+    return { keys: wanted.size, differingKeys, fullCopyCount: this.fullCopyCount };
   }
 
   /** Runs the mirror and returns the switch-over revision, or `undefined` if aborted. */
   private async follow(
-    { source, target }: Sides,
+    { source, target }: MirrorResources,
     switchOver: boolean,
     signal: AbortSignal,
   ): Promise<number | undefined> {
@@ -140,11 +140,11 @@ export class Mirroring implements MirrorControl {
         return mirror.progress()?.revision;
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
-        if (!signal.aborted) this.trouble = error.message;
+        if (!signal.aborted) this.failure = error.message;
         // The source compacted the needed history or was restored from a backup: do what --overwrite does.
         if (error.code === 'COMPACTED' || error.code === 'IDENTITY') {
           this.mustOverwrite = true;
-          this.timesAnew++;
+          this.fullCopyCount++;
         }
       }
       await pause(retryMs, signal);
@@ -153,7 +153,7 @@ export class Mirroring implements MirrorControl {
   }
 }
 
-function textsOf(entries: readonly Entry[]): Map<string, string> {
+function toTextMap(entries: readonly Entry[]): Map<string, string> {
   return new Map(entries.filter(isMirrored).map((entry) => [entry.keyText, entry.text()]));
 }
 

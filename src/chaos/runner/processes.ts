@@ -6,7 +6,7 @@ import { createWriteStream, mkdirSync, type WriteStream } from 'node:fs';
 import { join } from 'node:path';
 import type {
   ChaosNode,
-  Departure,
+  RemovalKind,
   LoadExit,
   LoadProcess,
   NodeControl,
@@ -22,7 +22,7 @@ import { hasOwnGroup, LocalCluster, type LocalCertificates } from '../../local/l
 import { logRecord } from '../../local/log-lines.js';
 import { commandPath } from '../../local/paths.js';
 import { MemberChurn, removeData } from './member-churn.js';
-import { Restoration } from './restoration.js';
+import { ClusterRestore } from './restoration.js';
 
 /** The hidden command that load processes run. */
 export const loadCommandName = 'chaos-load';
@@ -66,7 +66,7 @@ export class ChaosProcesses implements NodeControl {
   readonly nodes: readonly ChaosNode[];
   private readonly cluster: LocalCluster;
   private readonly churn: MemberChurn;
-  private readonly restoration: Restoration;
+  private readonly clusterRestore: ClusterRestore;
   private readonly logs = new Map<string, WriteStream>();
   private readonly loads = new Set<LoadProcess>();
   private readonly paused = new Set<string>();
@@ -82,7 +82,7 @@ export class ChaosProcesses implements NodeControl {
     this.options = options;
     const { directory, logDirectory, ports, links, certificates } = options;
     mkdirSync(logDirectory, { recursive: true, mode: 0o700 });
-    const chaosFolder = (id: string): string => join(directory, `${id}-notes`);
+    const syncLogDirectory = (id: string): string => join(directory, `${id}-notes`);
     this.cluster = new LocalCluster({
       directory,
       ports,
@@ -90,26 +90,26 @@ export class ChaosProcesses implements NodeControl {
       logLevel: 'info',
       config: nodeConfig,
       addressSeenBy: (nodeId, other) => links.addressSeenBy(nodeId, other.id),
-      flagsOf: (nodeId) => [
+      extraFlags: (nodeId) => [
         '--chaos-folder',
-        chaosFolder(nodeId),
+        syncLogDirectory(nodeId),
         '--listen',
         this.addressOf(nodeId),
-        ...this.churn.flagsOf(nodeId),
-        ...this.restoration.flagsOf(nodeId),
+        ...this.churn.extraFlags(nodeId),
+        ...this.clusterRestore.extraFlags(nodeId),
       ],
       onLine: (nodeId, line) => {
         this.log(nodeId, line);
         this.handleLogLine(nodeId, line);
       },
       onExit: (nodeId, { code, signal, expected, lastLines }) => {
-        const how = signal ?? `code ${code}`;
-        this.log(nodeId, `-- ended with ${how}${expected ? '' : ', unexpectedly'}`);
+        const exitDescription = signal ?? `code ${code}`;
+        this.log(nodeId, `-- ended with ${exitDescription}${expected ? '' : ', unexpectedly'}`);
         const failure = this.failures.get(nodeId);
         this.failures.delete(nodeId);
         if (expected || this.churn.mayExit(nodeId)) return;
         const lastLine = lastLines.at(-1) ?? '';
-        options.onUnexpectedExit({ nodeId, how, lastLine, ...(failure === undefined ? {} : { failure }) });
+        options.onUnexpectedExit({ nodeId, exitDescription, lastLine, ...(failure === undefined ? {} : { failure }) });
       },
     });
     for (const { id } of this.cluster.nodes) {
@@ -117,8 +117,8 @@ export class ChaosProcesses implements NodeControl {
       log.on('error', (error) => options.onLogError(error));
       this.logs.set(id, log);
     }
-    this.nodes = this.cluster.nodes.map((node) => ({ ...node, chaosFolder: chaosFolder(node.id) }));
-    for (const node of this.nodes) mkdirSync(node.chaosFolder, { recursive: true, mode: 0o700 });
+    this.nodes = this.cluster.nodes.map((node) => ({ ...node, syncLogDirectory: syncLogDirectory(node.id) }));
+    for (const node of this.nodes) mkdirSync(node.syncLogDirectory, { recursive: true, mode: 0o700 });
     this.churn = new MemberChurn({
       nodes: this.nodes,
       tls: this.tls,
@@ -126,7 +126,7 @@ export class ChaosProcesses implements NodeControl {
       start: (nodeId) => this.start(nodeId),
       kill: (nodeId) => this.kill(nodeId),
     });
-    this.restoration = new Restoration({
+    this.clusterRestore = new ClusterRestore({
       nodes: this.nodes,
       tls: this.tls,
       path: join(directory, 'last.backup'),
@@ -201,8 +201,8 @@ export class ChaosProcesses implements NodeControl {
     });
   }
 
-  removeNode(nodeId: string, departure: Departure): Promise<void> {
-    return this.churn.takeAway(nodeId, departure);
+  removeNode(nodeId: string, removalKind: RemovalKind): Promise<void> {
+    return this.churn.removeNode(nodeId, removalKind);
   }
 
   join(nodeId: string): Promise<void> {
@@ -210,31 +210,31 @@ export class ChaosProcesses implements NodeControl {
   }
 
   get nonVoters(): string[] {
-    return this.churn.withoutVote;
+    return this.churn.nonVoters;
   }
 
   saveBackup(signal: AbortSignal): Promise<number | undefined> {
-    return this.restoration.save(signal);
+    return this.clusterRestore.save(signal);
   }
 
-  async rescue(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {
-    await this.endAll();
-    return this.restoration.saveBest(nodeIds);
+  async backUpNewestNode(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {
+    await this.terminateAll();
+    return this.clusterRestore.saveNewestBackup(nodeIds);
   }
 
-  private async endAll(): Promise<void> {
+  private async terminateAll(): Promise<void> {
     // Cancel the joins first, because they keep restarting their nodes.
     this.churn.forget();
     await Promise.all(this.nodes.map(({ id }) => this.kill(id)));
   }
 
   async destroyAll(): Promise<void> {
-    await this.endAll();
+    await this.terminateAll();
     for (const node of this.nodes) removeData(node);
   }
 
   async restore(): Promise<void> {
-    this.restoration.begin();
+    this.clusterRestore.begin();
     await Promise.all(this.nodes.map(({ id }) => this.churn.join(id)));
   }
 
@@ -287,9 +287,9 @@ export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess 
   const kill = (): void => void child.kill('SIGKILL');
   process.on('exit', kill);
   const ended = new Promise<LoadExit>((resolve) => {
-    const end = (isOrdinary: boolean, how: string): void => {
+    const end = (isCleanExit: boolean, exitDescription: string): void => {
       process.off('exit', kill);
-      resolve({ isOrdinary, how });
+      resolve({ isCleanExit, exitDescription });
     };
     // The channel may close after the process exits. Wait for it, so that all reports are received first.
     const channelClosed = new Promise((closed) => child.once('disconnect', closed));

@@ -9,9 +9,9 @@ import { reloadingTls, type ChaosNode } from '../control.js';
 import { connect, KvorumError, type TlsOptions } from '../../client/index.js';
 import { openOfflineBackup } from '../../server/backup/offline.js';
 import { localMemberAt } from '../../server/local-data-dir.js';
-import { ranked } from '../../backup/ranking.js';
+import { rankBackups } from '../../backup/ranking.js';
 
-export interface RestorationOptions {
+export interface ClusterRestoreOptions {
   readonly nodes: readonly ChaosNode[];
   readonly tls: TlsOptions | undefined;
   /** The path of the backup file. */
@@ -21,16 +21,16 @@ export interface RestorationOptions {
 /** Delay between attempts to save a backup. */
 const retryMs = 200;
 
-export class Restoration {
-  private readonly options: RestorationOptions;
+export class ClusterRestore {
+  private readonly options: ClusterRestoreOptions;
   private isLost = false;
 
-  constructor(options: RestorationOptions) {
+  constructor(options: ClusterRestoreOptions) {
     this.options = options;
   }
 
   /** Gives `--restore` to the first node, as long as no node belongs to a cluster. */
-  flagsOf(nodeId: string): string[] {
+  extraFlags(nodeId: string): string[] {
     const { nodes, path } = this.options;
     const isDue = this.isLost && nodes[0]?.id === nodeId;
     const isGone = nodes.every(({ dataDirectory }) => localMemberAt(dataDirectory) === undefined);
@@ -63,7 +63,7 @@ export class Restoration {
    * Backs up each stopped node's data directory and keeps the most up-to-date backup, like `kvorum backup
    * save --data-dir` followed by `kvorum backup inspect`.
    */
-  async saveBest(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {
+  async saveNewestBackup(nodeIds: readonly string[]): Promise<{ nodeId: string; revision: number }> {
     const saved = [];
     for (const { id: nodeId, dataDirectory } of this.options.nodes) {
       if (!nodeIds.includes(nodeId)) continue;
@@ -73,7 +73,7 @@ export class Restoration {
       await writeFile(path, source, { mode: 0o600 });
       saved.push({ nodeId, path, header: source.header });
     }
-    const best = defined(ranked(saved)[0]?.[0], 'a surviving node to back up');
+    const best = defined(rankBackups(saved)[0]?.[0], 'a surviving node to back up');
     await rename(best.path, this.options.path);
     return { nodeId: best.nodeId, revision: best.header.revision };
   }

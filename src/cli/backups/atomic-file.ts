@@ -25,8 +25,8 @@ export class AtomicFile {
       );
     }
     try {
-      await rm(temporaryPathOf(path), { force: true });
-      return new AtomicFile(path, await open(temporaryPathOf(path), 'wx', 0o600));
+      await rm(temporaryPathFor(path), { force: true });
+      return new AtomicFile(path, await open(temporaryPathFor(path), 'wx', 0o600));
     } catch (error) {
       throw new UsageError(`cannot write ${path}: ${(error as Error).message}`);
     }
@@ -41,7 +41,7 @@ export class AtomicFile {
     await this.#attempt(async () => {
       await this.#handle.sync();
       if (!(await this.#isOwn())) throw new Error('another process has started writing the same file');
-      await rename(temporaryPathOf(this.#path), this.#path);
+      await rename(temporaryPathFor(this.#path), this.#path);
       await this.#handle.close();
       await syncDirectory(dirname(this.#path));
     });
@@ -51,12 +51,12 @@ export class AtomicFile {
   async discard(): Promise<void> {
     const isOwn = await this.#isOwn().catch(() => false);
     await this.#handle.close().catch(() => undefined);
-    if (isOwn) await rm(temporaryPathOf(this.#path), { force: true });
+    if (isOwn) await rm(temporaryPathFor(this.#path), { force: true });
   }
 
   /** Whether the temporary path still refers to this file. Another run may have replaced it. */
   async #isOwn(): Promise<boolean> {
-    const [own, found] = await Promise.all([this.#handle.stat(), stat(temporaryPathOf(this.#path))]);
+    const [own, found] = await Promise.all([this.#handle.stat(), stat(temporaryPathFor(this.#path))]);
     return own.ino === found.ino;
   }
 
@@ -72,6 +72,6 @@ export class AtomicFile {
   }
 }
 
-function temporaryPathOf(path: string): string {
+function temporaryPathFor(path: string): string {
   return `${path}.partial`;
 }

@@ -2,11 +2,11 @@
 
 import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
-import { visible } from '../../base/escapes.js';
+import { escapeControls } from '../../base/escapes.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 
 /** What has been read from a backup file. */
-export interface ReadBackup {
+export interface InspectedBackup {
   readonly file: string;
   /** The file size. */
   readonly bytes: number;
@@ -18,12 +18,12 @@ export interface ReadBackup {
 export const salvageWarning =
   'warning: this backup is salvaged and INCOMPLETE; a restore needs --accept-data-loss';
 
-export function clusterOf({ clusterName, clusterId }: BackupHeader): string {
+export function describeCluster({ clusterName, clusterId }: BackupHeader): string {
   return clusterName === null ? clusterId : `${clusterName} (${clusterId})`;
 }
 
 /** The backup's metadata as a two-column table. */
-export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: number): string[] {
+export function metadataLines({ bytes, header, totals }: InspectedBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
   const from =
     source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
@@ -33,28 +33,28 @@ export function metadataLines({ bytes, header, totals }: ReadBackup, nowMs: numb
       ? 'from the first revision on'
       : `from revision ${compactedRevision} on`;
   const rows = [
-    ['cluster', clusterOf(header)],
+    ['cluster', describeCluster(header)],
     ['from', from],
     ...salvageRows(header),
-    ['saved', `${dateOf(header.savedMs)}, ${ageOf(nowMs - header.savedMs)} ago`],
+    ['saved', `${formatDate(header.savedMs)}, ${formatAge(nowMs - header.savedMs)} ago`],
     ['revision', String(revision)],
     ['history', history],
     ...(header.keepsRevisions === true
       ? [['migration', 'from the first release (data format 1): a restore keeps the revisions']]
       : []),
-    ['log', `up to log index ${index} (term ${term}), written ${dateOf(header.wallTimeMs)}`],
+    ['log', `up to log index ${index} (term ${term}), written ${formatDate(header.wallTimeMs)}`],
     ...uncommittedRows(header),
     ['format level', String(formatLevel)],
     ['size', formatBytes(bytes)],
   ];
-  rows.push(['holds', totals === undefined ? 'not read (run kvorum backup verify)' : contentsOf(totals)]);
+  rows.push(['holds', totals === undefined ? 'not read (run kvorum backup verify)' : describeContents(totals)]);
   return alignColumns(rows);
 }
 
 function salvageRows({ salvage }: BackupHeader): string[][] {
   if (salvage === undefined) return [];
   const keys = `INCOMPLETE; ${salvage.affectedKeys} keys were listed as missing or uncertain`;
-  return [['salvaged', keys], ...salvage.lost.map((text) => ['lost', visible(text)])];
+  return [['salvaged', keys], ...salvage.lost.map((text) => ['lost', escapeControls(text)])];
 }
 
 function uncommittedRows({ source, index, commitIndex }: BackupHeader): string[][] {
@@ -70,17 +70,19 @@ function uncommittedRows({ source, index, commitIndex }: BackupHeader): string[]
   ];
 }
 
-export function contentsOf({ versions, deletions, bytes }: BackupTotals): string {
+export function describeContents({ versions, deletions, bytes }: BackupTotals): string {
   const counts = `${versions} ${versions === 1 ? 'version' : 'versions'} of keys and ${deletions} tombstones`;
   return `${counts}, ${formatBytes(bytes)}`;
 }
 
-export function backupToJson({ file, bytes, header, totals }: ReadBackup): Record<string, unknown> {
-  return { file, bytes, ...header, ...(totals === undefined ? {} : { holds: totals }) };
+export function backupToJson({ file, bytes, header, totals }: InspectedBackup): Record<string, unknown> {
+  if (totals === undefined) return { file, bytes, ...header };
+  const { versions, deletions, revisionTimes: moments } = totals;
+  return { file, bytes, ...header, holds: { versions, deletions, moments, bytes: totals.bytes } };
 }
 
 /** Formats a time as ISO 8601, with a precision of seconds. */
-export function dateOf(ms: number): string {
+export function formatDate(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }
 
@@ -91,7 +93,7 @@ const units = [
 ] as const;
 
 /** Formats an age in the largest unit that fits at least twice. */
-function ageOf(ms: number): string {
+function formatAge(ms: number): string {
   const unit = units.find(([, size]) => ms >= 2 * size);
   return unit === undefined
     ? `${Math.max(0, Math.round(ms / 1_000))} s`

@@ -2,7 +2,7 @@
 // errors give the column, and unknown or duplicate fields are rejected rather than ignored.
 
 import { Buffer } from 'node:buffer';
-import { keyOf, valueOf } from '../../client/arguments.js';
+import { checkKey, checkValue } from '../../client/arguments.js';
 import { copiedValue } from '../../client/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 
@@ -43,9 +43,9 @@ interface Field {
   readonly column: number;
 }
 
-const space = /[ \t\r]*/y;
-const text = /"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*"/y;
-const scalar = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
+const spacePattern = /[ \t\r]*/y;
+const stringPattern = /"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*"/y;
+const scalarPattern = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
 /** Throws `LineError`. */
 export function parseEntryLine(line: string): EntryLine {
@@ -55,8 +55,8 @@ export function parseEntryLine(line: string): EntryLine {
     throw new LineError(modRevision.column, 'modRevision must be a whole number of at least 1');
   }
   return {
-    key: bytesOf(fields, 'key', (bytes) => keyOf(bytes)),
-    value: bytesOf(fields, 'value', (bytes) => valueOf(copiedValue(bytes))),
+    key: decodeBytesField(fields, 'key', (bytes) => checkKey(bytes)),
+    value: decodeBytesField(fields, 'value', (bytes) => checkValue(copiedValue(bytes))),
     modRevision: modRevision?.value as number | undefined,
   };
 }
@@ -66,7 +66,7 @@ function isRevision(value: unknown): boolean {
 }
 
 /** Decodes the field `name` or its base64 variant. `check` throws if the bytes are invalid. */
-function bytesOf(
+function decodeBytesField(
   fields: ReadonlyMap<FieldName, Field>,
   name: 'key' | 'value',
   check: (bytes: Uint8Array) => unknown,
@@ -126,21 +126,21 @@ class LineReader {
   }
 
   private end(fields: Map<FieldName, Field>): Map<FieldName, Field> {
-    this.take(space);
+    this.take(spacePattern);
     if (this.at < this.line.length) throw this.fault('the end of the line');
     return fields;
   }
 
   private value(expected: string): Field {
-    this.take(space);
+    this.take(spacePattern);
     const column = this.at + 1;
-    const found = this.take(text) ?? this.take(scalar);
+    const found = this.take(stringPattern) ?? this.take(scalarPattern);
     if (found === undefined) throw this.fault(expected);
     return { value: JSON.parse(found) as unknown, column };
   }
 
   private next(character: string): boolean {
-    this.take(space);
+    this.take(spacePattern);
     if (this.line[this.at] !== character) return false;
     this.at++;
     return true;

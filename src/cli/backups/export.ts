@@ -1,7 +1,7 @@
 // `kvorum export`: writes keys and values as JSON lines, which users can read, edit and import.
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
-import { jsonOf, bytesToJson } from '../../base/escapes.js';
+import { toJsonLine, bytesToJson } from '../../base/escapes.js';
 import { requireCompleteOutput, printMessage, writeData } from '../terminal/output.js';
 import { AtomicFile } from './atomic-file.js';
 
@@ -18,7 +18,7 @@ export interface ExportOptions {
 }
 
 /** Output is written in chunks of about this many characters. */
-const pieceLength = 65_536;
+const chunkLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {
   const { range, revision, leased, file, json, timeoutMs, signal } = options;
@@ -35,8 +35,8 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
         continue;
       }
       written++;
-      lines += `${lineOf(entry)}\n`;
-      if (lines.length < pieceLength) continue;
+      lines += `${formatEntryLine(entry)}\n`;
+      if (lines.length < chunkLength) continue;
       await write(lines);
       lines = '';
     }
@@ -47,12 +47,12 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
     throw error;
   }
   const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left };
-  if (json) return printMessage(jsonOf(facts));
+  if (json) return printMessage(toJsonLine(facts));
   const others =
     left === 0 ? '' : `; skipped ${left} attached to a lease (use --leased to export leased keys too)`;
   printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 
-function lineOf({ key, value, modRevision }: Entry): string {
-  return jsonOf({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
+function formatEntryLine({ key, value, modRevision }: Entry): string {
+  return toJsonLine({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
 }

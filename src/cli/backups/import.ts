@@ -8,10 +8,10 @@ import { KvorumError, type KvorumClient } from '../../client/index.js';
 import { escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { bar, Progress } from '../terminal/progress.js';
+import { progressBar, Progress } from '../terminal/progress.js';
 import { LineError, parseEntryLine, type EntryLine } from './entry-lines.js';
 import { raiseOrWarn } from '../../mirror/raise-revision.js';
-import { linesOf } from './text-lines.js';
+import { readLines } from './text-lines.js';
 
 export interface ImportOptions {
   /** `-` means stdin. */
@@ -49,23 +49,23 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   let last = 0;
   let newest = 0;
   if (isFile(file)) {
-    for await (const { number, modRevision = 0 } of entriesOf(options)) {
+    for await (const { number, modRevision = 0 } of readEntries(options)) {
       last = number;
       newest = Math.max(newest, modRevision);
     }
   }
   // With --if-unchanged, the cluster's revision need not be moved forward, because only keys whose exported
   // revisions came from this cluster are written.
-  let raised: Raised = { reached: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
+  let raised: RevisionRaise = { reached: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
   const counts: Counts = { written: 0, same: 0, left: 0 };
   let through = 0;
   const progress = json
     ? undefined
-    : new Progress(`importing ${nameOf(file)}`, () => (last === 0 ? `line ${through}` : bar(through, last)));
+    : new Progress(`importing ${displayName(file)}`, () => (last === 0 ? `line ${through}` : progressBar(through, last)));
   try {
-    for await (const batch of batchesOf(entriesOf(options))) {
+    for await (const batch of splitIntoBatches(readEntries(options))) {
       newest = Math.max(newest, ...batch.map(({ modRevision = 0 }) => modRevision));
-      if (newest > raised.reached) raised = await raiseTo(client, newest, options);
+      if (newest > raised.reached) raised = await raiseRevisionTo(client, newest, options);
       await writeBatch(client, batch, options, counts);
       through = batch.at(-1)?.number ?? through;
     }
@@ -79,11 +79,11 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   // For a pipe, the newest revision is known only at the end.
   if (raised.warning !== undefined) printMessage(raised.warning);
   if (json) await writeJson(counts);
-  else await writeLine(summaryOf(counts, only));
+  else await writeLine(summarizeImport(counts, only));
   if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
 }
 
-interface Raised {
+interface RevisionRaise {
   /**
    * The cluster's revision need not be moved forward again until an imported key has a `modRevision` above
    * this value.
@@ -96,7 +96,7 @@ interface Raised {
  * Raises the cluster's revision to at least `wanted`, so that later revisions, keys written by `putStamped`
  * and fencing tokens are above those of the exporting cluster.
  */
-async function raiseTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<Raised> {
+async function raiseRevisionTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<RevisionRaise> {
   const { json, timeoutMs, signal } = options;
   const current = async (): Promise<number> =>
     (await client.countWithRevision({ start: 'a', end: 'a\0', timeoutMs, signal })).revision;
@@ -109,7 +109,7 @@ async function raiseTo(client: KvorumClient, wanted: number, options: ImportOpti
   return { reached: after };
 }
 
-function summaryOf({ written, same, left }: Counts, only: ImportOptions['only']): string {
+function summarizeImport({ written, same, left }: Counts, only: ImportOptions['only']): string {
   const why = only === 'absent' ? 'a different value exists' : 'modified since the export';
   const others = left === 0 ? '' : `, ${left} skipped (${why})`;
   return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value${others}`;
@@ -126,11 +126,11 @@ export async function writeBatch(
       const done = await client.transact(
         async (tx) => {
           const found = await Promise.all(batch.map(({ key }) => tx.get(key)));
-          const now: Counts & { readonly leftKeys: Uint8Array[] } = {
+          const now: Counts & { readonly skippedKeys: Uint8Array[] } = {
             written: 0,
             same: 0,
             left: 0,
-            leftKeys: [],
+            skippedKeys: [],
           };
           for (const [at, { key, value, modRevision }] of batch.entries()) {
             const entry = found[at];
@@ -144,7 +144,7 @@ export async function writeBatch(
               now.written++;
             } else {
               now.left++;
-              now.leftKeys.push(key);
+              now.skippedKeys.push(key);
             }
           }
           return now;
@@ -154,7 +154,7 @@ export async function writeBatch(
       counts.written += done.written;
       counts.same += done.same;
       counts.left += done.left;
-      if (!json) for (const key of done.leftKeys) printMessage(`skipped: ${escapeKey(key)}`);
+      if (!json) for (const key of done.skippedKeys) printMessage(`skipped: ${escapeKey(key)}`);
       return;
     } catch (error) {
       // A retry is safe: it reads the keys again and skips those that were written.
@@ -164,7 +164,7 @@ export async function writeBatch(
   }
 }
 
-export async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGenerator<NumberedLine[], void> {
+export async function* splitIntoBatches(entries: AsyncIterable<NumberedLine>): AsyncGenerator<NumberedLine[], void> {
   let batch = new Map<string, NumberedLine>();
   let bytes = 0;
   for await (const entry of entries) {
@@ -182,12 +182,12 @@ export async function* batchesOf(entries: AsyncIterable<NumberedLine>): AsyncGen
   if (batch.size > 0) yield [...batch.values()];
 }
 
-async function* entriesOf({ file, only, signal }: ImportOptions): AsyncGenerator<NumberedLine, void> {
-  const name = nameOf(file);
+async function* readEntries({ file, only, signal }: ImportOptions): AsyncGenerator<NumberedLine, void> {
+  const name = displayName(file);
   // A terminal or pipe may block forever, so the read must be abortable.
   const source = addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
   let number = 0;
-  for await (const line of linesOf(source, name)) {
+  for await (const line of readLines(source, name)) {
     number++;
     signal.throwIfAborted();
     if (line.trim() === '') continue;
@@ -209,6 +209,6 @@ function isFile(file: string): boolean {
   return file !== '-' && statSync(file, { throwIfNoEntry: false })?.isFile() === true;
 }
 
-function nameOf(file: string): string {
+function displayName(file: string): string {
   return file === '-' ? 'stdin' : file;
 }

@@ -9,10 +9,10 @@ import { KvorumError } from '../../client/index.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { bar, Progress } from '../terminal/progress.js';
+import { progressBar, Progress } from '../terminal/progress.js';
 import { rankingLines } from './ranking.js';
-import { ranked } from '../../backup/ranking.js';
-import { backupToJson, metadataLines, salvageWarning, type ReadBackup } from './description.js';
+import { rankBackups } from '../../backup/ranking.js';
+import { backupToJson, metadataLines, salvageWarning, type InspectedBackup } from './description.js';
 
 export interface InspectFlags {
   readonly json?: boolean;
@@ -30,11 +30,11 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
       `--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`,
     );
   }
-  const whole: ReadBackup[] = [];
+  const whole: InspectedBackup[] = [];
   for (const file of files) {
     try {
       const backup = await verifyFile(file, dryRun, !json);
-      if (dryRun !== undefined && !(await dryRunIn(dryRun, file, json))) return;
+      if (dryRun !== undefined && !(await dryRunRestoreIn(dryRun, file, json))) return;
       whole.push(backup);
     } catch (error) {
       // Continue with the other files: one of them may be the backup that is needed.
@@ -58,19 +58,19 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
 }
 
 /** Returns false if the user interrupted the restore. */
-async function dryRunIn(directory: string, file: string, json: boolean): Promise<boolean> {
+async function dryRunRestoreIn(directory: string, file: string, json: boolean): Promise<boolean> {
   const { dryRunRestore } = await import('../../server/backup/dry-run.js');
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
-  const bytes = await sizeOf(file);
+  const bytes = await fileSize(file);
   let read = 0;
   const progress = json
     ? undefined
-    : new Progress(`restoring ${file} in ${directory}`, () => bar(read, bytes));
+    : new Progress(`restoring ${file} in ${directory}`, () => progressBar(read, bytes));
   let isDone = false;
   await interruptible(async ({ signal }) => {
     const pieces = async function* (): AsyncGenerator<Uint8Array, void> {
-      for await (const chunk of bytesOf(file)) {
+      for await (const chunk of streamFile(file)) {
         signal.throwIfAborted();
         read += chunk.length;
         yield chunk;
@@ -86,20 +86,20 @@ async function dryRunIn(directory: string, file: string, json: boolean): Promise
   return isDone;
 }
 
-function bytesOf(file: string): AsyncIterable<Uint8Array> {
+function streamFile(file: string): AsyncIterable<Uint8Array> {
   return createReadStream(file, { highWaterMark: 1_048_576 }) as AsyncIterable<Buffer>;
 }
 
 /** Reads only the header of each file. */
 export async function inspect(files: readonly string[], { json = false }: InspectFlags): Promise<void> {
-  const backups: ReadBackup[] = [];
+  const backups: InspectedBackup[] = [];
   for (const file of files) backups.push(await readHeader(file));
   await printBackups(backups, json);
 }
 
-async function printBackups(backups: readonly ReadBackup[], json: boolean): Promise<void> {
+async function printBackups(backups: readonly InspectedBackup[], json: boolean): Promise<void> {
   const [only, ...others] = backups;
-  const clusters = ranked(backups);
+  const clusters = rankBackups(backups);
   if (json) {
     for (const backup of clusters.flat()) await writeJson(backupToJson(backup));
   } else if (only !== undefined && others.length === 0) {
@@ -110,11 +110,11 @@ async function printBackups(backups: readonly ReadBackup[], json: boolean): Prom
 }
 
 /** Throws `CORRUPT` or `FORMAT` with the file name. */
-async function readHeader(file: string): Promise<ReadBackup> {
-  const bytes = await sizeOf(file);
+async function readHeader(file: string): Promise<InspectedBackup> {
+  const bytes = await fileSize(file);
   const decoder = new BackupDecoder();
   try {
-    for await (const chunk of bytesOf(file)) {
+    for await (const chunk of streamFile(file)) {
       const [part] = decoder.push(chunk);
       if (part?.kind === 'header') return { file, bytes, header: part.header, totals: undefined };
     }
@@ -130,15 +130,15 @@ async function verifyFile(
   file: string,
   directory: string | undefined,
   isShown: boolean,
-): Promise<ReadBackup> {
-  const bytes = await sizeOf(file);
+): Promise<InspectedBackup> {
+  const bytes = await fileSize(file);
   const verifier = new BackupVerifier({ directory, checksFormatLevel: true });
   const read = verifier.progress;
-  const detail = (): string => `${bar(read.bytesRead, bytes)} ${formatBytes(read.bytesRead)}`;
+  const detail = (): string => `${progressBar(read.bytesRead, bytes)} ${formatBytes(read.bytesRead)}`;
   const progress = isShown ? new Progress(`reading ${file}`, detail) : undefined;
   try {
-    for await (const chunk of bytesOf(file)) await verifier.push(chunk);
-    return { file, bytes, header: verifier.end(), totals: read.found };
+    for await (const chunk of streamFile(file)) await verifier.push(chunk);
+    return { file, bytes, header: verifier.end(), totals: read.totalsRead };
   } catch (error) {
     throw withFileName(file, error);
   } finally {
@@ -147,7 +147,7 @@ async function verifyFile(
   }
 }
 
-async function sizeOf(file: string): Promise<number> {
+async function fileSize(file: string): Promise<number> {
   try {
     return (await stat(file)).size;
   } catch (error) {

@@ -2,30 +2,30 @@
 
 import { compareBackups } from '../../backup/ranking.js';
 import { fitColumns, outputWidth } from '../terminal/output.js';
-import { clusterOf, dateOf, type ReadBackup } from './description.js';
+import { describeCluster, formatDate, type InspectedBackup } from './description.js';
 
 /** Formats the ranking of two or more backups. */
-export function rankingLines(clusters: readonly (readonly ReadBackup[])[]): string[] {
+export function rankingLines(clusters: readonly (readonly InspectedBackup[])[]): string[] {
   return clusters.flatMap((backups, at) => {
     const [best] = backups;
-    if (best === undefined || clusters.length === 1) return rankingOf(backups);
-    return [...(at === 0 ? [] : ['']), `cluster ${clusterOf(best.header)}:`, ...rankingOf(backups)];
+    if (best === undefined || clusters.length === 1) return formatRanking(backups);
+    return [...(at === 0 ? [] : ['']), `cluster ${describeCluster(best.header)}:`, ...formatRanking(backups)];
   });
 }
 
-function rankingOf(backups: readonly ReadBackup[]): string[] {
+function formatRanking(backups: readonly InspectedBackup[]): string[] {
   const rows = backups.map(({ file, header }) => {
     const { nodeId, term, index, revision, wallTimeMs, currentOnly } = header;
     const history = currentOnly ? 'no' : 'yes';
     const name = header.salvage === undefined ? file : `${file} (salvaged)`;
-    return [name, nodeId, String(term), String(index), String(revision), history, dateOf(wallTimeMs)];
+    return [name, nodeId, String(term), String(index), String(revision), history, formatDate(wallTimeMs)];
   });
   const head = ['file', 'node', 'term', 'last entry', 'revision', 'history', 'written'];
   const verdict = backups.length > 1 ? ['', ...verdictLines(backups)] : [];
   return [...fitColumns([head, ...rows], [2, 3, 4], outputWidth()), ...verdict];
 }
 
-function verdictLines(backups: readonly ReadBackup[]): string[] {
+function verdictLines(backups: readonly InspectedBackup[]): string[] {
   const [best, next] = backups;
   if (best === undefined || next === undefined) return [];
   const { term, index, revision, commitIndex } = best.header;

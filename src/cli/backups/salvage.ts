@@ -5,11 +5,11 @@ import { realpath } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { openSalvagedBackup } from '../../server/backup/salvage.js';
 import type { SalvageFinding } from '../../server/backup/salvage-report.js';
-import { jsonOf, visible } from '../../base/escapes.js';
+import { toJsonLine, escapeControls } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeLine } from '../terminal/output.js';
 import { salvageWarning } from './description.js';
-import { save, scratchOf, type SaveOptions } from './save.js';
+import { save, scratchDirectoryFor, type SaveOptions } from './save.js';
 
 export interface SalvageFlags {
   readonly currentOnly?: boolean;
@@ -22,7 +22,7 @@ export async function salvageDataDirectory(
   options: SaveOptions,
 ): Promise<void> {
   const { file = 'kvorum', json } = options;
-  const scratchDirectory = scratchOf(file, dataDirectory);
+  const scratchDirectory = scratchDirectoryFor(file, dataDirectory);
   await checkOutside(dirname(scratchDirectory), dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
@@ -37,7 +37,7 @@ export async function salvageDataDirectory(
   const { salvage } = source.header;
   if (salvage !== undefined) process.exitCode = exitCodes.safety;
   for (const finding of source.findings) {
-    const line = json ? jsonOf(findingToJson(finding)) : lineOf(finding);
+    const line = json ? toJsonLine(findingToJson(finding)) : formatFinding(finding);
     if (file === '-') printMessage(line);
     else await writeLine(line);
   }
@@ -65,7 +65,7 @@ function findingToJson(finding: SalvageFinding): object {
   return { kind: finding.kind, ...key, text: finding.text };
 }
 
-function lineOf(finding: SalvageFinding): string {
-  const key = 'key' in finding ? ` key ${jsonOf(Buffer.from(finding.key, 'latin1').toString())}` : '';
-  return `${finding.kind}${key}: ${visible(finding.text)}`;
+function formatFinding(finding: SalvageFinding): string {
+  const key = 'key' in finding ? ` key ${toJsonLine(Buffer.from(finding.key, 'latin1').toString())}` : '';
+  return `${finding.kind}${key}: ${escapeControls(finding.text)}`;
 }

@@ -9,11 +9,11 @@ import type { BackupTotals } from '../../backup/bodies.js';
 import { BackupCompressor } from '../../backup/compressor.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError, type BackupHeader } from '../../client/index.js';
-import { jsonOf } from '../../base/escapes.js';
+import { toJsonLine } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { formatBytes, printMessage, writeData, writeJson, writeLine } from '../terminal/output.js';
-import { bar, Progress } from '../terminal/progress.js';
-import { backupToJson, contentsOf } from './description.js';
+import { progressBar, Progress } from '../terminal/progress.js';
+import { backupToJson, describeContents } from './description.js';
 import { AtomicFile } from './atomic-file.js';
 
 /** The byte stream of a backup, with its header. */
@@ -43,9 +43,9 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const isFile = path !== '-';
   const target = isFile ? await AtomicFile.create(path) : undefined;
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
-  let saved: Saved;
+  let saved: SavedBackup;
   try {
-    saved = await copy(source, write, isFile ? dirname(path) : undefined, options);
+    saved = await copyToFile(source, write, isFile ? dirname(path) : undefined, options);
     await target?.finish();
   } catch (error) {
     await target?.discard();
@@ -56,9 +56,9 @@ export async function save(source: BackupSource, options: SaveOptions): Promise<
   const report = backupToJson({ file: isFile ? resolve(path) : '-', bytes, header, totals });
   const message =
     `${isFile ? path : 'stdout'}: revision ${header.revision} from node ${header.nodeId}, ` +
-    `${contentsOf(totals)}; the file has ${formatBytes(bytes)}`;
+    `${describeContents(totals)}; the file has ${formatBytes(bytes)}`;
   // The backup itself is on stdout, so report on stderr.
-  if (!isFile) return printMessage(json ? jsonOf(report) : message);
+  if (!isFile) return printMessage(json ? toJsonLine(report) : message);
   await (json ? writeJson(report) : writeLine(message)).catch((error: unknown) => {
     // The file is complete, so a closed stdout is not a failure.
     if (!KvorumError.is(error) || error.details['errno'] !== 'EPIPE') throw error;
@@ -73,7 +73,7 @@ export async function saveDataDirectory(
 ): Promise<void> {
   const { openOfflineBackup: openDirectoryBackup } = await import('../../server/backup/offline.js');
   const { file = 'kvorum', json } = options;
-  const scratchDirectory = scratchOf(file, dataDirectory);
+  const scratchDirectory = scratchDirectoryFor(file, dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) printMessage(`reading ${dataDirectory} to the end of its log`);
@@ -93,30 +93,30 @@ export async function saveDataDirectory(
  * directories therefore never touch the copy, and the next backup of the same data directory removes what a
  * killed command left behind.
  */
-export function scratchOf(file: string, dataDirectory: string): string {
+export function scratchDirectoryFor(file: string, dataDirectory: string): string {
   if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
   return `${file}.partial.${createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 8)}`;
 }
 
-interface Saved {
+interface SavedBackup {
   /** Bytes written. */
   readonly bytes: number;
   readonly totals: BackupTotals;
 }
 
-async function copy(
+async function copyToFile(
   source: BackupSource,
   write: (bytes: Uint8Array) => Promise<void>,
   directory: string | undefined,
   { rateLimit, json, signal }: SaveOptions,
-): Promise<Saved> {
+): Promise<SavedBackup> {
   const verifier = new BackupVerifier({ directory, step: () => nextTick(undefined, { signal }) });
   const read = verifier.progress;
   const packer = new BackupCompressor();
   const startedMs = performance.now();
   const { header } = source;
   let bytes = 0;
-  const detail = (): string => `${bar(read.revisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
+  const detail = (): string => `${progressBar(read.revisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
   const progress = json
     ? undefined
     : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
@@ -139,7 +139,7 @@ async function copy(
     progress?.end();
     await verifier.close();
   }
-  return { bytes, totals: read.found };
+  return { bytes, totals: read.totalsRead };
 }
 
 /**

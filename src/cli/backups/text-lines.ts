@@ -10,7 +10,7 @@ const lineBytesMax = 7 * 1_048_576;
 const lineFeed = 0x0a;
 
 /** Yields lines without their line feed. Throws `UsageError` on a read error or invalid UTF-8. */
-export async function* linesOf(source: AsyncIterable<unknown>, name: string): AsyncGenerator<string, void> {
+export async function* readLines(source: AsyncIterable<unknown>, name: string): AsyncGenerator<string, void> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   let number = 0;
   const decoded = (bytes: Uint8Array): string => {

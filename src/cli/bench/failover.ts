@@ -43,7 +43,7 @@ export async function runFailover(
     for (const event of ['kill', 'handOver'] as const) {
       const observer = connections[0];
       if (observer === undefined) return results;
-      const leader = await waitUntilWhole(cluster, observer);
+      const leader = await waitUntilHealthy(cluster, observer);
       const signal = event === 'kill' ? 'SIGKILL' : 'SIGTERM';
       report(`round ${round} of ${options.rounds}: ${signal} to the leader ${leader}`);
       const writers = new Writers(connections, options);
@@ -63,7 +63,7 @@ export async function runFailover(
 /** Closed-loop writers that record their acknowledgement times. Everything before `mark` is warm-up. */
 class Writers {
   private running = true;
-  private marked = false;
+  private isMarked = false;
   private lastResponseAt = performance.now();
   private longestGapMs = 0;
   private longestWriteMs = 0;
@@ -80,7 +80,7 @@ class Writers {
   }
 
   mark(): void {
-    this.marked = true;
+    this.isMarked = true;
   }
 
   /** Waits for the writes in flight, and returns the stats since `mark`. */
@@ -103,7 +103,7 @@ class Writers {
         continue;
       }
       const now = performance.now();
-      if (this.marked) {
+      if (this.isMarked) {
         this.longestGapMs = Math.max(this.longestGapMs, now - this.lastResponseAt);
         this.longestWriteMs = Math.max(this.longestWriteMs, now - sentAt);
       }
@@ -116,7 +116,7 @@ class Writers {
  * Waits until every node runs, is reachable and has applied what the leader had committed; returns the
  * leader.
  */
-export async function waitUntilWhole(
+export async function waitUntilHealthy(
   cluster: LocalCluster,
   client: KvorumClient,
   timeoutMs = recoverTimeoutMs,

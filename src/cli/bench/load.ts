@@ -118,7 +118,7 @@ class Load {
   private succeeded = 0;
   private failed = 0;
   private firstFailure: string | undefined;
-  private givenUp = false;
+  private hasGivenUp = false;
 
   constructor(workload: Workload, options: LoadOptions, counter: LoadCounter) {
     this.workload = workload;
@@ -131,7 +131,7 @@ class Load {
 
   /** One simulated client, until the load ends. */
   async loop(client: LoadClient): Promise<void> {
-    while (!this.givenUp && this.next < this.options.operationsMax) {
+    while (!this.hasGivenUp && this.next < this.options.operationsMax) {
       const request = this.next;
       const dueAt = this.dueAt(request);
       if (Math.max(dueAt, performance.now()) >= this.endAt) return;
@@ -188,9 +188,9 @@ class Load {
       await this.request(client, request);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      if (this.givenUp) return;
+      if (this.hasGivenUp) return;
       if (performance.now() - this.lastSuccessAt >= timeoutMs) {
-        this.givenUp = true;
+        this.hasGivenUp = true;
         throw noProgressError(this.workload, timeoutMs, error);
       }
       this.failed += 1;

@@ -34,7 +34,7 @@ export async function localProcesses(client: KvorumClient): Promise<NodeProcess[
   );
 }
 
-export function memoryOf(processes: readonly NodeProcess[]): ProcessMemory[] {
+export function measureMemory(processes: readonly NodeProcess[]): ProcessMemory[] {
   return processes.flatMap(({ id, pid }) => {
     const kilobytes = /^RssAnon:\s+(\d+) kB$/m.exec(readProcess(pid, 'status'))?.[1];
     return kilobytes === undefined ? [] : [{ id, rssAnonBytes: Number(kilobytes) * 1_024 }];
@@ -44,21 +44,21 @@ export function memoryOf(processes: readonly NodeProcess[]): ProcessMemory[] {
 /** Measures CPU time from its construction. */
 export class CpuMeter {
   private readonly processes: readonly NodeProcess[];
-  private readonly before: ReadonlyMap<string, number>;
-  private readonly ownBefore = process.cpuUsage();
+  private readonly usageAtStart: ReadonlyMap<string, number>;
+  private readonly ownUsageAtStart = process.cpuUsage();
 
   constructor(processes: readonly NodeProcess[]) {
     this.processes = processes;
-    this.before = processorMicroseconds(processes);
+    this.usageAtStart = processorMicroseconds(processes);
   }
 
   /** The CPU time since construction, divided by `operations`. */
   read(operations: number): CpuUsage {
     if (operations === 0) return { processorMicroseconds: 0, processorMicrosecondsOf: {} };
-    const { user, system } = process.cpuUsage(this.ownBefore);
+    const { user, system } = process.cpuUsage(this.ownUsageAtStart);
     const used = new Map([['bench', user + system]]);
     for (const [id, after] of processorMicroseconds(this.processes)) {
-      used.set(id, after - (this.before.get(id) ?? after));
+      used.set(id, after - (this.usageAtStart.get(id) ?? after));
     }
     const perOperation = (microseconds: number, digits: number): number =>
       Number((microseconds / operations).toFixed(digits));

@@ -64,17 +64,17 @@ export function readReport(path: string): EarlierReport {
 }
 
 export function hasWorkload(report: EarlierReport, workload: Workload): boolean {
-  return report.results.some((result) => keyOf(result) === keyOf(workload));
+  return report.results.some((result) => workloadKey(result) === workloadKey(workload));
 }
 
 /** Compares every workload that both runs contain. */
 export function compareReports(before: EarlierReport, now: BenchReport): Comparison[] {
   return now.results.flatMap((result) => {
-    const earlier = before.results.find((candidate) => keyOf(candidate) === keyOf(result));
+    const earlier = before.results.find((candidate) => workloadKey(candidate) === workloadKey(result));
     if (earlier === undefined) return [];
     return [
       {
-        ...workloadOf(result),
+        ...pickWorkloadFields(result),
         before: earlier,
         rateRatio: ratio(result.operationsPerSecond, earlier.operationsPerSecond),
         p99Ratio: ratio(result.p99Ms, earlier.p99Ms),
@@ -85,7 +85,7 @@ export function compareReports(before: EarlierReport, now: BenchReport): Compari
 }
 
 /** Lists differences in machine and settings, which make the ratios less meaningful. */
-export function differences(before: EarlierReport, now: BenchReport): string[] {
+export function setupDifferences(before: EarlierReport, now: BenchReport): string[] {
   return (['machine', 'settings'] as const).flatMap((part) =>
     Object.entries(now[part]).flatMap(([name, value]) => {
       const earlier = before[part][name];
@@ -176,7 +176,7 @@ export function operationName({ operation, distribution, readPercent, rate }: Wo
   return `${operation}${mix}${keys}${rate === undefined ? '' : ` at ${rate}/s`}`;
 }
 
-function workloadOf({ operation, clients, valueBytes, distribution, readPercent, rate }: Workload): Workload {
+function pickWorkloadFields({ operation, clients, valueBytes, distribution, readPercent, rate }: Workload): Workload {
   return {
     operation,
     clients,
@@ -187,12 +187,12 @@ function workloadOf({ operation, clients, valueBytes, distribution, readPercent,
   };
 }
 
-const keyOf = (workload: Workload): string => JSON.stringify(workloadOf(workload));
+const workloadKey = (workload: Workload): string => JSON.stringify(pickWorkloadFields(workload));
 
 const ratio = (now: number, before: number): number => Number((now / before).toFixed(3));
 
 /** For example `412 = bench 80 + n1 150 + …`. */
-function cpuCell({ processorMicroseconds, processorMicrosecondsOf: cpuMicrosecondsOf }: BenchResult): string {
-  const parts = Object.entries(cpuMicrosecondsOf).map(([id, one]) => `${id} ${one.toFixed(0)}`);
+function cpuCell({ processorMicroseconds, processorMicrosecondsOf: readCpuMicroseconds }: BenchResult): string {
+  const parts = Object.entries(readCpuMicroseconds).map(([id, one]) => `${id} ${one.toFixed(0)}`);
   return [processorMicroseconds.toFixed(0), ...(parts.length === 0 ? [] : [parts.join(' + ')])].join(' = ');
 }

@@ -3,25 +3,25 @@
 import { basename, dirname } from 'node:path';
 import { assertNever } from '../../base/assert.js';
 import { commonFiles } from '../../certificates/file-names.js';
-import { clusterOf } from '../../certificates/issue.js';
+import { caClusterName } from '../../certificates/issue.js';
 import { formatCount } from '../../chaos/format.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { alignColumns, paint, printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { alignColumns, colorize, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { ask } from '../terminal/prompt.js';
-import { dayOf, initCa, trustedIn } from './ca.js';
-import { warnedDays } from './defaults.js';
-import { commandFor } from './files.js';
-import { certificatesAt, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
-import { issueCertificates, signRequests, readClusterFile, type Issued } from './issue.js';
+import { formatDay, initCa, readTrustedCas } from './ca.js';
+import { warnWithinDays } from './defaults.js';
+import { suggestedCommand } from './files.js';
+import { describeCertificates, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
+import { issueCertificates, signRequests, readClusterFile, type IssuedFile } from './issue.js';
 import { renewCertificates, type Renewal } from './renewal.js';
-import { nextStep, takeStep, type RotationStep } from './rotation.js';
+import { nextStep, runRotationStep, type RotationStep } from './rotation.js';
 
-export interface Flags {
+export interface CertFlags {
   readonly folder: string;
   readonly json?: boolean;
 }
 
-export interface SigningFlags extends Flags {
+export interface SigningFlags extends CertFlags {
   readonly days: number;
 }
 
@@ -30,25 +30,25 @@ export interface IssueFlags extends SigningFlags {
   readonly cluster?: string;
 }
 
-export interface RenewalFlags extends Flags {
+export interface RenewalFlags extends CertFlags {
   readonly all?: boolean;
   readonly host?: readonly string[];
 }
 
 export async function init(cluster: string, { folder: directory, days, json }: SigningFlags): Promise<void> {
   initCa(directory, cluster, days, Date.now());
-  const { authorities: cas, authorityKey } = commonFiles(directory);
+  const { caFile: cas, caKeyFile } = commonFiles(directory);
   if (json) {
-    await writeReports(certificatesAt(cas, Date.now()));
+    await writeReports(describeCertificates(cas, Date.now()));
     return;
   }
   await writeLine(`${cas}: the CA certificate of ${cluster}; copy it to every node and client`);
   await writeLine(
-    `${authorityKey}: the CA's private key; do not distribute it, and keep a backup in a safe place`,
+    `${caKeyFile}: the CA's private key; do not distribute it, and keep a backup in a safe place`,
   );
 }
 
-export async function make(
+export async function runIssue(
   kind: 'node' | 'user',
   names: readonly string[],
   { folder: directory, days, host: hosts = [], cluster, json }: IssueFlags,
@@ -77,22 +77,22 @@ export async function renew(
     else await writeLine(describeRenewal(renewal));
   }
   const made = renewals.flatMap((renewal) => (renewal.kind === 'kept' ? [] : renewal.made));
-  if (!json) await writeNext(directory, made);
+  if (!json) await printNextSteps(directory, made);
 }
 
 export async function rotate({
   folder: directory,
   yes,
   json,
-}: Flags & { readonly yes?: boolean }): Promise<void> {
+}: CertFlags & { readonly yes?: boolean }): Promise<void> {
   const step = nextStep(directory, Date.now());
   const { before, done, next } = rotationMessages(directory, step);
   if (before !== undefined && yes !== true && !(await isConfirmed(step, before, json))) {
     printMessage('nothing was changed');
     return;
   }
-  const renewed = takeStep(directory, step, Date.now());
-  const trusted = certificatesAt(commonFiles(directory).authorities, Date.now());
+  const renewed = runRotationStep(directory, step, Date.now());
+  const trusted = describeCertificates(commonFiles(directory).caFile, Date.now());
   if (json) {
     const cas = trusted.map(({ fingerprint, validUntil }) => ({ fingerprint, validUntil }));
     await writeJson({ step, done, next, authorities: cas, renewed: renewed.map(issuedToJson) });
@@ -101,7 +101,7 @@ export async function rotate({
   await writeLine(`step ${step} of 3 is done: ${done}`);
   for (const made of renewed) await writeLine(`  ${describeIssued(made)}`);
   for (const { fingerprint, validFrom, validUntil } of trusted) {
-    await writeLine(`  CA ${fingerprint}, valid from ${dayOf(validFrom)} to ${dayOf(validUntil)}`);
+    await writeLine(`  CA ${fingerprint}, valid from ${formatDay(validFrom)} to ${formatDay(validUntil)}`);
   }
   await writeLine(next);
 }
@@ -118,22 +118,22 @@ async function isConfirmed(step: RotationStep, before: string, json = false): Pr
   return (await ask(`Before step ${step} of 3, ${before}. Type yes to confirm: `)).toLowerCase() === 'yes';
 }
 
-export async function show(given: string | undefined, { folder: directory, json }: Flags): Promise<void> {
+export async function show(given: string | undefined, { folder: directory, json }: CertFlags): Promise<void> {
   const path = given ?? directory;
   const isNode = isAddress(path);
   const nowMs = Date.now();
-  const reports = isNode ? [await fetchCertificate(path, directory, nowMs)] : certificatesAt(path, nowMs);
+  const reports = isNode ? [await fetchCertificate(path, directory, nowMs)] : describeCertificates(path, nowMs);
   if (json) {
     await writeReports(reports);
     return;
   }
   for (const report of reports) for (const line of reportLines(report)) await writeLine(line);
   for (const { file, daysLeft, validUntil, isAuthority } of reports) {
-    if (daysLeft > warnedDays) continue;
-    const [command, does] = isAuthority ? ['rotate', 'replaces it'] : ['renew', 'renews it'];
+    if (daysLeft > warnWithinDays) continue;
+    const [command, effect] = isAuthority ? ['rotate', 'replaces it'] : ['renew', 'renews it'];
     const certificateDirectory = isNode ? directory : dirname(file);
     printMessage(
-      `${paint('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${dayOf(validUntil)}: ${commandFor(command, certificateDirectory)} ${does}`,
+      `${colorize('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${formatDay(validUntil)}: ${suggestedCommand(command, certificateDirectory)} ${effect}`,
     );
   }
 }
@@ -150,7 +150,7 @@ function reportLines(report: CertificateReport): string[] {
     ['identity', identity ?? subject],
     ['issuer', issuer],
     ...(isAuthority ? [] : [['signed by', signedBy ?? 'an untrusted CA']]),
-    ['valid', `${dayOf(report.validFrom)} to ${dayOf(report.validUntil)}, ${left}`],
+    ['valid', `${formatDay(report.validFrom)} to ${formatDay(report.validUntil)}, ${left}`],
     ['SHA-256', fingerprint],
     ['key SHA-256', keyFingerprint],
     ...(hosts.length === 0 ? [] : [['hosts', hosts.join(', ')]]),
@@ -158,29 +158,29 @@ function reportLines(report: CertificateReport): string[] {
   return [file, ...alignColumns(rows).map((line) => `  ${line}`)];
 }
 
-async function writeIssued(directory: string, all: readonly Issued[], json = false): Promise<void> {
+async function writeIssued(directory: string, all: readonly IssuedFile[], json = false): Promise<void> {
   for (const made of all) {
     if (json) await writeJson(issuedToJson(made));
     else await writeLine(describeIssued(made));
   }
-  if (!json) await writeNext(directory, all);
+  if (!json) await printNextSteps(directory, all);
 }
 
-function issuedToJson({ identity, hosts, file, endsAtMs }: Issued): Record<string, unknown> {
+function issuedToJson({ identity, hosts, file, endsAtMs }: IssuedFile): Record<string, unknown> {
   if (endsAtMs === undefined) return { identity, hosts, request: file };
   return { identity, hosts, certificate: file, validUntil: new Date(endsAtMs).toISOString() };
 }
 
-function describeIssued({ identity, hosts, file, endsAtMs }: Issued): string {
+function describeIssued({ identity, hosts, file, endsAtMs }: IssuedFile): string {
   const where = hosts.length === 0 ? '' : ` at ${hosts.join(', ')}`;
-  const state = endsAtMs === undefined ? 'to be signed' : `valid until ${dayOf(endsAtMs)}`;
+  const state = endsAtMs === undefined ? 'to be signed' : `valid until ${formatDay(endsAtMs)}`;
   return `${file}: ${identity}${where}, ${state}`;
 }
 
 /**
  * Prints instructions for signing requests, and warns if the CA expires before a certificate that it signed.
  */
-async function writeNext(directory: string, all: readonly Issued[]): Promise<void> {
+async function printNextSteps(directory: string, all: readonly IssuedFile[]): Promise<void> {
   const requests = all.filter(({ endsAtMs }) => endsAtMs === undefined).map(({ file }) => basename(file));
   if (requests.length > 0) {
     const certificateFiles = requests.map((name) => name.replace(/request$/, 'crt')).join(', ');
@@ -189,12 +189,12 @@ async function writeNext(directory: string, all: readonly Issued[]): Promise<voi
     await writeLine(`then copy ${certificateFiles} and ca.crt back into ${directory}`);
   }
   const lastMs = Math.max(...all.map(({ endsAtMs }) => endsAtMs ?? 0));
-  const ending = trustedIn(directory).find(
-    (one) => clusterOf(one) !== undefined && Date.parse(one.validTo) < lastMs,
+  const ending = readTrustedCas(directory).find(
+    (one) => caClusterName(one) !== undefined && Date.parse(one.validTo) < lastMs,
   );
   if (ending === undefined) return;
   printMessage(
-    `${paint('yellow', 'warning')}: the CA expires before this certificate, on ${dayOf(ending.validTo)}: ${commandFor('rotate', directory)} replaces it`,
+    `${colorize('yellow', 'warning')}: the CA expires before this certificate, on ${formatDay(ending.validTo)}: ${suggestedCommand('rotate', directory)} replaces it`,
   );
 }
 
@@ -224,8 +224,8 @@ interface RotationMessages {
 }
 
 function rotationMessages(directory: string, step: RotationStep): RotationMessages {
-  const { authorities: cas } = commonFiles(directory);
-  const again = `Then run ${commandFor('rotate', directory)} again`;
+  const { caFile: cas } = commonFiles(directory);
+  const again = `Then run ${suggestedCommand('rotate', directory)} again`;
   switch (step) {
     case 1:
       return {

@@ -3,11 +3,11 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readCertificates } from '../../certificates/pem.js';
-import { deniedIn } from '../../certificates/deny-list.js';
+import { checkDenyList } from '../../certificates/deny-list.js';
 import { commonFiles } from '../../certificates/file-names.js';
-import { isName, nameRule, uriOf } from '../../certificates/identity.js';
+import { isName, nameRule, identityUri } from '../../certificates/identity.js';
 import {
-  clusterOf,
+  caClusterName,
   issue,
   createCa,
   generateKey,
@@ -15,9 +15,9 @@ import {
   type Subject,
   type Validity,
 } from '../../certificates/issue.js';
-import { fingerprintOf, keyFingerprintOf, weaknessOf } from '../../certificates/verify.js';
+import { fingerprintOf, keyFingerprintOf, findKeyWeakness } from '../../certificates/verify.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText } from './files.js';
+import { suggestedCommand, createFile, prepareKeyDirectory, readKeyFile, readText } from './files.js';
 
 const dayMs = 86_400_000;
 
@@ -41,7 +41,7 @@ export function daysLeft({ validTo }: X509Certificate, nowMs: number): number {
 }
 
 /** Formats a date in UTC. */
-export function dayOf(time: string | number): string {
+export function formatDay(time: string | number): string {
   return new Date(time).toISOString().slice(0, 10);
 }
 
@@ -50,38 +50,38 @@ export function dayOf(time: string | number): string {
  * and is not trusted anywhere yet, so it is reused.
  */
 export function initCa(directory: string, cluster: string, days: number, nowMs: number): void {
-  const { authorities: cas, authorityKey } = commonFiles(directory);
+  const { caFile: cas, caKeyFile } = commonFiles(directory);
   if (!isName(cluster)) {
     throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRule}`);
   }
   if (existsSync(cas)) {
     throw new UsageError(
-      `${cas} already exists: ${commandFor('rotate', directory)} replaces the CA, and --folder selects a different directory for a new CA`,
+      `${cas} already exists: ${suggestedCommand('rotate', directory)} replaces the CA, and --folder selects a different directory for a new CA`,
     );
   }
   prepareKeyDirectory(directory);
-  if (!existsSync(authorityKey)) createFile(authorityKey, pemOf(generateKey()), 'secret');
-  const pem = createCa(cluster, readKeyFile(authorityKey), validFor(days, nowMs));
+  if (!existsSync(caKeyFile)) createFile(caKeyFile, encodePrivateKey(generateKey()), 'secret');
+  const pem = createCa(cluster, readKeyFile(caKeyFile), validFor(days, nowMs));
   createFile(cas, pem, 'open');
 }
 
-export function pemOf(key: KeyObject): string {
+export function encodePrivateKey(key: KeyObject): string {
   return key.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
 /** The CAs in the directory's `ca.crt`, or none if that file is missing. */
-export function trustedIn(directory: string): X509Certificate[] {
-  const { authorities: cas } = commonFiles(directory);
+export function readTrustedCas(directory: string): X509Certificate[] {
+  const { caFile: cas } = commonFiles(directory);
   return existsSync(cas) ? readCertificates(readText(cas)) : [];
 }
 
 export function hasCa(directory: string): boolean {
-  return existsSync(commonFiles(directory).authorityKey);
+  return existsSync(commonFiles(directory).caKeyFile);
 }
 
 /** The CA that signs in a directory, and the checks that it applies. */
 export class Signer {
-  readonly authority: SigningCa;
+  readonly ca: SigningCa;
   /** All trusted CAs, including the signing one. */
   readonly trusted: readonly X509Certificate[];
   /** The signing CA and, during a rotation, the other CA of the same cluster. */
@@ -93,48 +93,48 @@ export class Signer {
 
   /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
   constructor(directory: string, nowMs: number) {
-    const { authorities: cas, authorityKey, denied } = commonFiles(directory);
-    if (!existsSync(authorityKey)) {
+    const { caFile: cas, caKeyFile, denied } = commonFiles(directory);
+    if (!existsSync(caKeyFile)) {
       throw new UsageError(
-        `${authorityKey} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,
+        `${caKeyFile} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,
       );
     }
     if (!existsSync(cas)) {
       throw new UsageError(
-        `${cas} does not exist: ${commandFor('init', directory)} creates it from ${authorityKey}`,
+        `${cas} does not exist: ${suggestedCommand('init', directory)} creates it from ${caKeyFile}`,
       );
     }
-    const key = readKeyFile(authorityKey);
+    const key = readKeyFile(caKeyFile);
     this.trusted = readCertificates(readText(cas));
     const certificate = this.trusted.find((one) => one.checkPrivateKey(key));
     if (certificate === undefined) {
-      throw new UsageError(`${authorityKey} does not match any CA in ${cas}: restore the correct key`);
+      throw new UsageError(`${caKeyFile} does not match any CA in ${cas}: restore the correct key`);
     }
     if (Date.parse(certificate.validTo) < nowMs) {
       throw new UsageError(
         `the CA in ${cas} has expired (${certificate.validTo}): create a new one with kvorum cert init --folder <new directory>`,
       );
     }
-    this.authority = { certificate, key };
-    const cluster = clusterOf(certificate);
+    this.ca = { certificate, key };
+    const cluster = caClusterName(certificate);
     const isOwn = (one: X509Certificate): boolean =>
-      one === certificate || (cluster !== undefined && clusterOf(one) === cluster);
+      one === certificate || (cluster !== undefined && caClusterName(one) === cluster);
     this.own = this.trusted.filter(isOwn);
     this.cluster = cluster;
     this.deniedPath = denied;
-    this.denied = existsSync(denied) ? deniedIn(readText(denied)) : new Set();
+    this.denied = existsSync(denied) ? checkDenyList(readText(denied)) : new Set();
   }
 
   /** Why a certificate for this subject would be rejected, or `undefined` if it can be signed. */
-  rejectionOf({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
-    const uri = uriOf(identity);
+  findSubjectProblem({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
+    const uri = identityUri(identity);
     if (this.denied.has(uri)) return `${uri} is denied in ${this.deniedPath}`;
     if (this.denied.has(keyFingerprintOf(publicKey)))
       return `the key of ${uri} is denied in ${this.deniedPath}`;
     if (earlier !== undefined && this.denied.has(fingerprintOf(earlier))) {
       return `the certificate of ${uri} is denied in ${this.deniedPath}`;
     }
-    const weakness = weaknessOf(publicKey);
+    const weakness = findKeyWeakness(publicKey);
     if (weakness !== undefined) return `the key of ${uri} is not accepted: ${weakness}`;
     if (this.cluster === undefined || this.cluster === identity.cluster) return undefined;
     return `${uri} belongs to a different cluster than the CA, which belongs to ${this.cluster}`;
@@ -142,6 +142,6 @@ export class Signer {
 
   /** Returns the certificate as PEM. */
   sign(subject: Subject, validity: Validity): string {
-    return issue(this.authority, { ...subject, validity });
+    return issue(this.ca, { ...subject, validity });
   }
 }

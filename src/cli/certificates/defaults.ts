@@ -2,7 +2,7 @@
 // loaded only when a command runs.
 
 /** `cert renew` without names renews certificates that expire within this many days. */
-export const renewedDays = 60;
+export const renewWithinDays = 60;
 
 /** `cert show` warns about certificates that expire within this many days. */
-export const warnedDays = 30;
+export const warnWithinDays = 30;

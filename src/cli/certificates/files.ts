@@ -23,7 +23,7 @@ import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 
 /** The command line to suggest to the user, with `--folder` unless it is the default. */
-export function commandFor(subcommand: string, directory: string): string {
+export function suggestedCommand(subcommand: string, directory: string): string {
   if (directory === defaultCertDirectory) return `kvorum cert ${subcommand}`;
   const quoted = /^[\w./-]+$/.test(directory) ? directory : `'${directory.replaceAll("'", "'\\''")}'`;
   return `kvorum cert ${subcommand} --folder ${quoted}`;
@@ -40,7 +40,7 @@ export function prepareKeyDirectory(directory: string): void {
 const fileBytesMax = 1_048_576;
 
 export function readText(path: string): NamedText {
-  return attempt(`read ${path}`, () => {
+  return withFileError(`read ${path}`, () => {
     const { size } = statSync(path);
     if (size <= fileBytesMax) return { source: path, text: decodeText(readFileSync(path)) };
     throw new UsageError(
@@ -58,18 +58,18 @@ export function readKeyFile(path: string): KeyObject {
 }
 
 /** The file names, sorted. */
-export function filesIn(directory: string): string[] {
-  return attempt(`read ${directory}`, () => readdirSync(directory).sort());
+export function listFiles(directory: string): string[] {
+  return withFileError(`read ${directory}`, () => readdirSync(directory).sort());
 }
 
 const modes = { secret: 0o600, open: 0o644 } as const;
 
-type Secrecy = keyof typeof modes;
+type FileVisibility = keyof typeof modes;
 
 /** Throws `UsageError` if the file exists. Never overwrites it, even with a concurrent writer. */
-export function createFile(path: string, text: string, secrecy: Secrecy): void {
-  attempt(`create ${path}`, () => {
-    const temporaryPath = writeTemporary(path, text, secrecy);
+export function createFile(path: string, text: string, visibility: FileVisibility): void {
+  withFileError(`create ${path}`, () => {
+    const temporaryPath = writeTemporary(path, text, visibility);
     try {
       linkSync(temporaryPath, path);
     } catch (error) {
@@ -83,25 +83,25 @@ export function createFile(path: string, text: string, secrecy: Secrecy): void {
   });
 }
 
-export function replaceFile(path: string, text: string, secrecy: Secrecy): void {
-  attempt(`write ${path}`, () => {
-    renameSync(writeTemporary(path, text, secrecy), path);
+export function replaceFile(path: string, text: string, visibility: FileVisibility): void {
+  withFileError(`write ${path}`, () => {
+    renameSync(writeTemporary(path, text, visibility), path);
     syncParentDirectory(path);
   });
 }
 
 /** Replaces `to` if it exists. */
 export function moveFile(from: string, to: string): void {
-  attempt(`replace ${to}`, () => {
+  withFileError(`replace ${to}`, () => {
     renameSync(from, to);
     syncParentDirectory(to);
   });
 }
 
 /** Writes and syncs a temporary file, whose name cannot be mistaken for a key or certificate. */
-function writeTemporary(path: string, text: string, secrecy: Secrecy): string {
+function writeTemporary(path: string, text: string, visibility: FileVisibility): string {
   const temporaryPath = `${path}.${randomBytes(4).toString('hex')}.tmp`;
-  const file = openSync(temporaryPath, 'wx', modes[secrecy]);
+  const file = openSync(temporaryPath, 'wx', modes[visibility]);
   try {
     writeFileSync(file, text);
     fsyncSync(file);
@@ -125,11 +125,11 @@ function syncParentDirectory(path: string): void {
   }
 }
 
-function attempt<T>(doing: string, action: () => T): T {
+function withFileError<T>(activity: string, action: () => T): T {
   try {
     return action();
   } catch (cause) {
     if (cause instanceof UsageError) throw cause;
-    throw new UsageError(`cannot ${doing}: ${(cause as Error).message}`, { cause });
+    throw new UsageError(`cannot ${activity}: ${(cause as Error).message}`, { cause });
   }
 }

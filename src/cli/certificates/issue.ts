@@ -6,13 +6,13 @@ import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
 import { commonFiles, identityFiles, type IdentityFiles } from '../../certificates/file-names.js';
-import { hostOf, hostRule, hostsMax } from '../../certificates/hosts.js';
-import { isName, nameRule, uriOf } from '../../certificates/identity.js';
-import { clusterOf, generateKey, type Subject } from '../../certificates/issue.js';
+import { normalizeHost, hostRule, hostsMax } from '../../certificates/hosts.js';
+import { isName, nameRule, identityUri } from '../../certificates/identity.js';
+import { caClusterName, generateKey, type Subject } from '../../certificates/issue.js';
 import { readRequest, createRequest } from '../../certificates/request.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { hasCa, pemOf, Signer, trustedIn, validFor } from './ca.js';
-import { commandFor, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
+import { hasCa, encodePrivateKey, Signer, readTrustedCas, validFor } from './ca.js';
+import { suggestedCommand, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
 import { splitAddress } from '../../server/config/address.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
 
@@ -26,7 +26,7 @@ export interface IssueOptions {
 }
 
 /** A certificate or signing request that was written. */
-export interface Issued {
+export interface IssuedFile {
   readonly identity: string;
   readonly hosts: readonly string[];
   /** The path of the certificate or signing request. */
@@ -43,9 +43,9 @@ const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
  * before writing anything. An existing key without a certificate is reused: it was left by a crash, or its
  * request was never signed.
  */
-export function issueCertificates(directory: string, wanted: IssueOptions, nowMs: number): Issued[] {
+export function issueCertificates(directory: string, wanted: IssueOptions, nowMs: number): IssuedFile[] {
   const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
-  const cluster = clusterNameOf(directory, wanted.cluster, signer);
+  const cluster = resolveClusterName(directory, wanted.cluster, signer);
   const validity = validFor(wanted.days, nowMs);
   const plans = [...new Set(wanted.names)].map((name) => {
     if (!isName(name))
@@ -55,18 +55,18 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
     checkNew(directory, name, files, signer === undefined);
     const hasKey = existsSync(files.key);
     const key = hasKey ? readKeyFile(files.key) : generateKey();
-    const hosts = wanted.kind === 'node' ? hostsOf(name, wanted) : [];
+    const hosts = wanted.kind === 'node' ? resolveHosts(name, wanted) : [];
     const subject = { identity, hosts, publicKey: createPublicKey(key) };
-    const rejection = signer?.rejectionOf(subject);
+    const rejection = signer?.findSubjectProblem(subject);
     if (rejection !== undefined) throw new UsageError(rejection);
     return { files, hasKey, key, subject };
   });
   prepareKeyDirectory(directory);
   return plans.map(({ files, hasKey, key, subject }) => {
-    if (!hasKey) createFile(files.key, pemOf(key), 'secret');
+    if (!hasKey) createFile(files.key, encodePrivateKey(key), 'secret');
     const file = signer === undefined ? files.request : files.certificate;
     createFile(file, signer?.sign(subject, validity) ?? createRequest(subject, key), 'open');
-    return issuedOf(subject, file, signer === undefined ? undefined : validity.toMs);
+    return toIssuedFile(subject, file, signer === undefined ? undefined : validity.toMs);
   });
 }
 
@@ -79,7 +79,7 @@ export function signRequests(
   paths: readonly string[],
   days: number,
   nowMs: number,
-): Issued[] {
+): IssuedFile[] {
   const signer = new Signer(directory, nowMs);
   const validity = validFor(days, nowMs);
   const plans = paths.map((path) => {
@@ -88,7 +88,7 @@ export function signRequests(
     // The operator chooses what to sign by file name, so the name must match the requested identity.
     if (basename(path) !== basename(files.request)) {
       throw new UsageError(
-        `${path} requests a certificate for ${uriOf(subject.identity)}: to sign it for that identity, rename it to ${basename(files.request)}`,
+        `${path} requests a certificate for ${identityUri(subject.identity)}: to sign it for that identity, rename it to ${basename(files.request)}`,
       );
     }
     const existing = existsSync(files.certificate) ? readCertificates(readText(files.certificate)) : [];
@@ -98,32 +98,32 @@ export function signRequests(
         `${files.certificate} already exists for a different key than that of ${path}: remove it if its key is no longer used`,
       );
     }
-    const rejection = signer.rejectionOf(subject, earlier);
+    const rejection = signer.findSubjectProblem(subject, earlier);
     if (rejection !== undefined) throw new UsageError(`${path} cannot be signed: ${rejection}`);
     return { subject, file: files.certificate };
   });
   return plans.map(({ subject, file }) => {
     replaceFile(file, signer.sign(subject, validity), 'open');
-    return issuedOf(subject, file, validity.toMs);
+    return toIssuedFile(subject, file, validity.toMs);
   });
 }
 
-export function issuedOf({ identity, hosts }: Subject, file: string, endsAtMs: number | undefined): Issued {
-  return { identity: uriOf(identity), hosts, file, endsAtMs };
+export function toIssuedFile({ identity, hosts }: Subject, file: string, endsAtMs: number | undefined): IssuedFile {
+  return { identity: identityUri(identity), hosts, file, endsAtMs };
 }
 
 /** Takes the cluster name from the signing or trusted CA and from the cluster file, which must agree. */
-function clusterNameOf(directory: string, file: ClusterFile | undefined, signer: Signer | undefined): string {
-  const { authorities: cas } = commonFiles(directory);
-  const trusted = signer === undefined ? trustedIn(directory) : [signer.authority.certificate];
-  const name = trusted.map(clusterOf).find((one) => one !== undefined);
+function resolveClusterName(directory: string, file: ClusterFile | undefined, signer: Signer | undefined): string {
+  const { caFile: cas } = commonFiles(directory);
+  const trusted = signer === undefined ? readTrustedCas(directory) : [signer.ca.certificate];
+  const name = trusted.map(caClusterName).find((one) => one !== undefined);
   if (name !== undefined && file?.name !== undefined && file.name !== name) {
     throw new UsageError(`${file.path} is for cluster ${file.name}, but ${cas} is for cluster ${name}`);
   }
   const cluster = name ?? file?.name;
   if (cluster === undefined) {
     throw new UsageError(
-      `cannot determine the cluster name from ${cas}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${commandFor('init', directory)}`,
+      `cannot determine the cluster name from ${cas}: copy that file from the machine that has the CA, give --cluster a file with a "name", or create a new CA with ${suggestedCommand('init', directory)}`,
     );
   }
   if (isName(cluster)) return cluster;
@@ -133,7 +133,7 @@ function clusterNameOf(directory: string, file: ClusterFile | undefined, signer:
 function checkNew(directory: string, name: string, files: IdentityFiles, isElsewhere: boolean): void {
   if (existsSync(files.certificate)) {
     throw new UsageError(
-      `${files.certificate} already exists: ${commandFor(`renew ${name}`, directory)} issues a new one for the same key`,
+      `${files.certificate} already exists: ${suggestedCommand(`renew ${name}`, directory)} issues a new one for the same key`,
     );
   }
   if (!isElsewhere || !existsSync(files.request)) return;
@@ -142,7 +142,7 @@ function checkNew(directory: string, name: string, files: IdentityFiles, isElsew
   );
 }
 
-function hostsOf(name: string, { hosts, cluster }: IssueOptions): string[] {
+function resolveHosts(name: string, { hosts, cluster }: IssueOptions): string[] {
   const member = cluster?.hosts.get(name);
   if (cluster !== undefined && member === undefined && hosts.length === 0) {
     const members = [...cluster.hosts.keys()].join(', ');
@@ -150,13 +150,13 @@ function hostsOf(name: string, { hosts, cluster }: IssueOptions): string[] {
       `${name} is not a member in ${cluster.path}, which lists ${members}: give its --host if it will join later`,
     );
   }
-  return allHostsOf(name, [...hosts, ...(member === undefined ? [] : [member])]);
+  return checkHostsAndAddLoopback(name, [...hosts, ...(member === undefined ? [] : [member])]);
 }
 
 /** Validates the hosts and adds the loopback ones. Throws `UsageError`. */
-export function allHostsOf(name: string, hosts: readonly string[]): string[] {
+export function checkHostsAndAddLoopback(name: string, hosts: readonly string[]): string[] {
   const all = [...hosts, ...loopbackHosts].map((text) => {
-    const host = hostOf(text);
+    const host = normalizeHost(text);
     if (host !== undefined) return host;
     throw new UsageError(`${JSON.stringify(text)} is not a valid host for ${name}: it must be ${hostRule}`);
   });

@@ -7,13 +7,13 @@ import { connect } from 'node:tls';
 import { KvorumError } from '../../client/index.js';
 import { buildChain, buildPeerChain, type Chain } from '../../certificates/chain.js';
 import { readCertificates } from '../../certificates/pem.js';
-import { identityOfUri } from '../../certificates/identity.js';
+import { parseIdentityUri } from '../../certificates/identity.js';
 import { fingerprintOf, keyFingerprintOf } from '../../certificates/verify.js';
-import { oneLine, subjectNamesOf } from '../../certificates/x509.js';
+import { oneLine, parseSubjectNames } from '../../certificates/x509.js';
 import { addressProblem, splitAddress } from '../../server/config/address.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { daysLeft, trustedIn } from './ca.js';
-import { filesIn, readText } from './files.js';
+import { daysLeft, readTrustedCas } from './ca.js';
+import { listFiles, readText } from './files.js';
 
 /** The `--json` output for one certificate. */
 export interface CertificateReport {
@@ -41,16 +41,16 @@ export interface CertificateReport {
 }
 
 /** Describes a file, or every `.crt` file in a directory. Throws `UsageError` or `CONFIG`. */
-export function certificatesAt(path: string, nowMs: number): CertificateReport[] {
+export function describeCertificates(path: string, nowMs: number): CertificateReport[] {
   const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
   if (!isDirectory) {
-    const cas = trustedIn(dirname(path));
+    const cas = readTrustedCas(dirname(path));
     const all = readCertificates(readText(path));
-    return all.map((one) => reportOf(path, buildChain(one, all, cas), nowMs));
+    return all.map((one) => buildReport(path, buildChain(one, all, cas), nowMs));
   }
-  const files = filesIn(path).filter((name) => name.endsWith('.crt'));
+  const files = listFiles(path).filter((name) => name.endsWith('.crt'));
   if (files.length === 0) throw new UsageError(`${path} has no certificate (*.crt)`);
-  return files.flatMap((name) => certificatesAt(join(path, name), nowMs));
+  return files.flatMap((name) => describeCertificates(join(path, name), nowMs));
 }
 
 /** Whether the text is a valid node address and not an existing path. */
@@ -87,19 +87,19 @@ export async function fetchCertificate(
     socket.once('timeout', () => fail('the connection timed out'));
     socket.on('error', ({ message }) => fail(message));
   });
-  return reportOf(address, buildPeerChain(certificate, trustedIn(directory)), nowMs);
+  return buildReport(address, buildPeerChain(certificate, readTrustedCas(directory)), nowMs);
 }
 
-function reportOf(
+function buildReport(
   file: string,
   { leaf: certificate, path, isTrusted }: Chain,
   nowMs: number,
 ): CertificateReport {
   const signer = isTrusted ? path[1] : undefined;
-  const { uris, hosts, addresses } = subjectNamesOf(certificate);
+  const { uris, hosts, addresses } = parseSubjectNames(certificate);
   return {
     file,
-    identity: uris.find((uri) => identityOfUri(uri) !== undefined) ?? null,
+    identity: uris.find((uri) => parseIdentityUri(uri) !== undefined) ?? null,
     subject: oneLine(certificate.subject),
     issuer: oneLine(certificate.issuer),
     signedBy: signer === undefined ? null : fingerprintOf(signer),

@@ -8,10 +8,10 @@ import type { LocalCertificates } from '../../local/local-cluster.js';
 import { initCa } from './ca.js';
 import { issueCertificates } from './issue.js';
 
-const cluster = 'local';
+const clusterName = 'local';
 /** The name of the client user. */
-const user = 'me';
-const days = 365;
+const userName = 'me';
+const validityDays = 365;
 
 /**
  * Returns the certificates in a cluster's directory. Creates any that are missing, since the first start may
@@ -19,21 +19,21 @@ const days = 365;
  */
 export function localCertificates(directory: string, nodeIds: readonly string[]): LocalCertificates {
   const certificateDirectory = join(directory, defaultCertDirectory);
-  const ca = commonFiles(certificateDirectory).authorities;
+  const ca = commonFiles(certificateDirectory).caFile;
   const nowMs = Date.now();
-  if (!existsSync(ca)) initCa(certificateDirectory, cluster, days, nowMs);
+  if (!existsSync(ca)) initCa(certificateDirectory, clusterName, validityDays, nowMs);
   const makeMissing = (kind: 'node' | 'user', all: readonly string[]): void => {
     const names = all.filter(
       (name) => !existsSync(identityFiles(certificateDirectory, { kind, name }).certificate),
     );
     if (names.length === 0) return;
-    issueCertificates(certificateDirectory, { kind, names, hosts: [], cluster: undefined, days }, nowMs);
+    issueCertificates(certificateDirectory, { kind, names, hosts: [], cluster: undefined, days: validityDays }, nowMs);
   };
   makeMissing('node', nodeIds);
-  makeMissing('user', [user]);
-  const { certificate: cert, key } = identityFiles(certificateDirectory, { kind: 'user', name: user });
+  makeMissing('user', [userName]);
+  const { certificate: cert, key } = identityFiles(certificateDirectory, { kind: 'user', name: userName });
   return {
-    config: { name: cluster, tls: { folder: defaultCertDirectory } },
+    config: { name: clusterName, tls: { folder: defaultCertDirectory } },
     client: { ca, cert, key },
     environment: { KVORUM_CA: ca, KVORUM_CERT: cert, KVORUM_CERT_KEY: key },
   };

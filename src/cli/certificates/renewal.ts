@@ -6,15 +6,15 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
 import { identityFiles } from '../../certificates/file-names.js';
-import { identityOfUri } from '../../certificates/identity.js';
+import { parseIdentityUri } from '../../certificates/identity.js';
 import type { Subject } from '../../certificates/issue.js';
 import { createRequest } from '../../certificates/request.js';
-import { isSignedBy, subjectNamesOf } from '../../certificates/x509.js';
+import { isSignedBy, parseSubjectNames } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { dayOf, daysLeft, hasCa, Signer, renewedValidity } from './ca.js';
-import { renewedDays } from './defaults.js';
-import { filesIn, readKeyFile, readText, replaceFile } from './files.js';
-import { allHostsOf, issuedOf, type Issued } from './issue.js';
+import { formatDay, daysLeft, hasCa, Signer, renewedValidity } from './ca.js';
+import { renewWithinDays } from './defaults.js';
+import { listFiles, readKeyFile, readText, replaceFile } from './files.js';
+import { checkHostsAndAddLoopback, toIssuedFile, type IssuedFile } from './issue.js';
 
 /** A node or user certificate in a directory. */
 export interface Leaf {
@@ -27,7 +27,7 @@ export interface Leaf {
 
 /** The result for one certificate: renewed, a signing request created, or kept with a reason. */
 export type Renewal =
-  | { readonly kind: 'renewed' | 'requested'; readonly made: Issued }
+  | { readonly kind: 'renewed' | 'requested'; readonly made: IssuedFile }
   | { readonly kind: 'kept'; readonly file: string; readonly reason: string };
 
 export interface RenewalSelection {
@@ -49,7 +49,7 @@ export function renewCertificates(
   nowMs: number,
 ): Renewal[] {
   const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
-  const leaves = leavesIn(directory);
+  const leaves = readLeaves(directory);
   const missing = names.find((name) => !leaves.some((leaf) => leaf.name === name));
   if (missing !== undefined) {
     const all = [...new Set(leaves.map(({ name }) => name))].join(', ');
@@ -63,45 +63,45 @@ export function renewCertificates(
   const steps = chosen.map((leaf): (() => Renewal) => {
     const { file, certificate } = leaf;
     const keep = (reason: string) => (): Renewal => ({ kind: 'kept', file, reason });
-    if (!isNamed && !isAll && daysLeft(certificate, nowMs) > renewedDays) {
-      return keep(`it is valid until ${dayOf(certificate.validTo)}`);
+    if (!isNamed && !isAll && daysLeft(certificate, nowMs) > renewWithinDays) {
+      return keep(`it is valid until ${formatDay(certificate.validTo)}`);
     }
     const found = signer === undefined ? subjectToRequest(directory, leaf) : subjectToSign(signer, leaf);
     if (typeof found === 'string') {
       if (isNamed) throw new UsageError(`${file} cannot be renewed: ${found}`);
       return keep(found);
     }
-    const subject = hosts === undefined ? found : movedTo(hosts, found);
+    const subject = hosts === undefined ? found : withHosts(hosts, found);
     if (signer === undefined) return () => ({ kind: 'requested', made: requestRenewal(directory, subject) });
     return () => ({ kind: 'renewed', made: reissue(signer, leaf, subject, nowMs) });
   });
   return steps.map((step) => step());
 }
 
-function movedTo(hosts: readonly string[], subject: Subject): Subject {
+function withHosts(hosts: readonly string[], subject: Subject): Subject {
   const { kind, name } = subject.identity;
-  if (kind === 'node') return { ...subject, hosts: allHostsOf(name, hosts) };
+  if (kind === 'node') return { ...subject, hosts: checkHostsAndAddLoopback(name, hosts) };
   throw new UsageError(`--host is for nodes, and ${name} is a user`);
 }
 
 /**
  * The node and user certificates, sorted by file name. Throws `UsageError` or `CONFIG` if one is unreadable.
  */
-export function leavesIn(directory: string): Leaf[] {
-  return filesIn(directory).flatMap((fileName) => {
+export function readLeaves(directory: string): Leaf[] {
+  return listFiles(directory).flatMap((fileName) => {
     const name = /^(?:node|user)-(.+)\.crt$/.exec(fileName)?.[1];
     if (name === undefined) return [];
     const file = join(directory, fileName);
     return readCertificates(readText(file))
       .sort((a, b) => Number(a.ca) - Number(b.ca))
       .slice(0, 1)
-      .map((certificate) => ({ name, file, certificate, subject: subjectOf(directory, file, certificate) }));
+      .map((certificate) => ({ name, file, certificate, subject: readSubject(directory, file, certificate) }));
   });
 }
 
-function subjectOf(directory: string, file: string, certificate: X509Certificate): Subject | undefined {
-  const { uris, hosts, addresses } = subjectNamesOf(certificate);
-  const [identity] = uris.map(identityOfUri);
+function readSubject(directory: string, file: string, certificate: X509Certificate): Subject | undefined {
+  const { uris, hosts, addresses } = parseSubjectNames(certificate);
+  const [identity] = uris.map(parseIdentityUri);
   if (identity === undefined || identityFiles(directory, identity).certificate !== file) return undefined;
   return { identity, hosts: [...hosts, ...addresses], publicKey: certificate.publicKey };
 }
@@ -114,7 +114,7 @@ export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): S
   if (!signer.own.some((ca) => isSignedBy(certificate, ca))) {
     return 'it was not signed by the CA in this directory';
   }
-  return signer.rejectionOf(subject, certificate) ?? subject;
+  return signer.findSubjectProblem(subject, certificate) ?? subject;
 }
 
 function subjectToRequest(directory: string, { certificate, subject }: Leaf): Subject | string {
@@ -129,14 +129,14 @@ export function reissue(
   { file, certificate }: Leaf,
   subject: Subject,
   nowMs: number,
-): Issued {
+): IssuedFile {
   const validity = renewedValidity(certificate, nowMs);
   replaceFile(file, signer.sign(subject, validity), 'open');
-  return issuedOf(subject, file, validity.toMs);
+  return toIssuedFile(subject, file, validity.toMs);
 }
 
-function requestRenewal(directory: string, subject: Subject): Issued {
+function requestRenewal(directory: string, subject: Subject): IssuedFile {
   const { key, request } = identityFiles(directory, subject.identity);
   replaceFile(request, createRequest(subject, readKeyFile(key)), 'open');
-  return issuedOf(subject, request, undefined);
+  return toIssuedFile(subject, request, undefined);
 }

@@ -12,10 +12,10 @@ import { createCa, generateKey, type Subject } from '../../certificates/issue.js
 import { fingerprintOf } from '../../certificates/verify.js';
 import { isSignedBy } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { pemOf, Signer, trustedIn, renewedValidity } from './ca.js';
+import { encodePrivateKey, Signer, readTrustedCas, renewedValidity } from './ca.js';
 import { createFile, moveFile, readKeyFile, readText, replaceFile } from './files.js';
-import type { Issued } from './issue.js';
-import { leavesIn, reissue, subjectToSign, type Leaf } from './renewal.js';
+import type { IssuedFile } from './issue.js';
+import { readLeaves, reissue, subjectToSign, type Leaf } from './renewal.js';
 
 /**
  * 1: trust the new CA alongside the old CA. The old CA still signs, because other machines do not trust the
@@ -29,23 +29,23 @@ export function nextStep(directory: string, nowMs: number): RotationStep {
   const signer = new Signer(directory, nowMs);
   if (signer.own.length === 1) return 1;
   expectNewest(directory, signer);
-  return oldLeavesIn(directory, signer).length === 0 ? 3 : 2;
+  return leavesOfOldCa(directory, signer).length === 0 ? 3 : 2;
 }
 
 /** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
-export function takeStep(directory: string, step: RotationStep, nowMs: number): Issued[] {
-  const { authorities: cas, authorityKey, nextKey } = commonFiles(directory);
-  if (step === 2 && isNextTrusted(directory)) moveFile(nextKey, authorityKey);
+export function runRotationStep(directory: string, step: RotationStep, nowMs: number): IssuedFile[] {
+  const { caFile: cas, caKeyFile, nextKey } = commonFiles(directory);
+  if (step === 2 && isNextTrusted(directory)) moveFile(nextKey, caKeyFile);
   const signer = new Signer(directory, nowMs);
   switch (step) {
     case 1:
       addCa(directory, signer, nowMs);
       return [];
     case 2:
-      return oldLeavesIn(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
+      return leavesOfOldCa(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
     case 3: {
       const isOld = (one: X509Certificate): boolean =>
-        one !== signer.authority.certificate && signer.own.includes(one);
+        one !== signer.ca.certificate && signer.own.includes(one);
       const rest = signer.trusted.filter((one) => !isOld(one));
       replaceFile(cas, rest.map(String).join(''), 'open');
       return [];
@@ -59,37 +59,37 @@ function isNextTrusted(directory: string): boolean {
   const { nextKey } = commonFiles(directory);
   if (!existsSync(nextKey)) return false;
   const key = readKeyFile(nextKey);
-  return trustedIn(directory).some((one) => one.checkPrivateKey(key));
+  return readTrustedCas(directory).some((one) => one.checkPrivateKey(key));
 }
 
 /** Checks that the signing CA is the newest. Otherwise step 3 would keep the old CA and drop the new one. */
-function expectNewest(directory: string, { own, authority: ca }: Signer): void {
+function expectNewest(directory: string, { own, ca }: Signer): void {
   const sinceMs = Date.parse(ca.certificate.validFrom);
   const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
   if (newer === undefined) return;
-  const { authorities: cas, authorityKey, nextKey } = commonFiles(directory);
+  const { caFile: cas, caKeyFile, nextKey } = commonFiles(directory);
   throw new UsageError(
-    `${authorityKey} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${cas}`,
+    `${caKeyFile} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${cas}`,
   );
 }
 
-function addCa(directory: string, { cluster, authority: ca }: Signer, nowMs: number): void {
-  const { authorities: cas, nextKey } = commonFiles(directory);
+function addCa(directory: string, { cluster, ca }: Signer, nowMs: number): void {
+  const { caFile: cas, nextKey } = commonFiles(directory);
   if (cluster === undefined) {
     throw new UsageError(
       `the CA in ${cas} was not created by kvorum cert init: rotate it with the tool that created it`,
     );
   }
   // An interrupted attempt may have created the key already.
-  if (!existsSync(nextKey)) createFile(nextKey, pemOf(generateKey()), 'secret');
+  if (!existsSync(nextKey)) createFile(nextKey, encodePrivateKey(generateKey()), 'secret');
   const pem = createCa(cluster, readKeyFile(nextKey), renewedValidity(ca.certificate, nowMs));
   replaceFile(cas, `${readText(cas).text.trimEnd()}\n${pem}`, 'open');
 }
 
 /** The renewable certificates that the current CA did not sign. */
-function oldLeavesIn(directory: string, signer: Signer): (readonly [Leaf, Subject])[] {
-  return leavesIn(directory).flatMap((leaf) => {
-    if (isSignedBy(leaf.certificate, signer.authority.certificate)) return [];
+function leavesOfOldCa(directory: string, signer: Signer): (readonly [Leaf, Subject])[] {
+  return readLeaves(directory).flatMap((leaf) => {
+    if (isSignedBy(leaf.certificate, signer.ca.certificate)) return [];
     const subject = subjectToSign(signer, leaf);
     return typeof subject === 'string' ? [] : [[leaf, subject] as const];
   });

@@ -35,18 +35,18 @@ function finishedJobs(jobs: readonly Job[]): readonly Job[] {
   const table = processTable();
   return jobs.filter((job) => {
     const mayBeMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) !== false;
-    return !targetsOf(job, table, mayBeMarked).some((target) => send(target, 0));
+    return !killTargets(job, table, mayBeMarked).some((target) => send(target, 0));
   });
 }
 
 /** Signals the processes that are known to belong to the job. */
 export function signalJob(job: Job, signal: NodeJS.Signals): void {
   const isMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) === true;
-  for (const target of targetsOf(job, processTable(), isMarked)) send(target, signal);
+  for (const target of killTargets(job, processTable(), isMarked)) send(target, signal);
 }
 
 /** Returns the kill(2) targets that cover the job: pids, and negated process group IDs. */
-function targetsOf(
+function killTargets(
   job: Job,
   table: readonly ProcessInfo[] | undefined,
   isMarked: (info: ProcessInfo) => boolean,

@@ -11,9 +11,9 @@ import { requireCompleteOutput } from '../terminal/output.js';
 
 export function addBackupCommands(program: Command): void {
   const backup = program.command('backup').description('save, verify and inspect backups');
-  addSave(backup);
-  addVerify(backup);
-  addInspect(backup);
+  addSaveCommand(backup);
+  addVerifyCommand(backup);
+  addInspectCommand(backup);
 }
 
 interface SaveFlags extends ClientFlags {
@@ -25,7 +25,7 @@ interface SaveFlags extends ClientFlags {
   readonly dataDir?: string;
 }
 
-function addSave(backup: Command): void {
+function addSaveCommand(backup: Command): void {
   addClientFlags(backup.command('save'))
     .description('save a consistent backup to a file while the cluster keeps serving')
     .argument(
@@ -84,13 +84,13 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
   });
 }
 
-const files = 'backup files; backups of the same cluster are listed newest first';
+const filesHelp = 'backup files; backups of the same cluster are listed newest first';
 
-function addVerify(backup: Command): void {
+function addVerifyCommand(backup: Command): void {
   backup
     .command('verify')
     .description('read backups completely and verify their checksums')
-    .argument('<files...>', files)
+    .argument('<files...>', filesHelp)
     .option(
       '--rehearse <directory>',
       'also test a restore of each backup in this directory, which needs space for all the data, and delete the result',
@@ -102,11 +102,11 @@ function addVerify(backup: Command): void {
     });
 }
 
-function addInspect(backup: Command): void {
+function addInspectCommand(backup: Command): void {
   backup
     .command('inspect')
     .description('show the metadata of backups; reads only their headers')
-    .argument('<files...>', files)
+    .argument('<files...>', filesHelp)
     .option('--json', 'print JSON: one line per backup')
     .action(async (names: string[], flags: Inspection.InspectFlags) => {
       const { inspect }: typeof Inspection = await import('../backups/inspection.js');

@@ -7,16 +7,16 @@ import type { LocalCluster } from '../../local/local-cluster.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
-import { bar, Progress } from '../terminal/progress.js';
-import { runFailover, waitUntilWhole } from '../bench/failover.js';
+import { progressBar, Progress } from '../terminal/progress.js';
+import { runFailover, waitUntilHealthy } from '../bench/failover.js';
 import { runLoad, type LoadOptions, type LoadResult, type Workload } from '../bench/load.js';
 import { addBenchOptions, checkBenchFlags, unusedOptionWarnings, type BenchFlags } from '../bench/options.js';
 import { startTemporaryCluster } from '../bench/temporary-cluster.js';
-import { localProcesses, memoryOf, CpuMeter } from '../bench/processes.js';
+import { localProcesses, measureMemory, CpuMeter } from '../bench/processes.js';
 import {
   compareReports,
   describeMachine,
-  differences,
+  setupDifferences,
   operationName,
   readReport,
   hasWorkload,
@@ -25,7 +25,7 @@ import {
   type BenchResult,
 } from '../bench/report.js';
 
-const endless = Number.POSITIVE_INFINITY;
+const unlimited = Number.POSITIVE_INFINITY;
 /** Limit on the bytes of values in flight while the key space is filled. */
 const fillBytesMax = 8 * 1_048_576;
 
@@ -41,7 +41,7 @@ async function runBench(flags: BenchFlags, command: Command): Promise<void> {
   checkBenchFlags(flags);
   for (const warning of unusedOptionWarnings(command)) printMessage(`warning: ${warning}`);
   const earlier = flags.compare === undefined ? undefined : readReport(flags.compare);
-  const workloads = flags.valueBytes.flatMap((valueBytes) => workloadsOf(flags, valueBytes));
+  const workloads = flags.valueBytes.flatMap((valueBytes) => workloadsFromFlags(flags, valueBytes));
   for (const workload of workloads) {
     if (earlier === undefined || hasWorkload(earlier, workload)) continue;
     printMessage(
@@ -60,12 +60,12 @@ async function runBench(flags: BenchFlags, command: Command): Promise<void> {
     }
     const first = connections[0];
     if (first === undefined) throw new UsageError('--connections must be at least 1');
-    if (own !== undefined) await waitUntilWhole(own.cluster, first);
+    if (own !== undefined) await waitUntilHealthy(own.cluster, first);
     let report = flags.failover
       ? await measureFailover(flags, own?.cluster, connections)
       : await measureLoads(flags, first, connections);
     if (earlier !== undefined) {
-      for (const difference of differences(earlier, report))
+      for (const difference of setupDifferences(earlier, report))
         printMessage(`the setup differs from ${flags.compare}: ${difference}`);
       report = { ...report, comparison: compareReports(earlier, report) };
     }
@@ -89,27 +89,27 @@ async function measureLoads(
   for (const valueBytes of flags.valueBytes) {
     const clients = Math.max(1, Math.min(256, Math.floor(fillBytesMax / valueBytes)));
     const fill = { operation: 'put', clients, valueBytes, distribution: 'sequential' } as const;
-    const once = { ...options, operationsMax: flags.keys, durationMs: endless };
+    const once = { ...options, operationsMax: flags.keys, durationMs: unlimited };
     await runWithProgress(`fill ${flags.keys} keys`, connections, fill, once);
     const processes = await localProcesses(first);
-    if (memory.length === 0) memory = memoryOf(processes);
-    for (const workload of workloadsOf(flags, valueBytes)) {
+    if (memory.length === 0) memory = measureMemory(processes);
+    for (const workload of workloadsFromFlags(flags, valueBytes)) {
       const name = workloadName(workload);
-      const warmUp = { ...options, operationsMax: endless, durationMs: flags.warmUp * 1_000 };
+      const warmUp = { ...options, operationsMax: unlimited, durationMs: flags.warmUp * 1_000 };
       if (flags.warmUp > 0) await runWithProgress(`${name}, warm-up`, connections, workload, warmUp);
       const meter = new CpuMeter(processes);
       const result = await runWithProgress(name, connections, workload, {
         ...options,
-        operationsMax: flags.total ?? endless,
-        durationMs: flags.total === undefined ? flags.seconds * 1_000 : endless,
+        operationsMax: flags.total ?? unlimited,
+        durationMs: flags.total === undefined ? flags.seconds * 1_000 : unlimited,
       });
       results.push({ ...result, ...meter.read(result.operations) });
     }
   }
-  return { machine: describeMachine(), settings: settingsOf(flags), memory, results, failover: [] };
+  return { machine: describeMachine(), settings: settingsFromFlags(flags), memory, results, failover: [] };
 }
 
-function workloadsOf(flags: BenchFlags, valueBytes: number): Workload[] {
+function workloadsFromFlags(flags: BenchFlags, valueBytes: number): Workload[] {
   const { distribution, rate } = flags;
   return flags.ops.flatMap((operation) =>
     flags.clients.map((clients) => ({
@@ -141,7 +141,7 @@ async function measureFailover(
     valueBytes: flags.valueBytes[0] ?? 1,
   };
   const failover = await runFailover(cluster, connections, options, printMessage);
-  return { machine: describeMachine(), settings: settingsOf(flags), memory: [], results: [], failover };
+  return { machine: describeMachine(), settings: settingsFromFlags(flags), memory: [], results: [], failover };
 }
 
 async function runWithProgress(
@@ -155,7 +155,7 @@ async function runWithProgress(
   const progress = new Progress(name, () => {
     const elapsedMs = performance.now() - startedAt;
     const done = Math.max(elapsedMs / options.durationMs, counter.operations / options.operationsMax);
-    return `${bar(done, 1)} ${Math.round((counter.operations * 1_000) / elapsedMs)}/s`;
+    return `${progressBar(done, 1)} ${Math.round((counter.operations * 1_000) / elapsedMs)}/s`;
   });
   try {
     return await runLoad(connections, workload, options, counter);
@@ -164,7 +164,7 @@ async function runWithProgress(
   }
 }
 
-function settingsOf(flags: BenchFlags): BenchReport['settings'] {
+function settingsFromFlags(flags: BenchFlags): BenchReport['settings'] {
   const { nodes, connections, keys, seconds, total, warmUp } = flags;
   const length = total === undefined ? { seconds } : { total };
   return { ...(flags.endpoints === undefined ? { nodes } : {}), connections, keys, ...length, warmUp };

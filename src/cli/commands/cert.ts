@@ -4,28 +4,28 @@
 import { Option, type Command } from 'commander';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import type * as Actions from '../certificates/actions.js';
-import { renewedDays, warnedDays } from '../certificates/defaults.js';
+import { renewWithinDays, warnWithinDays } from '../certificates/defaults.js';
 import { integerParser, aliasedOption } from '../terminal/options.js';
 
 export function addCertificateCommands(program: Command): void {
   const cert = program
     .command('cert')
     .description('manage the certificate authority (CA) and the certificates of nodes and users');
-  addInit(cert);
-  addNode(cert);
-  addUser(cert);
-  addSign(cert);
-  addRenew(cert);
-  addRotate(cert);
-  addShow(cert);
+  addInitCommand(cert);
+  addNodeCommand(cert);
+  addUserCommand(cert);
+  addSignCommand(cert);
+  addRenewCommand(cert);
+  addRotateCommand(cert);
+  addShowCommand(cert);
 }
 
-const load = (): Promise<typeof Actions> => import('../certificates/actions.js');
+const importActions = (): Promise<typeof Actions> => import('../certificates/actions.js');
 
 /** A hundred years. */
 const daysMax = 36_500;
 
-function addFlags(command: Command): Command {
+function addCommonFlags(command: Command): Command {
   return command
     .addOption(
       aliasedOption('--folder <directory>', '--dir', 'directory of the certificates').default(
@@ -35,7 +35,7 @@ function addFlags(command: Command): Command {
     .option('--json', 'print JSON: one line per certificate');
 }
 
-function addDays(command: Command, days: number): Command {
+function addDaysFlag(command: Command, days: number): Command {
   return command.option('--days <count>', 'validity period in days', integerParser(1, daysMax), days);
 }
 
@@ -47,17 +47,17 @@ function addClusterFlag(command: Command): Command {
   );
 }
 
-const repeated = (one: string, others: readonly string[] = []): string[] => [...others, one];
+const collectValues = (one: string, others: readonly string[] = []): string[] => [...others, one];
 
-function addInit(cert: Command): void {
-  addDays(addFlags(cert.command('init')), 3_650)
+function addInitCommand(cert: Command): void {
+  addDaysFlag(addCommonFlags(cert.command('init')), 3_650)
     .description('create the CA of a cluster; anyone with its key can grant access to the cluster')
     .argument('<cluster>', 'the name of the cluster')
-    .action(async (cluster: string, flags: Actions.SigningFlags) => (await load()).init(cluster, flags));
+    .action(async (cluster: string, flags: Actions.SigningFlags) => (await importActions()).init(cluster, flags));
 }
 
-function addNode(cert: Command): void {
-  addDays(addFlags(addClusterFlag(cert.command('node'))), 365)
+function addNodeCommand(cert: Command): void {
+  addDaysFlag(addCommonFlags(addClusterFlag(cert.command('node'))), 365)
     .description(
       'create keys and certificates for nodes, or signing requests if the CA key is on another machine',
     )
@@ -65,54 +65,54 @@ function addNode(cert: Command): void {
     .option(
       '--host <host>',
       'host name or IP address of the nodes, added to localhost and the host in the cluster file; can be repeated',
-      repeated,
+      collectValues,
     )
-    .action(async (ids: string[], flags: Actions.IssueFlags) => (await load()).make('node', ids, flags));
+    .action(async (ids: string[], flags: Actions.IssueFlags) => (await importActions()).runIssue('node', ids, flags));
 }
 
-function addUser(cert: Command): void {
-  addDays(addFlags(addClusterFlag(cert.command('user'))), 365)
+function addUserCommand(cert: Command): void {
+  addDaysFlag(addCommonFlags(addClusterFlag(cert.command('user'))), 365)
     .description(
       'create keys and certificates for users, or signing requests if the CA key is on another machine',
     )
     .argument('<names...>', 'user names, such as the name of a service')
     .action(async (names: string[], flags: Actions.SigningFlags) =>
-      (await load()).make('user', names, flags),
+      (await importActions()).runIssue('user', names, flags),
     );
 }
 
-function addSign(cert: Command): void {
-  addDays(addFlags(cert.command('sign')), 365)
+function addSignCommand(cert: Command): void {
+  addDaysFlag(addCommonFlags(cert.command('sign')), 365)
     .description('sign requests with the local CA; each certificate is written next to its request')
     .argument('<requests...>', 'signing requests that kvorum cert created on another machine')
-    .action(async (requests: string[], flags: Actions.SigningFlags) => (await load()).sign(requests, flags));
+    .action(async (requests: string[], flags: Actions.SigningFlags) => (await importActions()).sign(requests, flags));
 }
 
-function addRenew(cert: Command): void {
-  addFlags(cert.command('renew'))
-    .description(`renew the certificates that expire within ${renewedDays} days, keeping their keys`)
+function addRenewCommand(cert: Command): void {
+  addCommonFlags(cert.command('renew'))
+    .description(`renew the certificates that expire within ${renewWithinDays} days, keeping their keys`)
     .argument('[names...]', 'renew only these nodes and users, regardless of expiry')
     .option('--all', 'renew every certificate, regardless of expiry')
     .option(
       '--host <host>',
       'host name or IP address that replaces the current hosts of the named nodes; can be repeated',
-      repeated,
+      collectValues,
     )
-    .action(async (names: string[], flags: Actions.RenewalFlags) => (await load()).renew(names, flags));
+    .action(async (names: string[], flags: Actions.RenewalFlags) => (await importActions()).renew(names, flags));
 }
 
-function addRotate(cert: Command): void {
-  addFlags(cert.command('rotate'))
+function addRotateCommand(cert: Command): void {
+  addCommonFlags(cert.command('rotate'))
     .description(
       'replace the CA without downtime: run this three times, and follow its instructions between the steps',
     )
     .option('--yes', 'confirm that the instructions of the previous step were followed')
-    .action(async (flags: Actions.Flags) => (await load()).rotate(flags));
+    .action(async (flags: Actions.CertFlags) => (await importActions()).rotate(flags));
 }
 
-function addShow(cert: Command): void {
-  addFlags(cert.command('show'))
-    .description(`show certificates, and warn about those that expire within ${warnedDays} days`)
+function addShowCommand(cert: Command): void {
+  addCommonFlags(cert.command('show'))
+    .description(`show certificates, and warn about those that expire within ${warnWithinDays} days`)
     .argument('[path]', 'a certificate file, a directory, or host:port of a running node')
-    .action(async (path: string | undefined, flags: Actions.Flags) => (await load()).show(path, flags));
+    .action(async (path: string | undefined, flags: Actions.CertFlags) => (await importActions()).show(path, flags));
 }

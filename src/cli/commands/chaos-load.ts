@@ -19,7 +19,7 @@ async function runLoadProcess(): Promise<void> {
   process.on('SIGINT', () => undefined);
   let paused: readonly number[] = [];
   process.on('disconnect', () => {
-    for (const pid of paused) wake(pid);
+    for (const pid of paused) resumeNode(pid);
     // The parent is gone, so the results are no longer needed.
     process.exit();
   });
@@ -39,7 +39,7 @@ async function runLoadProcess(): Promise<void> {
           return;
         case 'stop':
           if (load === undefined) resolve();
-          load?.stop(command.atOnce);
+          load?.stop(command.abort);
           return;
         case 'start':
           load = new Load(command.settings, report);
@@ -59,7 +59,7 @@ async function runLoadProcess(): Promise<void> {
 }
 
 /** Resumes a paused node. A process under SIGSTOP cannot exit on its own, so its pid has not been reused. */
-function wake(pid: number): void {
+function resumeNode(pid: number): void {
   try {
     process.kill(pid, 'SIGCONT');
   } catch {

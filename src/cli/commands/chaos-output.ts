@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { FaultRecord } from '../../chaos/faults/injector.js';
 import type { OrderRecord } from '../../chaos/order-check.js';
 import type { ChaosPlan } from '../../chaos/plan.js';
-import { statsOf, type ChaosStats } from '../../chaos/report/stats.js';
+import { computeStats, type ChaosStats } from '../../chaos/report/stats.js';
 import { renderReport } from '../../chaos/report/report.js';
 import type { ChaosEvidence } from '../../chaos/run.js';
 import type { Check, Verdict } from '../../chaos/verdict.js';
@@ -21,10 +21,10 @@ import {
   formatPercent,
 } from '../../chaos/format.js';
 import { formatHistory, type HistoryOperation } from '../../sim/history/file.js';
-import { visible } from '../../base/escapes.js';
+import { escapeControls } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
-import { paint } from '../terminal/output.js';
+import { colorize } from '../terminal/output.js';
 import { shortPath } from '../../local/paths.js';
 
 /** The content of verdict.json, which `--json` also prints. */
@@ -56,7 +56,7 @@ export class ChaosOutput {
   private readonly faults: WriteStream;
   /** The nodes' data directory, if this run started the nodes. */
   private readonly dataPath: string;
-  private incompleteBy: string | undefined;
+  private incompleteReason: string | undefined;
   private readonly onIncomplete: () => void;
 
   /**
@@ -85,13 +85,13 @@ export class ChaosOutput {
 
   /** Why the output files are incomplete, or `undefined` if they are complete. */
   get incomplete(): string | undefined {
-    return this.incompleteBy;
+    return this.incompleteReason;
   }
 
   /** Records a failure to write an output file. */
   cannotWrite(error: Error): void {
-    if (this.incompleteBy !== undefined) return;
-    this.incompleteBy = error.message;
+    if (this.incompleteReason !== undefined) return;
+    this.incompleteReason = error.message;
     this.onIncomplete();
   }
 
@@ -113,7 +113,7 @@ export class ChaosOutput {
    * not hide the verdict.
    */
   async finish(evidence: ChaosEvidence, verdict: Verdict): Promise<ChaosVerdictFile> {
-    await Promise.all(this.streams.map((stream) => ended(stream)));
+    await Promise.all(this.streams.map((stream) => endStream(stream)));
     const report = join(this.path, 'report.html');
     this.write(report, renderReport(evidence, verdict));
     const file = (): ChaosVerdictFile => ({
@@ -124,8 +124,8 @@ export class ChaosOutput {
       report,
       checks: verdict.checks,
       tested: verdict.tested,
-      figures: statsOf(evidence),
-      ...(this.incompleteBy === undefined ? {} : { incomplete: this.incompleteBy }),
+      figures: computeStats(evidence),
+      ...(this.incompleteReason === undefined ? {} : { incomplete: this.incompleteReason }),
     });
     this.write(join(this.path, 'verdict.json'), `${JSON.stringify(file(), undefined, 2)}\n`);
     if (verdict.result === 'holds') rmSync(this.dataPath, { recursive: true, force: true, maxRetries: 5 });
@@ -148,17 +148,17 @@ export class ChaosOutput {
       ...checks.map((check) => {
         return `${check.name}: ${check.result === 'holds' ? '' : `${check.result}: `}${check.words}`;
       }),
-      ...testedLines(evidence, tested),
+      ...coverageLines(evidence, tested),
     ];
     return [
-      paint(isInconclusive ? 'yellow' : colors[result], visible(message)),
-      tested.isEnough ? visible(tested.words) : paint('yellow', visible(tested.words)),
-      ...details.map((line) => `  ${visible(line)}`),
+      colorize(isInconclusive ? 'yellow' : colors[result], escapeControls(message)),
+      tested.isEnough ? escapeControls(tested.words) : colorize('yellow', escapeControls(tested.words)),
+      ...details.map((line) => `  ${escapeControls(line)}`),
       `report: ${join(shortPath(this.path), 'report.html')}`,
       `history: ${join(shortPath(this.path), 'history.jsonl')}, one operation per line`,
-      ...(this.incompleteBy === undefined
+      ...(this.incompleteReason === undefined
         ? []
-        : [paint('red', `the files in ${shortPath(this.path)} are not complete: ${this.incompleteBy}`)]),
+        : [colorize('red', `the files in ${shortPath(this.path)} are not complete: ${this.incompleteReason}`)]),
       ...(existsSync(this.dataPath) ? [`data of the nodes: ${shortPath(this.dataPath)}`] : []),
     ];
   }
@@ -168,8 +168,8 @@ export class ChaosOutput {
 const unexplainedMax = 10;
 
 /** Summarizes the run's coverage and its unexplained events. */
-function testedLines(evidence: ChaosEvidence, tested: Coverage): string[] {
-  const stats = statsOf(evidence);
+function coverageLines(evidence: ChaosEvidence, tested: Coverage): string[] {
+  const stats = computeStats(evidence);
   const { ledShare, leaderChanges, nodes } = tested;
   const at = (ns: number): string => formatRunTime((ns - evidence.loadFromNs) / 1e6);
   const kinds = (counts: readonly (readonly [string, number])[]): string =>
@@ -195,6 +195,6 @@ function defaultPath(seed: number): string {
 }
 
 /** Also resolves for a failed stream, whose error listener has already reported the failure. */
-function ended(stream: WriteStream): Promise<void> {
+function endStream(stream: WriteStream): Promise<void> {
   return new Promise((done) => stream.end(() => done()));
 }

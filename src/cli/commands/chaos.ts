@@ -27,14 +27,14 @@ import { Mirroring } from '../../chaos/runner/mirroring.js';
 import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
 import { localCertificates } from '../certificates/local.js';
 import { renewCertificates } from '../certificates/renewal.js';
-import { nextStep, takeStep } from '../certificates/rotation.js';
-import { visible } from '../../base/escapes.js';
+import { nextStep, runRotationStep } from '../certificates/rotation.js';
+import { escapeControls } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { freePorts } from '../../local/local-cluster.js';
 import { parseAddresses } from '../terminal/endpoints.js';
 import { integerParser, wordListParser, aliasedOption } from '../terminal/options.js';
-import { paint, printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { bar, Progress } from '../terminal/progress.js';
+import { colorize, printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { progressBar, Progress } from '../terminal/progress.js';
 
 interface ChaosFlags {
   readonly nodes?: number;
@@ -61,7 +61,7 @@ const loadProcesses = 3;
 const certificateTools: CertificateTools = {
   create: localCertificates,
   renewAll: (directory) => renewCertificates(directory, { names: [], isAll: true }, Date.now()),
-  rotateCa: (directory) => takeStep(directory, nextStep(directory, Date.now()), Date.now()),
+  rotateCa: (directory) => runRotationStep(directory, nextStep(directory, Date.now()), Date.now()),
 };
 
 const minCoverageHelp =
@@ -136,7 +136,7 @@ export function addChaosCommand(program: Command): void {
 
 const helpText = `
 Faults:
-${faultNames.map((name) => `  ${name.padEnd(12)} ${faultKinds[name].words}`).join('\n')}
+${faultNames.map((name) => `  ${name.padEnd(12)} ${faultKinds[name].description}`).join('\n')}
 
 Exit codes: 0 every guarantee held, 2 usage,
   1 the command itself failed, a check was undecided, or --floors found too little coverage,
@@ -178,7 +178,7 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
   const seed = flags.seed ?? randomInt(2 ** 32 - 1);
   const durationMs =
     (flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60) * 1_000;
-  const nodes = endpoints === undefined ? await ownNodes(flags.nodes ?? 3) : await membersOf(endpoints);
+  const nodes = endpoints === undefined ? await localNodes(flags.nodes ?? 3) : await fetchMembers(endpoints);
   const plan = makePlan({ seed, nodes: nodes.length, durationMs, faults });
   const output = new ChaosOutput(flags.out, plan, () => session.onIncomplete());
   const session = new ChaosSession(flags, output, nodes);
@@ -223,7 +223,7 @@ function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly 
   const other = faults?.find((name) => !clientSideFaults.includes(name));
   if (other === undefined) return faults ?? clientSideFaults;
   throw new UsageError(
-    `--faults ${other} (${faultKinds[other].words}) needs nodes that chaos has started itself; with --endpoints the available faults are ${clientSideFaults.join(', ')}`,
+    `--faults ${other} (${faultKinds[other].description}) needs nodes that chaos has started itself; with --endpoints the available faults are ${clientSideFaults.join(', ')}`,
   );
 }
 
@@ -238,12 +238,12 @@ function injectableFaults(faults: readonly FaultName[]): readonly FaultName[] {
   return others;
 }
 
-async function ownNodes(count: number): Promise<ObservedNode[]> {
+async function localNodes(count: number): Promise<ObservedNode[]> {
   const ports = await freePorts(count);
   return ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
 }
 
-async function membersOf(endpoints: readonly string[]): Promise<ObservedNode[]> {
+async function fetchMembers(endpoints: readonly string[]): Promise<ObservedNode[]> {
   printMessage(
     'using a running cluster: no faults are injected into its processes or the links between its nodes',
   );
@@ -323,9 +323,9 @@ class ChaosSession {
         onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
         onUnexpectedExit: (exit) => {
           // Ctrl-C also kills a child that has not yet moved to its own process group.
-          if (this.interrupted && exit.how === 'SIGINT') return;
-          const line = `${exit.nodeId} exited unexpectedly with ${exit.how}: ${exit.lastLine}`;
-          this.report(paint('red', visible(line)));
+          if (this.interrupted && exit.exitDescription === 'SIGINT') return;
+          const line = `${exit.nodeId} exited unexpectedly with ${exit.exitDescription}: ${exit.lastLine}`;
+          this.report(colorize('red', escapeControls(line)));
           this.chaosRun?.nodeEnded(exit);
         },
       });
@@ -366,7 +366,7 @@ class ChaosSession {
     this.progress = new Progress(description, () => {
       const elapsedMs = performance.now() - this.startedAtMs;
       if (!isLoad) return `(${(elapsedMs / 1_000).toFixed(0)} s)`;
-      return `${bar(elapsedMs, durationMs)} ${this.chaosRun?.progress ?? ''}`;
+      return `${progressBar(elapsedMs, durationMs)} ${this.chaosRun?.progress ?? ''}`;
     });
   }
 
@@ -378,7 +378,7 @@ class ChaosSession {
   /** Stops the run when its history cannot be written. The history so far is still checked. */
   onIncomplete(): void {
     if (this.isChecking) return;
-    this.report(paint('red', `stopping, since output cannot be written: ${this.output.incomplete}`));
+    this.report(colorize('red', `stopping, since output cannot be written: ${this.output.incomplete}`));
     this.chaosRun?.interrupt();
   }
 

@@ -14,7 +14,7 @@ import { exitCodeOfSignal, type Interruption } from '../terminal/interruption.js
  * The time between SIGTERM and SIGKILL when the lock is lost, as a fraction of the TTL. It fits within the
  * margin by which the client treats its lease as lost before the lease expires.
  */
-const gracePart = 1 / 10;
+const graceFraction = 1 / 10;
 
 /**
  * Runs `command` until all its processes have exited. Returns the exit code of the first process, or 128 plus
@@ -28,9 +28,9 @@ export async function runWhileHeld(
 ): Promise<number> {
   const [program = '', ...args] = command;
   const supervisor = new Supervisor();
-  const stop = (): void => void supervisor.terminate(term.lease.ttlMs * gracePart);
+  const stop = (): void => void supervisor.terminate(term.lease.ttlMs * graceFraction);
   try {
-    const env = { ...process.env, ...variablesOf(term), ...connection };
+    const env = { ...process.env, ...buildEnvironment(term), ...connection };
     const child = supervisor.spawn(program, args, { env, stdio: 'inherit' });
     interruption.forwardTo((signal) => supervisor.forward(signal));
     term.signal.addEventListener('abort', stop);
@@ -51,7 +51,7 @@ export async function runWhileHeld(
   }
 }
 
-function variablesOf(term: Term): Record<string, string> {
+function buildEnvironment(term: Term): Record<string, string> {
   return {
     KVORUM_GUARD: guardText(term),
     KVORUM_LOCK_NAME: escapeKey(Buffer.from(term.name)),

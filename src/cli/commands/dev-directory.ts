@@ -7,7 +7,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 
 /** Whether the cluster in the directory has certificates. */
 export function savedTls(directory: string): boolean {
-  return existsSync(commonFiles(join(directory, defaultCertDirectory)).authorities);
+  return existsSync(commonFiles(join(directory, defaultCertDirectory)).caFile);
 }
 
 /**

@@ -8,26 +8,26 @@ import { connect, type KvorumClient } from '../../client/index.js';
 import type { DevReport } from '../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../gateway/console/local-server.js';
 import { membersMax } from '../../server/config/node-config.js';
-import { visible } from '../../base/escapes.js';
+import { escapeControls } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
-import { LocalCluster, takenPort, type NodeExit } from '../../local/local-cluster.js';
+import { LocalCluster, findPortInUse, type NodeExit } from '../../local/local-cluster.js';
 import { localCertificates } from '../certificates/local.js';
 import { savedPorts, savedTls } from './dev-directory.js';
 import { readableLogLine } from '../../local/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
 import { integerParser } from '../terminal/options.js';
-import { paint, printMessage, writeLine } from '../terminal/output.js';
+import { colorize, printMessage, writeLine } from '../terminal/output.js';
 import { commandPath, shortPath } from '../../local/paths.js';
 import { onParentExit } from '../terminal/parent-exit.js';
 import { Progress } from '../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
-import { DevMonitor, secondsSince, toleranceOf } from './dev-monitor.js';
+import { DevMonitor, secondsSince, describeFaultTolerance } from './dev-monitor.js';
 import { assessHealth, statusLines } from './status.js';
 
 /** Offset of the ports that are suggested when one is in use. */
-const otherPortsAfter = 100;
+const suggestedPortOffset = 100;
 
 interface DevFlags {
   readonly nodes?: number;
@@ -102,13 +102,13 @@ export function choosePorts(flags: DevFlags): number[] {
 
 /** Throws `UsageError` when one of the ports is taken, before anything is started or written. */
 async function checkPortsFree(ports: readonly number[]): Promise<void> {
-  const taken = await takenPort(ports);
+  const taken = await findPortInUse(ports);
   if (taken === undefined) return;
   const { port, code } = taken;
   const why = code === 'EADDRINUSE' ? 'is in use, perhaps by another kvorum dev' : `cannot be used (${code})`;
   const first = ports[0] ?? defaultDevPort;
   const other =
-    first + otherPortsAfter + ports.length > 65_536 ? first - otherPortsAfter : first + otherPortsAfter;
+    first + suggestedPortOffset + ports.length > 65_536 ? first - suggestedPortOffset : first + suggestedPortOffset;
   throw new UsageError(
     `port ${port} of 127.0.0.1 ${why}: stop the process that uses it, or run a second cluster with --port ${other} --data-dir ${join('.kvorum', `dev-${other}`)}`,
   );
@@ -144,7 +144,7 @@ class DevSession {
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
       onStart: (nodeId) => this.faults.started(nodeId),
       onMessage: (nodeId, message) => this.faults.reported(nodeId, message as DevReport),
-      flagsOf: () => ['--dev-origin', this.localConsole?.origin ?? ''],
+      extraFlags: () => ['--dev-origin', this.localConsole?.origin ?? ''],
     });
     this.faults = new DevFaults(this.cluster, (nodeId) => this.restart(nodeId), printMessage);
   }
@@ -206,8 +206,8 @@ class DevSession {
     const { length } = this.cluster.nodes;
     this.progress?.end();
     const message = `ready after ${secondsSince(this.startedAt)}: ${length} nodes, leader ${leader}`;
-    await writeLine(paint('green', message));
-    await writeLine(toleranceOf(length));
+    await writeLine(colorize('green', message));
+    await writeLine(describeFaultTolerance(length));
     for (const line of this.usageLines()) await writeLine(line);
   }
 
@@ -266,12 +266,12 @@ class DevSession {
     const how = exit.signal === null ? `with code ${exit.code}` : `by ${exit.signal}`;
     if (!this.ready) {
       this.progress?.end();
-      printMessage(paint('red', `${nodeId} ended ${how} before the cluster was ready`));
+      printMessage(colorize('red', `${nodeId} ended ${how} before the cluster was ready`));
       this.requestStop(exit.code ?? exitCodes.failure);
       return;
     }
     printMessage(
-      paint('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`),
+      colorize('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`),
     );
     this.report(this.monitor?.afterExit());
   }
@@ -300,7 +300,7 @@ class DevSession {
         this.report(this.killLeader());
         break;
       case 'r':
-        this.restartDown();
+        this.restartStoppedNodes();
         break;
       case 's':
         this.report(this.showStatus());
@@ -317,7 +317,7 @@ class DevSession {
 
   private report(work: Promise<void> | undefined): void {
     work?.catch((error: unknown) =>
-      printMessage(paint('red', visible(error instanceof Error ? error.message : String(error)))),
+      printMessage(colorize('red', escapeControls(error instanceof Error ? error.message : String(error)))),
     );
   }
 
@@ -330,7 +330,7 @@ class DevSession {
     this.cluster.signal(status.leader, 'SIGKILL');
   }
 
-  private restartDown(): void {
+  private restartStoppedNodes(): void {
     const down = this.cluster.nodes.filter((node) => !this.cluster.isRunning(node.id));
     if (down.length === 0) printMessage('all nodes are running');
     for (const { id } of down) this.restart(id);
@@ -346,7 +346,7 @@ class DevSession {
     const status = await this.client?.status({ timeoutMs: 1_000 });
     if (status === undefined) return;
     for (const line of statusLines(status)) await writeLine(line);
-    await writeLine(assessHealth(status).words);
+    await writeLine(assessHealth(status).summary);
   }
 }
 

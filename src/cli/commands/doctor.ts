@@ -1,10 +1,10 @@
 // `kvorum doctor`: checks a running cluster, and says what to do about each finding.
 
 import type { Command } from 'commander';
-import { endpointsOf, tlsOf } from '../../client/arguments.js';
+import { checkEndpoints, checkTls } from '../../client/arguments.js';
 import { CredentialSource, readCredentials } from '../../client/links/tls-credentials.js';
-import { startupEarlyMs } from '../../certificates/credentials.js';
-import { Finding } from '../terminal/exit-codes.js';
+import { startupClockSkewMs } from '../../certificates/credentials.js';
+import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
@@ -27,19 +27,19 @@ export function addDoctorCommand(program: Command): void {
 
 async function runDoctor(flags: DoctorFlags): Promise<void> {
   const observation = await withClient(flags, async (client) =>
-    observe(client, await httpOptionsOf(flags), flags.probe),
+    observe(client, await httpOptionsFromFlags(flags), flags.probe),
   );
   const diagnosis = diagnose(observation);
   if (flags.json) await writeJson(diagnosis);
   else for (const line of diagnosisLines(diagnosis)) await writeLine(line);
   if (observation.nodes.every(({ reachable, isBootstrapping }) => !reachable && !isBootstrapping))
-    throw new Finding('unavailable', 'no node is reachable');
+    throw new ResultError('unavailable', 'no node is reachable');
   if (diagnosis.status === 'ok') return;
   const failed = diagnosis.checks.filter(({ status }) => status === diagnosis.status).map(({ name }) => name);
-  throw new Finding(diagnosis.status, `${diagnosis.status} findings in: ${failed.join(', ')}`);
+  throw new ResultError(diagnosis.status, `${diagnosis.status} findings in: ${failed.join(', ')}`);
 }
 
-async function httpOptionsOf({
+async function httpOptionsFromFlags({
   endpoints,
   ca,
   cert,
@@ -49,9 +49,9 @@ async function httpOptionsOf({
 }: ClientFlags): Promise<HttpOptions> {
   const token = tokenVariable === undefined ? undefined : tokenFromEnvironment(tokenVariable);
   const hasFiles = (ca ?? cert ?? key) !== undefined;
-  if (!endpointsOf(endpoints, hasFiles).isSecure)
+  if (!checkEndpoints(endpoints, hasFiles).isSecure)
     return { credentials: undefined, token, timeoutMs: timeout };
-  const given = tlsOf(hasFiles ? { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] } : {});
-  const credentials = new CredentialSource(await readCredentials(given, startupEarlyMs), undefined);
+  const given = checkTls(hasFiles ? { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] } : {});
+  const credentials = new CredentialSource(await readCredentials(given, startupClockSkewMs), undefined);
   return { credentials, token, timeoutMs: timeout };
 }

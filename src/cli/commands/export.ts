@@ -16,11 +16,11 @@ import {
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
-import { addRangeFlags, rangeOf, type RangeFlags } from './keys.js';
+import { addRangeFlags, rangeFromFlags, type RangeFlags } from './keys.js';
 
 export function addExportCommands(program: Command): void {
-  addExport(program);
-  addImport(program);
+  addExportCommand(program);
+  addImportCommand(program);
 }
 
 interface ExportFlags extends ClientFlags, RangeFlags {
@@ -28,7 +28,7 @@ interface ExportFlags extends ClientFlags, RangeFlags {
   readonly leased?: boolean;
 }
 
-function addExport(program: Command): void {
+function addExportCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('export')))
     .description(
       'export keys at one revision as JSON lines; binary data is base64 in keyBase64 and valueBase64',
@@ -39,7 +39,7 @@ function addExport(program: Command): void {
     .action(async (file: string | undefined, flags: ExportFlags) => {
       const { exportEntries }: typeof Export = await import('../backups/export.js');
       const { revision, leased = false, json = false, timeout: timeoutMs } = flags;
-      const range = rangeOf(flags);
+      const range = rangeFromFlags(flags);
       await interruptible(({ signal }) =>
         withClient(flags, (client) =>
           exportEntries(client, { range, revision, leased, file, json, timeoutMs, signal }),
@@ -61,7 +61,7 @@ interface ImportFlags extends ClientFlags {
   readonly force?: boolean;
 }
 
-function addImport(program: Command): void {
+function addImportCommand(program: Command): void {
   addClientFlags(program.command('import'))
     .description(
       'import the keys of an export or of a running etcd; keys that already have the value are skipped, so the same command resumes an interrupted import',

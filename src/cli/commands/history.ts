@@ -11,14 +11,14 @@ import {
   type ClientFlags,
 } from '../terminal/options.js';
 import { entryToJson, writeJson, writeLine } from '../terminal/output.js';
-import { addRangeFlags, keyHelp, rangeOf, type RangeFlags } from './keys.js';
+import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
 
 export function addHistoryCommands(program: Command): void {
-  addHistory(program);
-  addDiff(program);
-  addUndo(program);
-  addRevisionAt(program);
-  addCompact(program);
+  addHistoryCommand(program);
+  addDiffCommand(program);
+  addUndoCommand(program);
+  addRevisionAtCommand(program);
+  addCompactCommand(program);
 }
 
 interface HistoryFlags extends ClientFlags {
@@ -26,7 +26,7 @@ interface HistoryFlags extends ClientFlags {
   readonly revision?: number;
 }
 
-function addHistory(program: Command): void {
+function addHistoryCommand(program: Command): void {
   addClientFlags(program.command('history'))
     .description('show the changes of a key, newest first; each line has the revision, a tab and the value')
     .argument('<key>', keyHelp, parseKey)
@@ -37,7 +37,7 @@ function addHistory(program: Command): void {
       const changes = await withClient(flags, (client) => client.history(key, options));
       for (const change of changes) {
         if (flags.json) await writeJson(changeToJson(change));
-        else await writeLine(`${change.revision}\t${valueOf(change.entry)}`);
+        else await writeLine(`${change.revision}\t${formatValue(change.entry)}`);
       }
     });
 }
@@ -51,17 +51,17 @@ function orNull(entry: Entry | undefined): Record<string, unknown> | null {
 }
 
 /** `\deleted` cannot be confused with a value, because a backslash in a value is printed doubled. */
-export function valueOf(entry: Entry | undefined): string {
+export function formatValue(entry: Entry | undefined): string {
   return entry === undefined ? '\\deleted' : escapeBytes(entry.value);
 }
 
-function addDiff(program: Command): void {
+function addDiffCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('diff')))
     .description('show the keys that differ between two revisions: - marks the old value, + the new value')
     .argument('<from>', 'the earlier revision; 0 means before the first write', integerParser(0))
     .argument('[to]', 'the later revision (default: the latest)', integerParser(1))
     .action(async (from: number, to: number | undefined, flags: ClientFlags & RangeFlags) => {
-      const options = { ...rangeOf(flags), timeoutMs: flags.timeout };
+      const options = { ...rangeFromFlags(flags), timeoutMs: flags.timeout };
       const differences = await withClient(flags, (client) => client.diff(from, to, options));
       for (const difference of differences) {
         if (flags.json) await writeJson(differenceToJson(difference));
@@ -80,14 +80,14 @@ function differenceLines({ key, before, after }: Difference): string[] {
   return [...lineOf('-', before), ...lineOf('+', after)];
 }
 
-function addUndo(program: Command): void {
+function addUndoCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('undo')))
     .description(
       'restore the keys that a revision changed to their previous state; fails if any was modified since',
     )
     .argument('<revision>', 'the revision to undo', integerParser(1))
     .action(async (revision: number, flags: ClientFlags & RangeFlags) => {
-      const options = { ...rangeOf(flags), timeoutMs: flags.timeout };
+      const options = { ...rangeFromFlags(flags), timeoutMs: flags.timeout };
       const done = await withClient(flags, (client) => client.undo(revision, options));
       if (flags.json) await writeJson(done);
       else
@@ -95,7 +95,7 @@ function addUndo(program: Command): void {
     });
 }
 
-function addRevisionAt(program: Command): void {
+function addRevisionAtCommand(program: Command): void {
   addClientFlags(program.command('revision-at'))
     .description('print the latest revision at a given time, for use with --revision')
     .argument(
@@ -120,7 +120,7 @@ function parseDate(text: string): Date {
   );
 }
 
-function addCompact(program: Command): void {
+function addCompactCommand(program: Command): void {
   addClientFlags(program.command('compact'))
     .description('permanently discard the history before a revision; current values are kept')
     .argument('<revision>', 'the oldest revision that stays readable', integerParser(1))

@@ -3,8 +3,8 @@
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
-import { decodeText, escapeBytes, escapeKey, parseKey, visibleLines } from '../../base/escapes.js';
-import { Finding, UsageError } from '../terminal/exit-codes.js';
+import { decodeText, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
+import { ResultError, UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,
   integerParser,
@@ -33,11 +33,11 @@ interface ReadFlags extends ClientFlags {
 export const keyHelp = 'the key, with \\xNN for a byte and \\\\ for a backslash, as range prints it';
 
 export function addKeyCommands(program: Command): void {
-  addPut(program);
-  addGet(program);
-  addDelete(program);
-  addRange(program);
-  addCount(program);
+  addPutCommand(program);
+  addGetCommand(program);
+  addDeleteCommand(program);
+  addRangeCommand(program);
+  addCountCommand(program);
 }
 
 interface PutFlags extends ClientFlags, GuardFlags {
@@ -47,7 +47,7 @@ interface PutFlags extends ClientFlags, GuardFlags {
   readonly ifAbsent?: boolean;
 }
 
-function addPut(program: Command): void {
+function addPutCommand(program: Command): void {
   addGuardFlag(addClientFlags(program.command('put')))
     .description('write a key; prints the revision of the write')
     .argument('<key>', keyHelp, parseKey)
@@ -84,14 +84,14 @@ function addPut(program: Command): void {
     });
 }
 
-function addGet(program: Command): void {
+function addGetCommand(program: Command): void {
   addReadFlags(addClientFlags(program.command('get')))
     .description('read a key and print its value; a pipe or file receives the exact bytes')
     .argument('<key>', keyHelp, parseKey)
     .action(async (key: Uint8Array, flags: ReadFlags) => {
       const entry = await withClient(flags, (client) => client.get(key, readOptions(flags)));
       if (flags.json) await writeJson(entry === undefined ? absentToJson(key) : entryToJson(entry));
-      if (entry === undefined) throw new Finding('keyNotFound', `key not found: ${escapeKey(key)}`);
+      if (entry === undefined) throw new ResultError('keyNotFound', `key not found: ${escapeKey(key)}`);
       if (flags.json) return;
       if (process.stdout.isTTY) await writeLine(readableValue(entry.value));
       else await writeData(entry.value);
@@ -104,15 +104,15 @@ function addGet(program: Command): void {
  */
 function readableValue(value: Uint8Array): string {
   const text = decodeText(value);
-  return text === undefined ? escapeBytes(value) : visibleLines(text.replace(/\n$/, ''));
+  return text === undefined ? escapeBytes(value) : escapeLines(text.replace(/\n$/, ''));
 }
 
-function addDelete(program: Command): void {
+function addDeleteCommand(program: Command): void {
   addGuardFlag(addRangeFlags(addClientFlags(program.command('delete'))))
     .description('delete a key, or every key of a range; prints how many were deleted')
     .argument('[key]', keyHelp, parseKey)
     .action(async (key: Uint8Array | undefined, flags: ClientFlags & RangeFlags & GuardFlags) => {
-      const range = rangeOf(flags);
+      const range = rangeFromFlags(flags);
       if ((key === undefined) === (range === undefined)) {
         throw new UsageError('give either a key or a range (--prefix, --start, --end)');
       }
@@ -134,7 +134,7 @@ interface RangeCommandFlags extends ReadFlags, RangeFlags {
   readonly keysOnly?: boolean;
 }
 
-function addRange(program: Command): void {
+function addRangeCommand(program: Command): void {
   addReadFlags(addRangeFlags(addClientFlags(program.command('range'))))
     .description('read keys in byte order; one line per key, key and value separated by a tab')
     .addOption(new Option('--limit <count>', 'maximum number of keys').argParser(integerParser(1)))
@@ -144,7 +144,7 @@ function addRange(program: Command): void {
       const keysOnly = flags.keysOnly === true;
       await withClient(flags, async (client) => {
         const entries = client.range({
-          ...rangeOf(flags),
+          ...rangeFromFlags(flags),
           ...readOptions(flags),
           ...(flags.limit === undefined ? {} : { limit: flags.limit }),
           reverse: flags.reverse === true,
@@ -159,12 +159,12 @@ function addRange(program: Command): void {
     });
 }
 
-function addCount(program: Command): void {
+function addCountCommand(program: Command): void {
   addReadFlags(addRangeFlags(addClientFlags(program.command('count'))))
     .description('count the keys of a range')
     .action(async (flags: ReadFlags & RangeFlags) => {
       const count = await withClient(flags, (client) =>
-        client.count({ ...rangeOf(flags), ...readOptions(flags) }),
+        client.count({ ...rangeFromFlags(flags), ...readOptions(flags) }),
       );
       if (flags.json) await writeJson({ count });
       else await writeLine(String(count));
@@ -192,7 +192,7 @@ function addReadFlags(command: Command): Command {
 }
 
 /** The range that the flags select, or `undefined` if none is given. */
-export function rangeOf(flags: RangeFlags): RangeSelection | undefined {
+export function rangeFromFlags(flags: RangeFlags): RangeSelection | undefined {
   const { prefix, start, end } = flags;
   if (prefix !== undefined) {
     if (start !== undefined || end !== undefined) {

@@ -21,16 +21,16 @@ export function addLeaseCommands(program: Command): void {
   const lease = program
     .command('lease')
     .description('manage leases, which delete their keys unless they are renewed');
-  addList(lease);
-  addGrant(lease);
-  addKeepAlive(lease);
-  addRevoke(lease);
-  addKeys(lease);
+  addListCommand(lease);
+  addGrantCommand(lease);
+  addKeepAliveCommand(lease);
+  addRevokeCommand(lease);
+  addKeysCommand(lease);
 }
 
-const seconds = (timeMs: number): string => `${Math.ceil(timeMs / 1_000)}s`;
+const formatTtl = (timeMs: number): string => `${Math.ceil(timeMs / 1_000)}s`;
 
-function addList(lease: Command): void {
+function addListCommand(lease: Command): void {
   addClientFlags(lease.command('list'))
     .description(
       'list the leases that you may use: ID, TTL, remaining time and number of keys, separated by tabs',
@@ -40,12 +40,12 @@ function addList(lease: Command): void {
       for (const report of leases) {
         const { id, ttlMs, remainingMs, keys } = report;
         if (flags.json) await writeJson(report);
-        else await writeLine([id, seconds(ttlMs), seconds(remainingMs), keys].join('\t'));
+        else await writeLine([id, formatTtl(ttlMs), formatTtl(remainingMs), keys].join('\t'));
       }
     });
 }
 
-function addGrant(lease: Command): void {
+function addGrantCommand(lease: Command): void {
   addClientFlags(lease.command('grant'))
     .description('create a lease and print its ID, for use with put --lease')
     .argument('<ttl>', 'how long the lease lasts without renewal, such as 30s, 5m, 12h or 7d', parseTtl)
@@ -56,7 +56,7 @@ function addGrant(lease: Command): void {
     });
 }
 
-function addKeepAlive(lease: Command): void {
+function addKeepAliveCommand(lease: Command): void {
   addClientFlags(lease.command('keep'))
     .alias('keep-alive')
     .description('keep a lease alive until Ctrl-C')
@@ -81,7 +81,7 @@ async function keepAlive(
       if (report === undefined) continue;
       const { ttlMs } = report;
       if (flags.json) await writeJson({ id, ttlMs });
-      else await writeLine(`lease ${id} expires in ${seconds(ttlMs)}`);
+      else await writeLine(`lease ${id} expires in ${formatTtl(ttlMs)}`);
       if (flags.once) return;
       // Keep retrying for as long as the lease may still be alive.
       timeoutMs = ttlMs;
@@ -90,7 +90,7 @@ async function keepAlive(
   });
 }
 
-function addRevoke(lease: Command): void {
+function addRevokeCommand(lease: Command): void {
   addClientFlags(lease.command('revoke'))
     .description('revoke a lease and delete its keys; prints how many were deleted')
     .argument('<id>', idHelp, parseLeaseId)
@@ -102,7 +102,7 @@ function addRevoke(lease: Command): void {
     });
 }
 
-function addKeys(lease: Command): void {
+function addKeysCommand(lease: Command): void {
   addClientFlags(lease.command('keys'))
     .description('list the keys attached to a lease')
     .argument('<id>', idHelp, parseLeaseId)

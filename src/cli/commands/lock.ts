@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { escapeBytes } from '../../base/escapes.js';
-import { ChildExitError, Finding, UsageError } from '../terminal/exit-codes.js';
+import { ChildExitError, ResultError, UsageError } from '../terminal/exit-codes.js';
 import { guardText, parseText } from '../terminal/guard.js';
 import { untilAborted, interruptible } from '../terminal/interruption.js';
 import {
@@ -34,8 +34,8 @@ interface LockFlags extends HoldFlags {
 const defaultTtlMs = 15_000;
 
 export function addLockCommands(program: Command): void {
-  addLock(program);
-  addElect(program);
+  addLockCommand(program);
+  addElectCommand(program);
 }
 
 function addTtlFlag(command: Command): Command {
@@ -45,7 +45,7 @@ function addTtlFlag(command: Command): Command {
   );
 }
 
-function addLock(program: Command): void {
+function addLockCommand(program: Command): void {
   addTtlFlag(addClientFlags(program.command('lock')))
     .description(
       "hold a lock while a command runs; without a command, print the lock's key and fencing token and hold it until Ctrl-C",
@@ -70,7 +70,7 @@ function addLock(program: Command): void {
       ).argParser(integerParser(1, 1_000)),
     )
     .action(async (name: string, command: readonly string[], flags: LockFlags) => {
-      await withClient(flags, (client) => hold(client, name, command, flags), { needsLeader: true });
+      await withClient(flags, (client) => holdLock(client, name, command, flags), { needsLeader: true });
     });
 }
 
@@ -79,7 +79,7 @@ function parseWait(text: string): number {
   return parseDuration(text);
 }
 
-async function hold(
+async function holdLock(
   client: KvorumClient,
   name: string,
   command: readonly string[],
@@ -99,7 +99,7 @@ async function hold(
       .catch((error: unknown) => {
         // Fail even if the command exited on its own: it may have acted without holding the lock.
         throw KvorumError.is(error, 'LOCK_LOST')
-          ? new Finding('lockLost', `the lock ${name} was lost`)
+          ? new ResultError('lockLost', `the lock ${name} was lost`)
           : error;
       });
     if (exitCode !== 0) throw new ChildExitError(exitCode);
@@ -117,7 +117,7 @@ interface ElectFlags extends HoldFlags {
   readonly observe?: boolean;
 }
 
-function addElect(program: Command): void {
+function addElectCommand(program: Command): void {
   addTtlFlag(addClientFlags(program.command('elect')))
     .description(
       'campaign in a leader election, and run a command whenever elected, until the command exits on its own',
@@ -136,7 +136,7 @@ function addElect(program: Command): void {
       if (flags.observe && (flags.value !== undefined || command.length > 0)) {
         throw new UsageError('--observe cannot be used with --value or a command');
       }
-      const act = flags.observe ? observe : campaign;
+      const act = flags.observe ? observeLeader : campaign;
       await withClient(flags, (client) => act(client, name, flags, command), { needsLeader: true });
     });
 }
@@ -171,11 +171,11 @@ async function campaign(
   });
 }
 
-async function observe(client: KvorumClient, name: string, flags: ElectFlags): Promise<void> {
+async function observeLeader(client: KvorumClient, name: string, flags: ElectFlags): Promise<void> {
   await interruptible(async ({ signal }) => {
     for await (const leader of client.leader(name, { signal })) {
       if (flags.json) await writeJson(leaderToJson(leader));
-      else await writeLine(leader === undefined ? '0\t\\none' : lineOf(leader));
+      else await writeLine(leader === undefined ? '0\t\\none' : formatLeader(leader));
     }
   });
 }
@@ -185,6 +185,6 @@ function leaderToJson(leader: Leader | undefined): Record<string, unknown> {
   return { token: leader.token, entry: entryToJson(leader.entry) };
 }
 
-function lineOf({ token, entry }: Leader): string {
+function formatLeader({ token, entry }: Leader): string {
   return `${token}\t${escapeBytes(entry.value)}`;
 }

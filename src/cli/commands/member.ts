@@ -3,8 +3,8 @@
 
 import type { Command } from 'commander';
 import type { ClusterMember } from '../../client/index.js';
-import { idNamed, memberNamed, replacedIdNamed } from '../../client/members/names.js';
-import { Finding } from '../terminal/exit-codes.js';
+import { resolveMemberId, findMemberByName, resolveReplacedId } from '../../client/members/names.js';
+import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 
@@ -19,20 +19,20 @@ export function addMemberCommands(program: Command): void {
     .command('member')
     .description('list and change the members of a cluster; a new node joins with `kvorum start --join`');
   addList(member);
-  addToken(member);
-  addChange(
+  addTokenCommand(member);
+  addChangeCommand(
     member,
     'promote',
     'promote a learner to voter now, even if that makes the number of voters even',
   );
-  addReplace(member);
-  addChange(
+  addReplaceCommand(member);
+  addChangeCommand(
     member,
     'remove',
     'remove a member permanently; the node stops, and its data can no longer be used',
   );
-  addChange(member, 'transfer', 'transfer leadership to another member');
-  addMove(member);
+  addChangeCommand(member, 'transfer', 'transfer leadership to another member');
+  addMoveCommand(member);
 }
 
 function addList(member: Command): void {
@@ -60,7 +60,7 @@ interface TokenFlags {
   readonly json?: boolean;
 }
 
-function addToken(member: Command): void {
+function addTokenCommand(member: Command): void {
   member
     .command('token')
     .description('print a secret token that lets one node join with `kvorum start --join`')
@@ -75,14 +75,14 @@ function addToken(member: Command): void {
     });
 }
 
-function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', description: string): void {
+function addChangeCommand(member: Command, name: 'promote' | 'remove' | 'transfer', description: string): void {
   addClientFlags(member.command(name))
     .description(description)
     .argument('<id>', "the member's ID, as printed by list")
     .action((id: string, flags: ClientFlags) =>
-      change(flags, { [name]: id }, async (client, before, options) => {
-        await client.members[name](idNamed(before, id), options);
-        return whyUnchanged(name, id, memberNamed(before, id));
+      changeMembers(flags, { [name]: id }, async (client, before, options) => {
+        await client.members[name](resolveMemberId(before, id), options);
+        return explainNoChange(name, id, findMemberByName(before, id));
       }),
     );
 }
@@ -91,7 +91,7 @@ function addChange(member: Command, name: 'promote' | 'remove' | 'transfer', des
  * Explains why a change that the leader accepted had no effect. `member` is the node's state before the
  * change. Returns `undefined` if the change had an effect.
  */
-function whyUnchanged(
+function explainNoChange(
   name: 'promote' | 'remove' | 'transfer',
   id: string,
   member: ClusterMember | undefined,
@@ -102,31 +102,31 @@ function whyUnchanged(
   return member?.isLeader === true ? `node ${member.id} is the leader already` : undefined;
 }
 
-function addReplace(member: Command): void {
+function addReplaceCommand(member: Command): void {
   addClientFlags(member.command('replace'))
     .description('replace a member with a node that has joined, in one step')
     .argument('<id>', 'the member to remove')
     .argument('<by>', 'the node that replaces it')
     .action((id: string, by: string, flags: ClientFlags) =>
-      change(flags, { replace: id, by }, async (client, before, options) => {
-        const byId = idNamed(before, by);
-        const oldId = replacedIdNamed(before, id, byId);
+      changeMembers(flags, { replace: id, by }, async (client, before, options) => {
+        const byId = resolveMemberId(before, by);
+        const oldId = resolveReplacedId(before, id, byId);
         await client.members.replace(oldId, byId, options);
         return before.some((other) => other.id === oldId) ? undefined : `node ${id} was removed earlier`;
       }),
     );
 }
 
-function addMove(member: Command): void {
+function addMoveCommand(member: Command): void {
   addClientFlags(member.command('move'))
     .alias('address')
     .description('change the address of a member')
     .argument('<id>', "the member's ID, as printed by list")
     .argument('<address>', 'host:port')
     .action((id: string, address: string, flags: ClientFlags) =>
-      change(flags, { move: id, address }, async (client, before, options) => {
-        await client.members.move(idNamed(before, id), address, options);
-        const moved = memberNamed(before, id);
+      changeMembers(flags, { move: id, address }, async (client, before, options) => {
+        await client.members.move(resolveMemberId(before, id), address, options);
+        const moved = findMemberByName(before, id);
         return moved?.address === address ? `node ${moved.id} is at ${address} already` : undefined;
       }),
     );
@@ -138,7 +138,7 @@ type Client = Parameters<Parameters<typeof withClient>[1]>[0];
  * Runs a membership change and prints the resulting members. `make` receives the members before the change
  * and performs it. If the change had no effect, `make` returns the reason.
  */
-async function change(
+async function changeMembers(
   flags: ClientFlags,
   done: Readonly<Record<string, string>>,
   make: (
@@ -150,7 +150,7 @@ async function change(
   const timeoutMs = Math.max(flags.timeout, changeTimeoutMs);
   const members = await withClient(flags, async (client) => {
     const unchanged = await make(client, await client.members.list({ timeoutMs }), { timeoutMs });
-    if (unchanged !== undefined) throw new Finding('conflict', `nothing to do: ${unchanged}`);
+    if (unchanged !== undefined) throw new ResultError('conflict', `nothing to do: ${unchanged}`);
     return client.members.list({ timeoutMs });
   });
   if (flags.json) await writeJson({ done, members });

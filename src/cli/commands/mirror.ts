@@ -19,7 +19,7 @@ import {
 } from '../terminal/options.js';
 import { printMessage, writeJson } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
-import { addRangeFlags, rangeOf, type RangeFlags } from './keys.js';
+import { addRangeFlags, rangeFromFlags, type RangeFlags } from './keys.js';
 
 interface MirrorFlags extends ClientFlags, RangeFlags {
   /** Addresses, or the name of a cluster. */
@@ -73,7 +73,7 @@ export function addMirrorCommand(program: Command): void {
 
 async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const { Mirror }: typeof MirrorModule = await import('../../mirror/mirror.js');
-  const [range, targetFlags] = [rangeOf(flags), targetOf(flags)];
+  const [range, targetFlags] = [rangeFromFlags(flags), targetClientFlags(flags)];
   const { overwrite = false, switchOver = false } = flags;
   const reached = { source: false };
   const run = (source: Kvorum): Promise<void> => {
@@ -101,7 +101,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
 
 async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const takeOverModule = await import('../../mirror/take-over.js');
-  const { record, warnings } = await withClient(targetOf(flags), (target) =>
+  const { record, warnings } = await withClient(targetClientFlags(flags), (target) =>
     takeOverModule.takeOver(target, signal),
   );
   const { phase, revision, partial } = record;
@@ -114,7 +114,7 @@ async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> 
 }
 
 /** The connection settings of the target. Flags override those of a named cluster. */
-function targetOf({ to, toCa, toCert, toKey, timeout }: MirrorFlags): ClientFlags {
+function targetClientFlags({ to, toCa, toCert, toKey, timeout }: MirrorFlags): ClientFlags {
   const named = typeof to === 'string' ? clusterNamed(to, toCert === undefined) : { endpoints: to };
   const { endpoints, ca, cert, key } = { ca: undefined, cert: undefined, key: undefined, ...named };
   const tls = { ca: toCa ?? ca, cert: toCert ?? cert, key: toKey ?? key };

@@ -3,10 +3,10 @@
 
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type NodeReport } from '../../client/index.js';
-import { memberNamed } from '../../client/members/names.js';
+import { findMemberByName } from '../../client/members/names.js';
 import { scrubMethod } from '../../client/scrub.js';
-import { visible } from '../../base/escapes.js';
-import { Finding, UsageError } from '../terminal/exit-codes.js';
+import { escapeControls } from '../../base/escapes.js';
+import { ResultError, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
@@ -38,7 +38,7 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
       members.length > 1
         ? 'start it again to repair it from the other members, then repeat the scrub'
         : 'it has no peers to repair it from, so restore a backup';
-    throw new Finding('safety', `node ${id} is corrupt and has stopped: ${advice}`);
+    throw new ResultError('safety', `node ${id} is corrupt and has stopped: ${advice}`);
   }
 }
 
@@ -56,7 +56,7 @@ export function nodesToScrub(
       `no node is reachable: ${nodes.map(({ reason }) => reason).join('; ')}`,
     );
   }
-  const chosen = wanted === undefined ? nodes : [memberNamed(nodes, wanted) ?? []].flat();
+  const chosen = wanted === undefined ? nodes : [findMemberByName(nodes, wanted) ?? []].flat();
   if (chosen.length === 0) {
     throw new UsageError(
       `--node ${wanted} is not a member; the members are ${nodes.map(({ id }) => id).join(', ')}`,
@@ -98,6 +98,6 @@ async function scrubOne(
     await writeLine(
       `${id}: intact, ${formatBytes(verifiedBytes)} verified in ${(durationMs / 1_000).toFixed(1)} s`,
     );
-  else await writeLine(visible(`${id}: corrupt: ${problem}`));
+  else await writeLine(escapeControls(`${id}: corrupt: ${problem}`));
   return intact ? undefined : problem;
 }

@@ -7,19 +7,19 @@ import { join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { decodeFileText } from '../../base/text.js';
 import { membersMax } from '../../server/config/node-config.js';
-import { manySeeds } from '../../sim/run/coverage.js';
-import { streamOf } from '../../sim/world/hash-rng.js';
+import { seedsForAllFloors } from '../../sim/run/coverage.js';
+import { streamIdFor } from '../../sim/world/hash-rng.js';
 import { readPlan, writePlan } from '../../sim/plan/file.js';
 import { familyNames } from '../../sim/plan/families.js';
 import { planOf, type PlanOptions } from '../../sim/plan/generate.js';
 import type { Plan } from '../../sim/plan/plan.js';
 import { scenarioNames } from '../../sim/plan/scenarios.js';
-import { sizeOf } from '../../sim/run/shrink.js';
+import { planSize } from '../../sim/run/shrink.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { checkFile, checkDirectory, makeDirectory } from '../terminal/directories.js';
 import { integerParser, wordListParser, aliasedOption } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { bar, Progress } from '../terminal/progress.js';
+import { progressBar, Progress } from '../terminal/progress.js';
 import { checkFlagCombinations, seedsDefault, type SimFlags } from '../sim/flags.js';
 import type { RunReport } from '../sim/jobs.js';
 import { SimPool } from '../sim/pool.js';
@@ -77,7 +77,7 @@ export function addSimCommand(program: Command): void {
       aliasedOption(
         '--floors',
         '--min-coverage',
-        `also fail if rare events occurred in too few seeds; needs at least ${manySeeds} seeds`,
+        `also fail if rare events occurred in too few seeds; needs at least ${seedsForAllFloors} seeds`,
       ),
     )
     .option(
@@ -130,19 +130,19 @@ async function runSeeds(flags: SimFlags, pool: SimPool): Promise<void> {
   const report = new SimReport(flags.seed);
   report.hasFloors = flags.floors === true;
   const firstPlans: Plan[] = [];
-  await search(flags, pool, report, firstPlans);
+  await searchSeeds(flags, pool, report, firstPlans);
   report.end();
   const [failure] = report.failures;
   const [plan] = firstPlans;
   if (failure !== undefined && plan !== undefined) {
     if (flags.shrink !== false) await shrinkFailure(flags, pool, failure, plan);
-    await record(flags, pool, report, plan);
+    await recordTrace(flags, pool, report, plan);
   }
-  await conclude(flags, pool, report);
+  await printOutcome(flags, pool, report);
 }
 
 /** Runs the seeds on all workers. The plan of the first failure is put into `firstPlans`. */
-async function search(flags: SimFlags, pool: SimPool, report: SimReport, firstPlans: Plan[]): Promise<void> {
+async function searchSeeds(flags: SimFlags, pool: SimPool, report: SimReport, firstPlans: Plan[]): Promise<void> {
   const seedsMax = flags.seeds ?? (flags.minutes === undefined ? seedsDefault : Number.POSITIVE_INFINITY);
   const durationMs = (flags.minutes ?? Number.POSITIVE_INFINITY) * 60_000;
   const startedMs = performance.now();
@@ -150,7 +150,7 @@ async function search(flags: SimFlags, pool: SimPool, report: SimReport, firstPl
   let next = 0;
   const progress = new Progress('sim', () => {
     const share = Math.max(report.seeds / seedsMax, (performance.now() - startedMs) / durationMs);
-    return `${bar(share, 1)} ${report.progress}`;
+    return `${progressBar(share, 1)} ${report.progress}`;
   });
   const work = async (): Promise<void> => {
     while (next < seedsMax && performance.now() - startedMs < durationMs) {
@@ -194,7 +194,7 @@ async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, p
   if (result?.kind === 'error') printMessage(`the plan could not be shrunk: ${result.message}`);
   if (result?.kind !== 'shrunk') return;
   const { plan: small, report } = result.shrunk;
-  failure.events = sizeOf(small);
+  failure.events = planSize(small);
   saveFailure(
     flags.out ?? defaultDirectory,
     failure,
@@ -210,18 +210,18 @@ async function replay(flags: SimFlags, plan: Plan, pool: SimPool): Promise<void>
   if (result?.kind === 'ran') {
     const failure = report.add(result.report, true);
     if (!flags.json) for (const line of result.report.trace ?? []) await writeLine(line);
-    await record(flags, pool, report, plan);
+    await recordTrace(flags, pool, report, plan);
     if (failure !== undefined && flags.shrink === true) {
       await shrinkFailure(flags, pool, failure, plan);
     }
   } else if (result?.kind === 'error') {
     report.addError(plan.seed, result.message);
   }
-  await conclude(flags, pool, report);
+  await printOutcome(flags, pool, report);
 }
 
 /** Writes the trace for `--trace-json`. The file was checked before the run, but the disk may be full. */
-async function record(flags: SimFlags, pool: SimPool, report: SimReport, plan: Plan): Promise<void> {
+async function recordTrace(flags: SimFlags, pool: SimPool, report: SimReport, plan: Plan): Promise<void> {
   const { traceJson: path } = flags;
   if (path === undefined) return;
   const result = await pool.run({ kind: 'record', plan, path });
@@ -232,7 +232,7 @@ async function record(flags: SimFlags, pool: SimPool, report: SimReport, plan: P
   );
 }
 
-async function conclude(flags: SimFlags, pool: SimPool, report: SimReport): Promise<void> {
+async function printOutcome(flags: SimFlags, pool: SimPool, report: SimReport): Promise<void> {
   report.interrupted = pool.isStopped;
   process.exitCode = report.exitCode;
   if (flags.json) await writeJson(report.toJson());
@@ -251,7 +251,7 @@ function saveFailure(directory: string, failure: Failure, { plan, trace }: RunRe
     writeFileSync(join(directory, `${name}.trace.txt`), `${(trace ?? []).join('\n')}\n`);
     failure.files.push(`kvorum sim --replay ${planPath}`);
   } catch (error) {
-    printMessage(`the plan of seed ${failure.seed} cannot be written to ${directory}: ${messageOf(error)}`);
+    printMessage(`the plan of seed ${failure.seed} cannot be written to ${directory}: ${errorMessage(error)}`);
   }
 }
 
@@ -276,18 +276,18 @@ function planFromFile(path: string): Plan {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    throw new UsageError(`cannot read ${path}: ${messageOf(error)}`);
+    throw new UsageError(`cannot read ${path}: ${errorMessage(error)}`);
   }
   let text: string;
   try {
     text = decodeFileText(bytes);
   } catch (error) {
-    throw new UsageError(`${path} ${messageOf(error)}`);
+    throw new UsageError(`${path} ${errorMessage(error)}`);
   }
   try {
     return readPlan(text);
   } catch (error) {
-    throw new UsageError(chaosPlanMessage(text, path) ?? `${path}: ${messageOf(error)}`);
+    throw new UsageError(chaosPlanMessage(text, path) ?? `${path}: ${errorMessage(error)}`);
   }
 }
 
@@ -316,7 +316,7 @@ function planOptions({ nodes, faults, shape }: SimFlags): PlanOptions {
 export function parseSeed(text: string): number {
   if (text === '') throw new InvalidArgumentError('It must be a number or non-empty text.');
   const isNumber = /^\d+$/.test(text) && Number(text) <= 0xffff_ffff;
-  return isNumber ? Number(text) : streamOf(text);
+  return isNumber ? Number(text) : streamIdFor(text);
 }
 
 function parseMinutes(text: string): number {
@@ -331,6 +331,6 @@ function parseFaults(text: string): string[] {
   return text.trim() === 'none' ? [] : wordListParser(familyNames)(text);
 }
 
-function messageOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

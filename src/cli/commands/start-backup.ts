@@ -29,7 +29,7 @@ export function addBackupFlags(command: Command): void {
 }
 
 /** The options of `startServer` that these flags set. The server checks their bounds. */
-export function backupConfigOf(flags: BackupFlags): { backup: BackupConfig; acceptDataLoss: boolean } {
+export function backupConfigFromFlags(flags: BackupFlags): { backup: BackupConfig; acceptDataLoss: boolean } {
   const {
     backupDir: directory,
     backupInterval: intervalMs,

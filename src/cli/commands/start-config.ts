@@ -78,7 +78,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     const configured = known?.isMoved === true && !isJoining ? known.address : (listed ?? known?.address);
     const address = flags.address ?? configured;
     if (fromFile !== undefined && address === listed) return fromFile;
-    if (address === undefined) throw new UsageError(withoutAddress(name, flags));
+    if (address === undefined) throw new UsageError(missingAddressMessage(name, flags));
     const members = [{ id: name, address }];
     const own = parseClusterConfig({ members }, '--address');
     if (fromFile === undefined) {
@@ -147,7 +147,7 @@ export async function followJoin(
     if (isOwnCluster) await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
   };
   try {
-    await withClient({ ...clientOf(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
+    await withClient({ ...clientFlagsFor(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
   } catch {
     // Ignore the error, because the node runs without this progress report. The `--join` address may no
     // longer exist, and the node's log reports any real problem.
@@ -208,7 +208,7 @@ function noMemberError(name: string, address: string, dataDirectory: string): Us
   );
 }
 
-function withoutAddress(name: string, { cluster, join: joins }: StartConfigFlags): string {
+function missingAddressMessage(name: string, { cluster, join: joins }: StartConfigFlags): string {
   if (joins !== undefined)
     return 'this node has no address for other members to connect to: give --address host:port';
   if (cluster !== undefined) return `the cluster file does not list node ${name}; a node joins with --join`;
@@ -222,7 +222,7 @@ async function joinOptions(
 ): Promise<ServerOptions['join']> {
   const { readToken } = await import('../../server/members/token.js');
   const isLearner = flags.learner ?? false;
-  const client = clientOf(endpoint);
+  const client = clientFlagsFor(endpoint);
   return {
     token: readToken(flags.token ?? ''),
     isLearner,
@@ -253,7 +253,7 @@ function joinEndpoints(text: string): string[] {
   }
 }
 
-function clientOf(endpoint: string): ClientFlags {
+function clientFlagsFor(endpoint: string): ClientFlags {
   return { endpoints: joinEndpoints(endpoint), ...clientCertificates(), timeout: joinTimeoutMs };
 }
 

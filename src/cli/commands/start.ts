@@ -10,12 +10,12 @@ import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
-import { openFilesOfProcess, whyNotLoadable } from '../../server/resources/open-files.js';
-import { visible } from '../../base/escapes.js';
-import { exitCodeOf, exitCodes, UsageError } from '../terminal/exit-codes.js';
+import { openFilesOfProcess, describeLowFileLimit } from '../../server/resources/open-files.js';
+import { escapeControls } from '../../base/escapes.js';
+import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
 import { endProcess, printMessage } from '../terminal/output.js';
-import { addBackupFlags, backupConfigOf, type BackupFlags } from './start-backup.js';
+import { addBackupFlags, backupConfigFromFlags, type BackupFlags } from './start-backup.js';
 import { followJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
@@ -183,7 +183,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       void endProcess(exitCodes.failure);
     }, stopTimeMs).unref();
   });
-  const tooFew = whyNotLoadable(openFilesOfProcess());
+  const tooFew = describeLowFileLimit(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
   const { name, dataDirectory, readCluster, join, joinFlags } = await resolveStartConfig(
@@ -201,7 +201,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       dataDirectory,
       join,
       restore: backup,
-      ...backupConfigOf(flags),
+      ...backupConfigFromFlags(flags),
       recoverAccess: flags.recoverAccess,
       logLevel: flags.logLevel,
       audit: { level: flags.audit, file: flags.auditFile },
@@ -223,14 +223,14 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { listen, address } = server;
   const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
-  process.stdout.write(`${visible(text)}\n`);
+  process.stdout.write(`${escapeControls(text)}\n`);
   if (flags.restore !== undefined) printMessage(`kvorum ${name} restored ${flags.restore} as a new cluster`);
   void followJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
   if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
-  await endProcess(fatal === undefined ? exitCodes.ok : exitCodeOf(fatal));
+  await endProcess(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal));
 }
 
 function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags): void {

@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import type { ClusterStatus, NodeReport } from '../../client/index.js';
 import { statusToJson } from '../../client/json.js';
-import { visible } from '../../base/escapes.js';
-import { Finding } from '../terminal/exit-codes.js';
+import { escapeControls } from '../../base/escapes.js';
+import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 import { readWholeStatus } from '../whole-status.js';
@@ -16,43 +16,43 @@ export function addStatusCommand(program: Command): void {
       const status = await withClient(flags, (client) => readWholeStatus(client, flags.timeout));
       if (flags.json) await writeJson(statusToJson(status));
       else for (const line of statusLines(status)) await writeLine(line);
-      const finding = findingOf(status);
+      const finding = findClusterProblem(status);
       if (finding !== undefined) throw finding;
     });
 }
 
 /** The cluster's problems, in order of severity: diverged members, no quorum or leader, rejected writes. */
-export function findingOf(status: ClusterStatus): Finding | undefined {
+export function findClusterProblem(status: ClusterStatus): ResultError | undefined {
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
   const alarms = [...differences].map((summary) => `alarm: ${summary}`);
-  const { serving, words } = assessHealth(status);
+  const { serving, summary } = assessHealth(status);
   const { spaceShortage } = status.nodes.find(({ id }) => id === status.leader) ?? {};
   const rejections = spaceShortage === undefined ? [] : [`the leader refuses writes: ${spaceShortage}`];
-  const faults = [...alarms, ...(serving ? [] : [words]), ...rejections];
+  const faults = [...alarms, ...(serving ? [] : [summary]), ...rejections];
   if (faults.length === 0) return undefined;
-  return new Finding(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
+  return new ResultError(alarms.length > 0 ? 'safety' : 'unavailable', faults.join('; '));
 }
 
 /** Whether a majority of the voters has a leader, with a one-line summary. */
-export function assessHealth(status: ClusterStatus): { serving: boolean; words: string } {
+export function assessHealth(status: ClusterStatus): { serving: boolean; summary: string } {
   const reachable = status.nodes.filter((node) => node.reachable).length;
   const majority = Math.floor(status.nodes.length / 2) + 1;
   const count = `${reachable} of ${status.nodes.length} nodes reachable`;
   const { hasQuorum, voters, unavailable = [] } = status;
   // Prefer the nodes' view: a client may reach only some of them, or count learners.
-  if (hasQuorum === true) return { serving: true, words: `serving: ${count}` };
+  if (hasQuorum === true) return { serving: true, summary: `serving: ${count}` };
   if (voters !== undefined) {
     const available = voters.filter((id) => !unavailable.includes(id)).length;
     const needed = Math.floor(voters.length / 2) + 1;
     const summary = `no quorum: ${count}, ${available} of ${voters.length} voters available, ${needed} needed`;
-    if (available < needed) return { serving: false, words: summary };
+    if (available < needed) return { serving: false, summary };
   }
   if (voters === undefined && reachable < majority)
-    return { serving: false, words: `no quorum: ${count}, ${majority} needed` };
+    return { serving: false, summary: `no quorum: ${count}, ${majority} needed` };
   const leads = status.nodes.some((node) => node.reachable && node.role === 'leader');
   return leads
-    ? { serving: true, words: `serving: ${count}` }
-    : { serving: false, words: `no leader: ${count}` };
+    ? { serving: true, summary: `serving: ${count}` }
+    : { serving: false, summary: `no leader: ${count}` };
 }
 
 /**
@@ -60,7 +60,7 @@ export function assessHealth(status: ClusterStatus): { serving: boolean; words: 
  */
 const columns: readonly (readonly [name: string, fact: (node: NodeReport) => string | undefined])[] = [
   ['node', ({ id }) => id],
-  ['role', roleOf],
+  ['role', describeRole],
   ['address', ({ address }) => address],
   ['term', ({ term }) => term?.toString()],
   ['commit', ({ commitIndex }) => commitIndex?.toString()],
@@ -91,14 +91,14 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
     `cluster ${status.clusterId ?? 'unknown'}, leader ${leader}, term ${status.term}`,
     ...(status.principal === undefined ? [] : [`authenticated as ${status.principal}`]),
     ...fitColumns([head, ...rows], rightAligned, width),
-    ...[...quorumLines(status), ...status.nodes.flatMap(capacityLines)].map((line) => visible(line)),
+    ...[...quorumLines(status), ...status.nodes.flatMap(capacityLines)].map((line) => escapeControls(line)),
     ...status.nodes
       .filter(({ trouble = '' }) => trouble !== '')
-      .map(({ id, trouble = '' }) => visible(`${id}: ${trouble}`)),
+      .map(({ id, trouble = '' }) => escapeControls(`${id}: ${trouble}`)),
     ...status.nodes
       .filter((node) => !node.reachable)
       .map(({ id, reason = 'no response' }) =>
-        visible(reason.startsWith(`${id} `) ? reason : `${id}: ${reason}`),
+        escapeControls(reason.startsWith(`${id} `) ? reason : `${id}: ${reason}`),
       ),
   ];
 }
@@ -142,7 +142,7 @@ function quotaLines(id: string, quota: NodeReport['quota']): string[] {
   return [`${id}: store quota: ${usage}${advice}`];
 }
 
-function roleOf({ reachable, role, state }: NodeReport): string | undefined {
+function describeRole({ reachable, role, state }: NodeReport): string | undefined {
   if (!reachable) return 'unreachable';
   return state === 'catchingUp' ? `${role ?? 'member'}, catching up` : role;
 }

@@ -17,7 +17,7 @@ export function addTransactionCommand(program: Command): void {
     )
     .argument('<file>', 'YAML or JSON file with compare, success and failure; - reads it from stdin')
     .action(async (file: string, flags: ClientFlags & GuardFlags) => {
-      const bytes = file === '-' ? await readStdin() : await fileOf(file);
+      const bytes = file === '-' ? await readStdin() : await readTransactionFile(file);
       // Imported here so that other commands do not pay for loading the YAML parser.
       const { parseTransaction } = await import('../terminal/transaction-file.js');
       const transaction = parseTransaction(bytes, file === '-' ? 'stdin' : file);
@@ -35,7 +35,7 @@ export function addTransactionCommand(program: Command): void {
     });
 }
 
-async function fileOf(path: string): Promise<Uint8Array> {
+async function readTransactionFile(path: string): Promise<Uint8Array> {
   try {
     return await readFile(path);
   } catch (error) {

@@ -29,7 +29,7 @@ type UpgradeClient = Parameters<Parameters<typeof withClient>[1]>[0];
 
 async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void> {
   const status = await readWholeStatus(client, flags.timeout);
-  const plan = planOf(status);
+  const plan = planUpgrade(status);
   if (!flags.json) for (const line of levelLines(status)) await writeLine(line);
   if (plan.kind === 'nothing') {
     const { level } = plan;
@@ -57,7 +57,7 @@ export type UpgradePlan =
  * Determines the possible upgrade. Throws `UNAVAILABLE` if a node is unreachable, because its supported level
  * is then unknown.
  */
-export function planOf({ nodes, leader }: ClusterStatus): UpgradePlan {
+export function planUpgrade({ nodes, leader }: ClusterStatus): UpgradePlan {
   const unreachable = nodes.filter((node) => !node.reachable).map((node) => node.id);
   if (unreachable.length > 0) {
     throw new KvorumError(
@@ -83,9 +83,9 @@ export function levelLines({ nodes }: ClusterStatus): string[] {
   return fitColumns([head, ...rows], [2, 3, 4], outputWidth());
 }
 
-type Raise = Extract<UpgradePlan, { kind: 'raise' }>;
+type RaisePlan = Extract<UpgradePlan, { kind: 'raise' }>;
 
-async function isConfirmed({ from, to }: Raise, json = false): Promise<boolean> {
+async function isConfirmed({ from, to }: RaisePlan, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
     const why = json
       ? 'cannot ask for confirmation with --json'

@@ -4,8 +4,8 @@
 import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
 import type { Supervisor } from '../children/supervisor.js';
-import { decodeText, escapeKey, jsonOf } from '../../base/escapes.js';
-import { exitCodes, Finding } from '../terminal/exit-codes.js';
+import { decodeText, escapeKey, toJsonLine } from '../../base/escapes.js';
+import { exitCodes, ResultError } from '../terminal/exit-codes.js';
 import { noticeToJson, type Notice } from './watch-notices.js';
 
 /**
@@ -25,16 +25,16 @@ interface Variables {
 }
 
 /**
- * Resolves when the command succeeds, whether or not it read its stdin. Throws a `Finding` if it fails,
+ * Resolves when the command succeeds, whether or not it read its stdin. Throws a `ResultError` if it fails,
  * because the change is then unprocessed.
  */
-export async function runFor(
+export async function runCommandFor(
   notice: Notice,
   command: string,
   connection: NodeJS.ProcessEnv,
   supervisor: Supervisor,
 ): Promise<void> {
-  const variables = variablesOf(notice);
+  const variables = buildEnvironment(notice);
   const child = supervisor.spawn(command, [], {
     shell: true,
     // Lets the command connect to the same cluster.
@@ -42,7 +42,7 @@ export async function runFor(
     stdio: ['pipe', 'inherit', 'inherit'],
   });
   child.stdin?.on('error', () => undefined);
-  child.stdin?.end(`${jsonOf(noticeToJson(notice))}\n`);
+  child.stdin?.end(`${toJsonLine(noticeToJson(notice))}\n`);
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null];
   // A background process that inherited the pipe may never read it.
   child.stdin?.destroy();
@@ -51,13 +51,13 @@ export async function runFor(
   const isInterrupted = signal === 'SIGINT' || code === exitCodes.interrupted;
   const { KVORUM_KIND: kind, KVORUM_REVISION: revision, KVORUM_KEY: key } = variables;
   const subject = `${kind}${key === undefined ? '' : ` of ${key}`} at revision ${revision}`;
-  throw new Finding(
+  throw new ResultError(
     isInterrupted ? 'interrupted' : 'failure',
     `the command ended with ${signal ?? `exit code ${code}`} for the ${subject}`,
   );
 }
 
-function variablesOf(notice: Notice): Variables {
+function buildEnvironment(notice: Notice): Variables {
   if ('boundary' in notice) {
     const none = { KVORUM_KEY: undefined, KVORUM_VALUE: undefined, KVORUM_PREVIOUS: undefined };
     return { KVORUM_KIND: notice.boundary, KVORUM_REVISION: String(notice.revision), ...none };
@@ -67,13 +67,13 @@ function variablesOf(notice: Notice): Variables {
     KVORUM_KIND: kind,
     KVORUM_REVISION: String(revision),
     KVORUM_KEY: escapeKey(key),
-    KVORUM_VALUE: variableOf(entry),
-    KVORUM_PREVIOUS: variableOf(previous),
+    KVORUM_VALUE: toVariableValue(entry),
+    KVORUM_PREVIOUS: toVariableValue(previous),
   };
 }
 
 /** The raw value, if a variable can hold it: text without NUL bytes, within the size limit. */
-function variableOf(entry: Entry | undefined): string | undefined {
+function toVariableValue(entry: Entry | undefined): string | undefined {
   if (entry === undefined || entry.value.length > variableBytesMax) return undefined;
   const text = decodeText(entry.value);
   return text?.includes('\0') ? undefined : text;

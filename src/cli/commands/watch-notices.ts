@@ -4,19 +4,19 @@
 import type { WatchBatch, WatchEvent } from '../../client/index.js';
 import { escapeBytes, escapeKey } from '../../base/escapes.js';
 import { absentToJson, entryToJson } from '../terminal/output.js';
-import { valueOf } from './history.js';
+import { formatValue } from './history.js';
 
 /** Marks the start or end of a resync, which sends the current entries in place of unavailable changes. */
-interface Boundary {
+interface ResyncBoundary {
   readonly boundary: 'resync' | 'synced';
   readonly revision: number;
   readonly reason?: string | undefined;
 }
 
 /** `more` is true if further events of the same revision follow. */
-export type Notice = Boundary | { readonly event: WatchEvent; readonly more: boolean };
+export type Notice = ResyncBoundary | { readonly event: WatchEvent; readonly more: boolean };
 
-export function* noticesOf(batch: WatchBatch): Generator<Notice> {
+export function* toNotices(batch: WatchBatch): Generator<Notice> {
   const { kind, isFirst, more, reason, revision, events } = batch;
   if (kind === 'resync' && isFirst) yield { boundary: 'resync', revision, reason };
   const last = events.at(-1);
@@ -45,12 +45,12 @@ export function noticeToJson(notice: Notice): Record<string, unknown> {
  * A boundary cannot be confused with a key: in an escaped key, a backslash is followed by another backslash
  * or by x.
  */
-export function lineOf(notice: Notice): string {
+export function formatNotice(notice: Notice): string {
   if ('boundary' in notice) {
     const { revision, boundary, reason } = notice;
     return [revision, `\\${boundary}`, ...(reason === undefined ? [] : [reason])].join('\t');
   }
   const { revision, key, entry, previous } = notice.event;
   const before = previous === undefined ? [] : [escapeBytes(previous.value)];
-  return [revision, escapeKey(key), valueOf(entry), ...before].join('\t');
+  return [revision, escapeKey(key), formatValue(entry), ...before].join('\t');
 }

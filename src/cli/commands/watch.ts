@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import type { KvorumClient, Watch, WatchOptions } from '../../client/index.js';
 import { Supervisor } from '../children/supervisor.js';
-import { jsonOf, parseKey } from '../../base/escapes.js';
+import { toJsonLine, parseKey } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import {
   addClientFlags,
@@ -15,9 +15,9 @@ import {
 } from '../terminal/options.js';
 import { exitCodeOfSignal } from '../terminal/interruption.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { addRangeFlags, keyHelp, rangeOf, type RangeFlags } from './keys.js';
-import { runFor } from './watch-exec.js';
-import { lineOf, noticesOf, noticeToJson, type Notice } from './watch-notices.js';
+import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
+import { runCommandFor } from './watch-exec.js';
+import { formatNotice, toNotices, noticeToJson, type Notice } from './watch-notices.js';
 
 interface WatchFlags extends ClientFlags, RangeFlags {
   readonly from?: number;
@@ -35,14 +35,14 @@ export function addWatchCommand(program: Command): void {
     .option('--previous', 'also print the previous value after each new value')
     .option('--exec <command>', 'run this shell command for each change, one at a time, instead of printing')
     .action(async (key: Uint8Array | undefined, flags: WatchFlags) => {
-      const options = optionsOf(key, flags);
+      const options = watchOptionsFromFlags(key, flags);
       await withClient(flags, (client) => follow(client, options, flags), { needsLeader: true });
     });
 }
 
-function optionsOf(key: Uint8Array | undefined, flags: WatchFlags): WatchOptions {
+function watchOptionsFromFlags(key: Uint8Array | undefined, flags: WatchFlags): WatchOptions {
   const { from, current, previous, exec } = flags;
-  const range = rangeOf(flags);
+  const range = rangeFromFlags(flags);
   if (key !== undefined && range !== undefined) {
     throw new UsageError('give either a key or a range (--prefix, --start, --end), not both');
   }
@@ -87,7 +87,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
   try {
     for await (const batch of watch) {
       if (batch.kind === 'changes') next = batch.revision;
-      for (const notice of noticesOf(batch)) {
+      for (const notice of toNotices(batch)) {
         await supervisor?.ready();
         if (endedBy !== undefined) return;
         await deliver(notice, flags, supervisor);
@@ -100,7 +100,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     if (endedBy === undefined) throw error;
   } finally {
     clearInterval(stalls);
-    if (next !== undefined) printMessage(flags.json ? jsonOf({ from: next }) : `resume with --from ${next}`);
+    if (next !== undefined) printMessage(flags.json ? toJsonLine({ from: next }) : `resume with --from ${next}`);
     if (endedBy !== undefined) process.exitCode = exitCodeOfSignal(endedBy);
   }
 }
@@ -108,9 +108,9 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
 async function deliver(notice: Notice, flags: WatchFlags, supervisor: Supervisor | undefined): Promise<void> {
   const { exec, json } = flags;
   if (exec !== undefined && supervisor !== undefined)
-    await runFor(notice, exec, connectionVariables(flags), supervisor);
+    await runCommandFor(notice, exec, connectionVariables(flags), supervisor);
   else if (json) await writeJson(noticeToJson(notice));
-  else await writeLine(lineOf(notice));
+  else await writeLine(formatNotice(notice));
 }
 
 const pollMs = 1_000;

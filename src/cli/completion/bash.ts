@@ -8,7 +8,7 @@ export function bashScript(commands: readonly CompletedCommand[]): string {
 # Sets flags and values for the command $1, and value for its option $2. Fails if there is no such command.
 _kvorum_lookup() {
   case $1 in
-${commands.map(caseOf).join('\n')}
+${commands.map(renderCase).join('\n')}
     *) return 1 ;;
   esac
 }
@@ -38,17 +38,17 @@ _kvorum() {
 complete -F _kvorum kvorum`;
 }
 
-function caseOf({ path, subcommands, options, values }: CompletedCommand): string {
+function renderCase({ path, subcommands, options, values }: CompletedCommand): string {
   const flags = options.flatMap((option) => option.flags);
-  const words = subcommands.length > 0 ? subcommands.map(({ name }) => name) : values;
+  const description = subcommands.length > 0 ? subcommands.map(({ name }) => name) : values;
   const optionCases = options.flatMap((option) =>
-    option.values === undefined ? [] : [`${option.flags.join('|')}) value=${wordsOf(option.values)} ;;`],
+    option.values === undefined ? [] : [`${option.flags.join('|')}) value=${renderCandidates(option.values)} ;;`],
   );
   return `    ${quote(path)})
-      flags=${wordsOf(flags)} values=${wordsOf(words)}
+      flags=${renderCandidates(flags)} values=${renderCandidates(description)}
       case \${2-} in ${optionCases.join(' ')} *) ;; esac ;;`;
 }
 
-function wordsOf(values: Values): string {
+function renderCandidates(values: Values): string {
   return typeof values === 'string' ? `:${values}` : quote(values.join(' '));
 }

@@ -20,23 +20,23 @@ end
 
 complete -c kvorum -e
 complete -c kvorum -n 'not contains -- -- (commandline -opc)' -f
-${commands.flatMap(linesOf).join('\n')}`;
+${commands.flatMap(renderCommand).join('\n')}`;
 }
 
-function linesOf({ path, subcommands, options, values }: CompletedCommand): string[] {
+function renderCommand({ path, subcommands, options, values }: CompletedCommand): string[] {
   const rules = [
     ...subcommands.map(({ name, description }) => `-a ${name} -d ${quote(description)}`),
     ...options.map((option) => {
       const flags = option.flags.map((flag) => flag.replace(/^--?/, flag.startsWith('--') ? '-l ' : '-s '));
-      const value = option.values === undefined ? '' : ` -r ${candidatesOf(option.values)}`;
+      const value = option.values === undefined ? '' : ` -r ${renderCandidates(option.values)}`;
       return `${flags.join(' ')}${value} -d ${quote(option.description)}`;
     }),
-    ...(values === 'text' ? [] : [candidatesOf(values)]),
+    ...(values === 'text' ? [] : [renderCandidates(values)]),
   ];
   return rules.map((rule) => `complete -c kvorum -n '__kvorum_at "${path}"' ${rule}`);
 }
 
-function candidatesOf(values: Values): string {
+function renderCandidates(values: Values): string {
   if (typeof values !== 'string') return `-f -a ${quote(values.join(' '))}`;
   switch (values) {
     case 'text':

@@ -27,12 +27,12 @@ export function flattenCommands(command: Command, path: string = command.name())
   const help = command.createHelp();
   // This leaves out Commander's implicit `help` command, which has no parent.
   const children = help.visibleCommands(command).filter((child) => child.parent === command);
-  const positional = command.registeredArguments.map((each) => each.argChoices ?? valuesNamed(each.name()));
+  const positional = command.registeredArguments.map((each) => each.argChoices ?? valuesForPlaceholder(each.name()));
   const own: CompletedCommand = {
     path,
     subcommands: children.map((child) => ({
       name: child.name(),
-      description: summaryOf(child.description()),
+      description: firstClause(child.description()),
     })),
     options: help.visibleOptions(command).map(describeOption),
     values: positional.find((values) => values !== 'text') ?? 'text',
@@ -47,19 +47,19 @@ function describeOption({ short, long, flags, description, argChoices }: Option)
   const placeholder = /[<[]([^>\].]+)/.exec(flags)?.[1];
   return {
     flags: [short, long].filter((flag) => flag !== undefined),
-    description: summaryOf(description),
-    values: placeholder === undefined ? undefined : (argChoices ?? valuesNamed(placeholder)),
+    description: firstClause(description),
+    values: placeholder === undefined ? undefined : (argChoices ?? valuesForPlaceholder(placeholder)),
   };
 }
 
 /** Derives the kind of a value from its placeholder in the help, such as `<file>`. */
-function valuesNamed(placeholder: string): Values {
+function valuesForPlaceholder(placeholder: string): Values {
   if (['file', 'files', 'path', 'plan', 'requests'].includes(placeholder)) return 'file';
   return ['directory', 'dir'].includes(placeholder) ? 'directory' : 'text';
 }
 
 /** The first clause of a description, which fits beside a candidate in a menu. */
-function summaryOf(description: string): string {
+function firstClause(description: string): string {
   return description.replace(/\s+/g, ' ').replace(/(; | \(default|: a number with).*$/, '');
 }
 

@@ -10,7 +10,7 @@ export function zshScript(commands: readonly CompletedCommand[]): string {
 # Sets specs and subcommands for the command $1. Fails if there is no such command.
 _kvorum_lookup() {
   case $1 in
-${commands.map(caseOf).join('\n')}
+${commands.map(renderCase).join('\n')}
     *) return 1 ;;
   esac
 }
@@ -36,8 +36,8 @@ _kvorum() {
 if [[ $funcstack[1] == _kvorum ]]; then _kvorum "$@"; else compdef _kvorum kvorum; fi`;
 }
 
-function caseOf({ path, subcommands, options, values }: CompletedCommand): string {
-  const specs = [...options.flatMap(specsOf), `*:argument:${actionOf(values)}`];
+function renderCase({ path, subcommands, options, values }: CompletedCommand): string {
+  const specs = [...options.flatMap(renderOptionSpecs), `*:argument:${renderAction(values)}`];
   const names = subcommands.map(({ name, description }) => `${name}:${description}`);
   return `    ${quote(path)})
       subcommands=(${names.map(quote).join(' ')})
@@ -45,15 +45,15 @@ function caseOf({ path, subcommands, options, values }: CompletedCommand): strin
 }
 
 /** Specs for `_arguments`. The `*` keeps an option available after its first use, as some can be repeated. */
-function specsOf({ flags, description, values }: CompletedOption): string[] {
+function renderOptionSpecs({ flags, description, values }: CompletedOption): string[] {
   const help = `[${description.replace(/[\\[\]:]/g, '\\$&')}]`;
   return flags.map((flag) => {
     if (values === undefined) return `${flag}${help}`;
-    return `*${flag}${flag.startsWith('--') ? '=' : '+'}${help}:value:${actionOf(values)}`;
+    return `*${flag}${flag.startsWith('--') ? '=' : '+'}${help}:value:${renderAction(values)}`;
   });
 }
 
-function actionOf(values: Values): string {
+function renderAction(values: Values): string {
   if (typeof values !== 'string') return `(${values.join(' ')})`;
   switch (values) {
     case 'text':

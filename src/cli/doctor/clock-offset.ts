@@ -14,7 +14,7 @@ export interface DateSample {
   readonly receivedMs: number;
 }
 
-export function clockOffsetOf(samples: readonly DateSample[]): ClockOffset | undefined {
+export function estimateClockOffset(samples: readonly DateSample[]): ClockOffset | undefined {
   const dated = samples.filter(({ dateMs }) => Number.isFinite(dateMs));
   if (dated.length === 0) return undefined;
   const minMs = Math.max(...dated.map(({ dateMs, receivedMs }) => dateMs - receivedMs));

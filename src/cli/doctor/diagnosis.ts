@@ -1,8 +1,8 @@
 // Runs every check of `kvorum doctor` on the data collected from the cluster (an `Observation`), and formats
 // the outcome. The `Diagnosis` is also the JSON output.
 
-import { visible } from '../../base/escapes.js';
-import { paint, type Color } from '../terminal/output.js';
+import { escapeControls } from '../../base/escapes.js';
+import { colorize, type Color } from '../terminal/output.js';
 import { checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
 import { checkCertificates, checkClocks, checkRoundTrips } from './network-checks.js';
 import type { Observation } from './observation.js';
@@ -55,18 +55,18 @@ export function diagnose(observation: Observation): Diagnosis {
     )
     .sort((one, other) => Number(other.severity === 'critical') - Number(one.severity === 'critical'));
   return {
-    status: statusOf(findings),
+    status: worstSeverity(findings),
     clusterId: observation.status.clusterId ?? null,
     checks: results.map(({ name, summary, problems }) => ({
       name,
-      status: summary === undefined && problems.length === 0 ? 'skipped' : statusOf(problems),
+      status: summary === undefined && problems.length === 0 ? 'skipped' : worstSeverity(problems),
       summary: summary ?? 'no node reported this',
     })),
     findings,
   };
 }
 
-function statusOf(problems: readonly Pick<Problem, 'severity'>[]): Status {
+function worstSeverity(problems: readonly Pick<Problem, 'severity'>[]): Status {
   if (problems.length === 0) return 'ok';
   return problems.some(({ severity }) => severity === 'critical') ? 'critical' : 'warning';
 }
@@ -83,12 +83,12 @@ export function diagnosisLines({ checks: results, findings }: Diagnosis): string
   return [
     ...results.map(
       ({ name, status, summary }) =>
-        `${paint(colors[status], status.padEnd(8))}  ${name.padEnd(nameWidth)}  ${visible(summary)}`,
+        `${colorize(colors[status], status.padEnd(8))}  ${name.padEnd(nameWidth)}  ${escapeControls(summary)}`,
     ),
     ...findings.flatMap(({ check, severity, node, message, advice }) => [
       '',
-      `${paint(colors[severity], severity)}: ${visible(`${check}${node === null ? '' : `, node ${node}`}: ${message}`)}`,
-      `  ${visible(advice)}`,
+      `${colorize(colors[severity], severity)}: ${escapeControls(`${check}${node === null ? '' : `, node ${node}`}: ${message}`)}`,
+      `  ${escapeControls(advice)}`,
     ]),
     ...(findings.length === 0 ? ['', 'no problems found'] : []),
   ];

@@ -5,13 +5,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
 import { readWholeStatus } from '../whole-status.js';
-import { clockOffsetOf, type ClockOffset, type DateSample } from './clock-offset.js';
+import { estimateClockOffset, type ClockOffset, type DateSample } from './clock-offset.js';
 import { NodeHttp, type HttpOptions } from './node-http.js';
 import { Samples } from './samples.js';
 
 export interface NodeObservation extends NodeReport {
   /** The metrics at the start and at the end of the measurement. */
-  readonly earlier?: Samples;
+  readonly earlierMetrics?: Samples;
   readonly metrics?: Samples;
   readonly clock?: ClockOffset | undefined;
   /** The shortest round trip from this machine. */
@@ -50,19 +50,19 @@ export async function observe(
   const status = await readWholeStatus(client, timeoutMs);
   if (status.nodes.every(({ reachable }) => !reachable)) {
     const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
-    return { status, nodes, voters: await votersOf(client, status), probe: { writes: 0 } };
+    return { status, nodes, voters: await fetchVoters(client, status), probe: { writes: 0 } };
   }
   const links = status.nodes.map((node) => ({ node, http: new NodeHttp(node.address, options) }));
   try {
     // Each node's metrics must be read once before the test writes (the probe) and once after them.
     const started = await Promise.all(
-      links.map(async ({ node, http }) => ({ http, node: await begin(node, http) })),
+      links.map(async ({ node, http }) => ({ http, node: await beginObservation(node, http) })),
     );
     const probing =
       mayProbe && status.leader !== undefined ? probeLog(client) : Promise.resolve({ writes: 0 });
     const [probe, voters, nodes] = await Promise.all([
       probing,
-      votersOf(client, status),
+      fetchVoters(client, status),
       Promise.all(started.map(({ node, http }) => measure(node, http, probing))),
     ]);
     return { status, nodes, voters, probe };
@@ -92,10 +92,10 @@ export function isBootstrapping(metrics: Samples): boolean {
   return metrics.value('kvorum_format_level') === 0 && (metrics.value('kvorum_db_bytes') ?? 0) > 0;
 }
 
-async function begin(node: NodeReport, http: NodeHttp): Promise<NodeObservation> {
+async function beginObservation(node: NodeReport, http: NodeHttp): Promise<NodeObservation> {
   if (!node.reachable) return node;
   try {
-    return { ...node, earlier: await scrape(http) };
+    return { ...node, earlierMetrics: await scrape(http) };
   } catch (error) {
     return { ...node, metricsError: (error as Error).message };
   }
@@ -106,7 +106,7 @@ async function measure(
   http: NodeHttp,
   probing: Promise<unknown>,
 ): Promise<NodeObservation> {
-  if (node.earlier === undefined) return node;
+  if (node.earlierMetrics === undefined) return node;
   try {
     const samples: DateSample[] = [];
     let roundTripMs = Infinity;
@@ -117,7 +117,7 @@ async function measure(
       roundTripMs = Math.min(roundTripMs, performance.now() - startedMs);
     });
     await probing;
-    return { ...node, clock: clockOffsetOf(samples), roundTripMs, metrics: await scrape(http) };
+    return { ...node, clock: estimateClockOffset(samples), roundTripMs, metrics: await scrape(http) };
   } catch (error) {
     return { ...node, metricsError: (error as Error).message };
   }
@@ -159,7 +159,7 @@ async function repeat(action: () => Promise<void>): Promise<void> {
 }
 
 /** Older nodes do not report the voters in their status. Without a quorum, all members are assumed to vote. */
-async function votersOf(
+async function fetchVoters(
   client: KvorumClient,
   { voters, leader, nodes }: ClusterStatus,
 ): Promise<readonly string[]> {

@@ -14,7 +14,7 @@ const meanSyncMsCritical = 500;
  */
 const slowSyncMs = 100;
 /** Without test writes (the probe), the measurement needs at least this many syncs to be representative. */
-const unprobedSyncsMin = 5;
+const syncsMinWithoutProbe = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
 const starvationAdvice =
@@ -27,12 +27,12 @@ interface Syncs {
 }
 
 /** The syncs between two scrapes, or since the log was opened. */
-function syncsOf(metrics: Samples, earlier?: Samples): Syncs {
+function syncsBetween(metrics: Samples, earlier?: Samples): Syncs {
   const increase = (suffix: string, label?: string): number =>
     (metrics.value(syncMetric + suffix, label) ?? 0) - (earlier?.value(syncMetric + suffix, label) ?? 0);
   const count = increase('_count');
   // The histogram was reset in between.
-  if (count < 0) return syncsOf(metrics);
+  if (count < 0) return syncsBetween(metrics);
   const slowCount = count - increase('_bucket', String(slowSyncMs / 1_000));
   return { count, slowCount, totalMs: 1_000 * increase('_sum') };
 }
@@ -41,19 +41,19 @@ function syncsOf(metrics: Samples, earlier?: Samples): Syncs {
  * The measured time of a sync includes the wait for the event loop, whereas the sync itself runs on another thread
  * and does not delay the loop. Blames the CPU if the recent delay accounts for at least half of `syncMs`.
  */
-function starvationOf(metrics: Samples, syncMs: number): string | undefined {
+function describeCpuStarvation(metrics: Samples, syncMs: number): string | undefined {
   const delayMs = 1_000 * (metrics.value('nodejs_eventloop_lag_p99_seconds') ?? 0);
   if (delayMs < syncMs / 2) return undefined;
   return `CPU starvation is the likely cause, because the p99 event-loop delay is ${formatDuration(delayMs)}`;
 }
 
 export function checkFsync({ nodes, probe }: Observation): CheckResult {
-  return checkEach(nodes, ({ metrics, earlier, state }) => {
+  return checkEach(nodes, ({ metrics, earlierMetrics, state }) => {
     if (metrics === undefined) return undefined;
-    const recent = syncsOf(metrics, earlier);
+    const recent = syncsBetween(metrics, earlierMetrics);
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
     if (recent.count === 0 && probe.writes > 1 && state === 'running') {
-      const starvation = starvationOf(metrics, meanSyncMsCritical);
+      const starvation = describeCpuStarvation(metrics, meanSyncMsCritical);
       const cause = starvation ?? 'its disk is stalled, or it receives no entries from the leader';
       const message = `completed no fsync while the cluster committed ${probe.writes} writes: ${cause}`;
       const advice =
@@ -62,8 +62,8 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
           : starvationAdvice;
       return { measured: 'stalled', problems: [critical(message, advice)] };
     }
-    const isRecent = recent.count >= (probe.writes > 0 ? 1 : unprobedSyncsMin);
-    const { count, slowCount, totalMs } = isRecent ? recent : syncsOf(metrics);
+    const isRecent = recent.count >= (probe.writes > 0 ? 1 : syncsMinWithoutProbe);
+    const { count, slowCount, totalMs } = isRecent ? recent : syncsBetween(metrics);
     if (count === 0) return undefined;
     const meanMs = totalMs / count;
     const measured = `${formatDuration(meanMs)}${isRecent ? '' : ' since its start'}`;
@@ -71,7 +71,7 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
     if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measured, problems: [] };
     const syncs = `the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
     // The event-loop delay is recent, so it cannot explain the fsyncs since the start.
-    const starvation = isRecent ? starvationOf(metrics, Math.max(meanMs, slowSyncMs)) : undefined;
+    const starvation = isRecent ? describeCpuStarvation(metrics, Math.max(meanMs, slowSyncMs)) : undefined;
     const problem = meanMs > meanSyncMsCritical ? critical : warning;
     if (starvation === undefined)
       return { measured, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };

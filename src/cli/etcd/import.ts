@@ -1,12 +1,12 @@
 // `kvorum import --from-etcd`: copies the keys of a running etcd cluster as of one revision. The cluster's
 // revision is raised past etcd's first, so revisions and fencing tokens keep rising for the clients that move.
 
-import { keyOf, valueOf } from '../../client/arguments.js';
+import { checkKey, checkValue } from '../../client/arguments.js';
 import { copiedValue } from '../../client/copied-value.js';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import type { Message } from '../../gateway/etcd/proto/schema.js';
 import {
-  batchesOf,
+  splitIntoBatches,
   writeBatch,
   type Counts,
   type ImportOptions,
@@ -15,7 +15,7 @@ import {
 import { raiseOrWarn } from '../../mirror/raise-revision.js';
 import { escapeKey } from '../../base/escapes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { bar, Progress } from '../terminal/progress.js';
+import { progressBar, Progress } from '../terminal/progress.js';
 import type { EtcdSource } from './source.js';
 
 export interface EtcdImportOptions extends Omit<ImportOptions, 'file'> {
@@ -48,21 +48,21 @@ export async function importFromEtcd(
   const counts: Counts & { leased: number } = { written: 0, same: 0, left: 0, leased: 0 };
   let read = 0;
   const entries = async function* (): AsyncGenerator<NumberedLine> {
-    for await (const page of pagesOf(source, revision)) {
+    for await (const page of readPages(source, revision)) {
       if (!force) checkUnchanged(revision, page);
       for (const kv of page.kvs) {
         read++;
         // Skip leased keys: their lease belongs to a client of etcd, so in kvorum they would never expire.
-        if (kv.lease === 0) yield entryOf(kv, read);
+        if (kv.lease === 0) yield toNumberedLine(kv, read);
         else counts.leased++;
       }
     }
   };
   const progress = json
     ? undefined
-    : new Progress(`importing revision ${revision} of etcd`, () => bar(read, total));
+    : new Progress(`importing revision ${revision} of etcd`, () => progressBar(read, total));
   try {
-    for await (const batch of batchesOf(entries())) await writeBatch(client, batch, options, counts);
+    for await (const batch of splitIntoBatches(entries())) await writeBatch(client, batch, options, counts);
   } finally {
     progress?.end();
   }
@@ -76,10 +76,10 @@ export async function importFromEtcd(
     );
   }
   if (json) await writeJson({ ...counts, revision, latestRevision });
-  else await writeLine(summaryOf(counts, revision));
+  else await writeLine(summarizeImport(counts, revision));
 }
 
-async function* pagesOf(source: EtcdSource, revision: number): AsyncGenerator<Message<'RangeResponse'>> {
+async function* readPages(source: EtcdSource, revision: number): AsyncGenerator<Message<'RangeResponse'>> {
   for (let key: string = allKeys.key, limit = pageKeysMin; ;) {
     const page = await source.range({ ...allKeys, key, limit, revision });
     yield page;
@@ -103,11 +103,11 @@ function checkUnchanged(revision: number, { header }: Message<'RangeResponse'>):
   );
 }
 
-function entryOf(kv: Message<'KeyValue'>, number: number): NumberedLine {
+function toNumberedLine(kv: Message<'KeyValue'>, number: number): NumberedLine {
   const key = Buffer.from(kv.key, 'latin1');
   try {
-    keyOf(key);
-    return { key, value: valueOf(copiedValue(kv.value)), modRevision: kv.mod_revision, number };
+    checkKey(key);
+    return { key, value: checkValue(copiedValue(kv.value)), modRevision: kv.mod_revision, number };
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
     throw new KvorumError(
@@ -117,7 +117,7 @@ function entryOf(kv: Message<'KeyValue'>, number: number): NumberedLine {
   }
 }
 
-function summaryOf({ written, same, left, leased }: Counts & { leased: number }, revision: number): string {
+function summarizeImport({ written, same, left, leased }: Counts & { leased: number }, revision: number): string {
   const existing = left === 0 ? '' : `, ${left} skipped (a different value exists)`;
   return `copied revision ${revision} of etcd: wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value, ${leased} skipped (attached to a lease)${existing}`;
 }

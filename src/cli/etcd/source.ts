@@ -12,7 +12,7 @@ import { KvorumError } from '../../client/index.js';
 import { EtcdError, grpcCodes } from '../../gateway/etcd/errors.js';
 import { encodeFrame, FrameReader } from '../../gateway/etcd/grpc/framing.js';
 import { decodeMessage } from '../../gateway/etcd/proto/binary.js';
-import { grpcPathOf, type MethodName } from '../../gateway/etcd/proto/methods.js';
+import { grpcPath, type MethodName } from '../../gateway/etcd/proto/methods.js';
 import type { Message, MessageInit } from '../../gateway/etcd/proto/schema.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
@@ -46,10 +46,10 @@ export class EtcdSource {
     if ((cert === undefined) !== (key === undefined))
       throw new UsageError('--etcd-cert and --etcd-key must be given together');
     this.options = options;
-    this.tls = { ...pemOf('ca', ca), ...pemOf('cert', cert), ...pemOf('key', key) };
+    this.tls = { ...readPemOption('ca', ca), ...readPemOption('cert', cert), ...readPemOption('key', key) };
     this.origins = endpoints
       .split(',')
-      .map((endpoint) => originOf(endpoint.trim(), (ca ?? cert) !== undefined));
+      .map((endpoint) => endpointToOrigin(endpoint.trim(), (ca ?? cert) !== undefined));
   }
 
   /** Rejects with a `KvorumError` that names each endpoint's failure, or the error that etcd returned. */
@@ -59,12 +59,12 @@ export class EtcdSource {
       try {
         return decodeMessage(
           'RangeResponse',
-          await this.authenticated(encodeFrame('RangeRequest', request)),
+          await this.sendWithToken(encodeFrame('RangeRequest', request)),
           Infinity,
         );
       } catch (error) {
         this.options.signal.throwIfAborted();
-        if (error instanceof EtcdError && error.code !== grpcCodes.UNAVAILABLE) throw refusalOf(error);
+        if (error instanceof EtcdError && error.code !== grpcCodes.UNAVAILABLE) throw toKvorumError(error);
         const { message, cause } = error as Error;
         failures.push(`${this.origins[0]}: ${cause instanceof Error ? cause.message : message}`);
         this.close();
@@ -83,7 +83,7 @@ export class EtcdSource {
     this.token = undefined;
   }
 
-  private async authenticated(frame: Buffer): Promise<Uint8Array> {
+  private async sendWithToken(frame: Buffer): Promise<Uint8Array> {
     this.token ??= await this.login();
     try {
       return await this.call('KV.Range', frame);
@@ -119,7 +119,7 @@ export class EtcdSource {
     const metadata = this.token === undefined || this.token === '' ? {} : { token: this.token };
     const headers = {
       ':method': 'POST',
-      ':path': grpcPathOf(method),
+      ':path': grpcPath(method),
       'content-type': 'application/grpc',
       te: 'trailers',
     };
@@ -143,20 +143,20 @@ export class EtcdSource {
       stream.on('close', () => {
         clearTimeout(silence);
         if (status['grpc-status'] === '0' && message !== undefined) resolve(message);
-        else reject(errorOf(status));
+        else reject(errorFromTrailers(status));
       });
       stream.end(frame);
     });
   }
 }
 
-function errorOf(status: IncomingHttpHeaders): Error {
+function errorFromTrailers(status: IncomingHttpHeaders): Error {
   const code = Object.values(grpcCodes).find((one) => String(one) === status['grpc-status']);
   if (code === undefined || code === grpcCodes.OK) return new Error('the call ended without a gRPC response');
   return new EtcdError(code, String(status['grpc-message']));
 }
 
-function refusalOf({ code, message }: EtcdError): KvorumError {
+function toKvorumError({ code, message }: EtcdError): KvorumError {
   if (code === grpcCodes.OUT_OF_RANGE) {
     return new KvorumError(
       'COMPACTED',
@@ -169,7 +169,7 @@ function refusalOf({ code, message }: EtcdError): KvorumError {
   );
 }
 
-function originOf(endpoint: string, isSecure: boolean): string {
+function endpointToOrigin(endpoint: string, isSecure: boolean): string {
   const text = endpoint.includes('://') ? endpoint : `${isSecure ? 'https' : 'http'}://${endpoint}`;
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const isValid =
@@ -187,7 +187,7 @@ function originOf(endpoint: string, isSecure: boolean): string {
   return url.origin;
 }
 
-function pemOf(name: 'ca' | 'cert' | 'key', path: string | undefined): SecureClientSessionOptions {
+function readPemOption(name: 'ca' | 'cert' | 'key', path: string | undefined): SecureClientSessionOptions {
   try {
     return path === undefined ? {} : { [name]: readFileSync(path) };
   } catch (error) {

@@ -3,7 +3,7 @@
 // description.
 
 import { groupCounts } from '../../sim/run/coverage.js';
-import { paint } from '../terminal/output.js';
+import { colorize } from '../terminal/output.js';
 
 /** Totals over all seeds. */
 export interface CoverageCount {
@@ -32,8 +32,8 @@ export function coverageLines(
     `${numberCells(...head)}what happened`,
     ...groups.flatMap(({ title, marks }) => [
       '',
-      `${indent}${paint('bold', title)}`,
-      ...marks.flatMap(({ name, words: message, floor }) => {
+      `${indent}${colorize('bold', title)}`,
+      ...marks.flatMap(({ name, description: message, floor }) => {
         const { sum, seeds: within } = counts.get(name) ?? { sum: 0, seeds: 0 };
         const start = numberCells(
           String(sum),

@@ -66,13 +66,13 @@ const livenessIds = new Set([
 ]);
 const exceptionIds = new Set(['exception', 'unexpectedStop', 'unexpectedError']);
 
-export function failureKindOf({ violations, divergence }: RunReport): FailureKind | undefined {
+export function classifyFailure({ violations, divergence }: RunReport): FailureKind | undefined {
   if (violations.length === 0) return divergence === undefined ? undefined : 'determinism';
-  const kinds = new Set(violations.map(({ id }) => kindOf(id)));
+  const kinds = new Set(violations.map(({ id }) => classifyInvariant(id)));
   return failureKinds.find((kind) => kinds.has(kind));
 }
 
-function kindOf(id: InvariantId): FailureKind {
+function classifyInvariant(id: InvariantId): FailureKind {
   if (livenessIds.has(id)) return 'liveness';
   return exceptionIds.has(id) ? 'exception' : 'safety';
 }

@@ -1,10 +1,10 @@
 // Aggregates the results of `kvorum sim` over all seeds: totals, coverage, failures and the exit code.
 
 import { exitCodes } from '../terminal/exit-codes.js';
-import { manySeeds, missedCoverage } from '../../sim/run/coverage.js';
-import { paint } from '../terminal/output.js';
+import { seedsForAllFloors, missedCoverage } from '../../sim/run/coverage.js';
+import { colorize } from '../terminal/output.js';
 import { coverageLines } from './coverage.js';
-import { failureKindOf, failureKinds, type FailureKind, type RunReport } from './jobs.js';
+import { classifyFailure, failureKinds, type FailureKind, type RunReport } from './jobs.js';
 
 /** A failed run. */
 export interface Failure {
@@ -37,7 +37,7 @@ export class SimReport {
   interrupted = false;
   /** Requested output could not be written. */
   isIncomplete = false;
-  /** Whether insufficient coverage is a failure. Checked only with at least `manySeeds` seeds. */
+  /** Whether insufficient coverage is a failure. Checked only with at least `seedsForAllFloors` seeds. */
   hasFloors = false;
   readonly failures: Failure[] = [];
   /** For each coverage point, its total count and the number of seeds in which it occurred. */
@@ -60,8 +60,8 @@ export class SimReport {
       if (count > 0) seen.seeds++;
       this.coverage.set(mark, seen);
     }
-    const kind = failureKindOf(report);
-    return kind === undefined ? undefined : this.fail(kind, failureOf(report, kind));
+    const kind = classifyFailure(report);
+    return kind === undefined ? undefined : this.fail(kind, buildFailure(report, kind));
   }
 
   /** Adds a seed in which the simulator crashed. */
@@ -95,11 +95,11 @@ export class SimReport {
 
   /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
   private get missed(): ReturnType<typeof missedCoverage> | undefined {
-    if (!this.hasFloors || this.seeds < manySeeds) return undefined;
-    return missedCoverage(this.seeds, (mark) => this.seedsWith(mark));
+    if (!this.hasFloors || this.seeds < seedsForAllFloors) return undefined;
+    return missedCoverage(this.seeds, (mark) => this.seedsReaching(mark));
   }
 
-  private seedsWith(mark: string): number {
+  private seedsReaching(mark: string): number {
     return this.coverage.get(mark)?.seeds ?? 0;
   }
 
@@ -130,10 +130,10 @@ export class SimReport {
     if (this.failed > this.failures.length)
       lines.push(`… ${this.failed - this.failures.length} more failures`);
     if (this.hasFloors && this.missed === undefined)
-      lines.push(`minimum coverage was not checked: only ${this.seeds} of ${manySeeds} seeds ran`);
+      lines.push(`minimum coverage was not checked: only ${this.seeds} of ${seedsForAllFloors} seeds ran`);
     for (const { name, seedsMin } of this.missed ?? []) {
       lines.push(
-        `${paint('red', 'too rare')}: ${name}: occurred in ${this.seedsWith(name)} of ${this.seeds} seeds, expected at least ${seedsMin}`,
+        `${colorize('red', 'too rare')}: ${name}: occurred in ${this.seedsReaching(name)} of ${this.seeds} seeds, expected at least ${seedsMin}`,
       );
     }
     lines.push(`${this.outcome}${this.interrupted ? ', interrupted' : ''}`);
@@ -166,7 +166,7 @@ export class SimReport {
   }
 }
 
-function failureOf(report: RunReport, kind: FailureKind): Failure {
+function buildFailure(report: RunReport, kind: FailureKind): Failure {
   const { seed, families, nodes, divergence } = report;
   const [violation] = report.violations;
   const facts = { seed, kind, families, nodes, files: [] };
@@ -195,7 +195,7 @@ function failureLines({
 }: Failure): string[] {
   const [head = '', ...rest] = message.split('\n');
   return [
-    `${paint('red', `seed ${seed}`)}: ${kind}, violates ${promise} on ${where}: ${head}`,
+    `${colorize('red', `seed ${seed}`)}: ${kind}, violates ${promise} on ${where}: ${head}`,
     ...rest.slice(0, 8).map((line) => `  ${line}`),
     `  ${nodes} nodes; faults: ${families.join(', ') || 'none'}`,
     ...(events === undefined ? [] : [`  shrunk to ${events} faults and operations`]),

@@ -40,18 +40,18 @@ function run(job: Job): WorkerResponse {
       const isFailed = result.violations.length > 0;
       const divergence = isFailed || job.verify ? findDivergence(plan, result) : undefined;
       const isShown = isFailed || divergence !== undefined;
-      const report = { ...reportOf(plan, result), ...(divergence === undefined ? {} : { divergence }) };
+      const report = { ...buildRunReport(plan, result), ...(divergence === undefined ? {} : { divergence }) };
       return { kind: 'ran', report: isShown ? { ...report, plan, trace: result.trace } : report };
     }
     case 'plan': {
       const { plan, detail } = job;
       const result = runSimulation(plan, { trace: detail });
       const divergence = findDivergence(plan, result);
-      const report = { ...reportOf(plan, result), plan, trace: result.trace };
+      const report = { ...buildRunReport(plan, result), plan, trace: result.trace };
       return { kind: 'ran', report: divergence === undefined ? report : { ...report, divergence } };
     }
     case 'record':
-      return { kind: 'ran', report: reportOf(job.plan, record(job.plan, job.path)) };
+      return { kind: 'ran', report: buildRunReport(job.plan, recordTrace(job.plan, job.path)) };
     case 'shrink':
       return shrink(job.plan, job.secondsMax);
     default:
@@ -59,12 +59,12 @@ function run(job: Job): WorkerResponse {
   }
 }
 
-function reportOf(plan: Plan, { trace: _trace, ...facts }: SimulationResult): RunReport {
+function buildRunReport(plan: Plan, { trace: _trace, ...facts }: SimulationResult): RunReport {
   const { families, machines } = plan;
   return { ...facts, families, nodes: machines.length };
 }
 
-function record(plan: Plan, path: string): SimulationResult {
+function recordTrace(plan: Plan, path: string): SimulationResult {
   const file = openSync(path, 'w');
   try {
     let piece = '';
@@ -96,6 +96,6 @@ function shrink(plan: Plan, secondsMax: number): WorkerResponse {
     },
   });
   const result = runSimulation(small, { trace: 'full' });
-  const report = { ...reportOf(small, result), trace: result.trace };
+  const report = { ...buildRunReport(small, result), trace: result.trace };
   return { kind: 'shrunk', shrunk: { plan: small, report, runs } };
 }

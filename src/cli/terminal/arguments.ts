@@ -3,14 +3,14 @@
 import { UsageError } from './exit-codes.js';
 
 /** Node decodes invalid UTF-8 as U+FFFD, and encodes an unpaired surrogate as U+FFFD too. */
-const lostBytes = /\ufffd|\p{Surrogate}/u;
+const invalidUtf8Pattern = /\ufffd|\p{Surrogate}/u;
 
 /**
  * Throws `UsageError` for an argument that was not valid UTF-8, since different bytes would otherwise become
  * the same key. A literal U+FFFD is indistinguishable from such bytes and is also rejected.
  */
 export function checkArguments(argv: readonly string[]): void {
-  const broken = argv.find((argument) => lostBytes.test(argument));
+  const broken = argv.find((argument) => invalidUtf8Pattern.test(argument));
   if (broken === undefined) return;
   throw new UsageError(
     `the argument ${JSON.stringify(broken.slice(0, 100))} contains bytes that are not UTF-8, which cannot be passed intact: in a key, write such a byte as \\xNN; for a value, give - and pass it on stdin`,
@@ -18,7 +18,7 @@ export function checkArguments(argv: readonly string[]): void {
 }
 
 /** Command names in other stores, and their kvorum equivalents. */
-const otherNames: Readonly<Record<string, string>> = {
+const foreignCommandNames: Readonly<Record<string, string>> = {
   set: 'put',
   write: 'put',
   add: 'put',
@@ -37,8 +37,8 @@ const otherNames: Readonly<Record<string, string>> = {
 /** Throws a `UsageError` that suggests the kvorum equivalent of another store's command. */
 export function checkCommandName(argv: readonly string[]): void {
   const [name = ''] = argv;
-  if (!Object.hasOwn(otherNames, name)) return;
-  throw new UsageError(`unknown command ${name}: use kvorum ${otherNames[name]}`);
+  if (!Object.hasOwn(foreignCommandNames, name)) return;
+  throw new UsageError(`unknown command ${name}: use kvorum ${foreignCommandNames[name]}`);
 }
 
 /** Whether the command line has `--json`. Arguments after `--` are not options. */

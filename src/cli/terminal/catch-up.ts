@@ -35,12 +35,12 @@ export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
-    if (polls % pollsPerLine === 1) report(lineOf(now, goal));
+    if (polls % pollsPerLine === 1) report(formatProgress(now, goal));
     await wait(pollMs);
   }
 }
 
-function lineOf({ appliedIndex, snapshotBytes, trouble }: CatchUpSample, goal: number): string {
+function formatProgress({ appliedIndex, snapshotBytes, trouble }: CatchUpSample, goal: number): string {
   const snapshot = snapshotBytes === 0 ? '' : `, ${formatBytes(snapshotBytes)} of a snapshot received`;
   const seen = trouble === '' ? '' : ` (the leader reports: ${trouble})`;
   return `catching up: log index ${appliedIndex} of ${goal}${snapshot}${seen}`;

@@ -8,9 +8,9 @@ import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseJsonStrictly } from '../../base/json.js';
 import { decodeFileText } from '../../base/text.js';
-import { identityOfUri } from '../../certificates/identity.js';
+import { parseIdentityUri } from '../../certificates/identity.js';
 import { decodeText, readCertificates } from '../../certificates/pem.js';
-import { subjectNamesOf } from '../../certificates/x509.js';
+import { parseSubjectNames } from '../../certificates/x509.js';
 import { parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
 
@@ -54,7 +54,7 @@ export function clusterNamed(name: string, usesCert: boolean): NamedCluster {
   const reject: Reject = (field, message) => {
     throw new UsageError(`${path}: ${field === '' ? name : `${name}.${field}`} ${message}`);
   };
-  const cluster = clusterOf(fieldsOf(path, name), dirname(path), reject);
+  const cluster = parseCluster(readClusterEntry(path, name), dirname(path), reject);
   if (usesCert) checkUser(cluster, reject);
   return cluster;
 }
@@ -66,7 +66,7 @@ function clustersPath(): string {
 }
 
 /** The file's entry for this name, not yet validated. */
-function fieldsOf(path: string, name: string): unknown {
+function readClusterEntry(path: string, name: string): unknown {
   let clusters: unknown;
   try {
     clusters = parseJsonStrictly(decodeFileText(readProtectedFile(path)));
@@ -112,31 +112,31 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function clusterOf(fields: unknown, directory: string, reject: Reject): NamedCluster {
+function parseCluster(fields: unknown, directory: string, reject: Reject): NamedCluster {
   if (!isObject(fields)) return reject('', `must be an object; its fields are ${fieldNames.join(', ')}`);
   const unknownField = Object.keys(fields).find((name) => !fieldNames.some((known) => known === name));
   if (unknownField !== undefined)
     reject('', `has no field ${unknownField}; the fields are ${fieldNames.join(', ')}`);
-  const textOf = (name: keyof NamedCluster): string | undefined => {
+  const decodeYamlText = (name: keyof NamedCluster): string | undefined => {
     const value = fields[name];
     if (value === undefined || (typeof value === 'string' && value !== '')) return value;
     return reject(name, 'must be a non-empty string');
   };
   const fileOf = (name: keyof NamedCluster): string | undefined => {
-    const file = textOf(name);
+    const file = decodeYamlText(name);
     if (file?.includes('-----BEGIN')) reject(name, 'must be the path of a file, not its contents');
     return file === undefined ? undefined : resolve(directory, file);
   };
   return {
-    endpoints: endpointsOf(fields['endpoints'], reject),
+    endpoints: checkEndpoints(fields['endpoints'], reject),
     ca: fileOf('ca'),
     cert: fileOf('cert'),
     key: fileOf('key'),
-    user: textOf('user'),
+    user: decodeYamlText('user'),
   };
 }
 
-function endpointsOf(value: unknown, reject: Reject): string[] {
+function checkEndpoints(value: unknown, reject: Reject): string[] {
   if (!Array.isArray(value) || !value.every((each) => typeof each === 'string')) {
     return reject('endpoints', 'must be an array of host:port');
   }
@@ -156,8 +156,8 @@ function checkUser({ user, cert }: NamedCluster, reject: Reject): void {
     const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(
       ({ ca }) => !ca,
     );
-    const uris = own === undefined ? [] : subjectNamesOf(own).uris;
-    found = uris.flatMap((uri) => identityOfUri(uri) ?? []).map(({ kind, name }) => `${kind} ${name}`);
+    const uris = own === undefined ? [] : parseSubjectNames(own).uris;
+    found = uris.flatMap((uri) => parseIdentityUri(uri) ?? []).map(({ kind, name }) => `${kind} ${name}`);
   } catch (error) {
     return reject('cert', `cannot be read: ${(error as Error).message}`);
   }

@@ -21,7 +21,7 @@ import { UsageError } from './exit-codes.js';
  * return ENOENT.
  */
 export function makeDirectory(option: string, path: string): void {
-  for (const directory of levelsOf(option, path).missing) {
+  for (const directory of splitExistingPath(option, path).missing) {
     try {
       mkdirSync(directory, { mode: 0o700 });
     } catch (error) {
@@ -33,9 +33,9 @@ export function makeDirectory(option: string, path: string): void {
 
 /** Throws `UsageError` if the directory cannot be created or written to. Leaves nothing behind. */
 export function checkDirectory(option: string, path: string): void {
-  const { lowest } = levelsOf(option, path);
+  const { deepestExisting } = splitExistingPath(option, path);
   try {
-    rmdirSync(mkdtempSync(join(lowest, '.kvorum-')));
+    rmdirSync(mkdtempSync(join(deepestExisting, '.kvorum-')));
   } catch (error) {
     throw pathError(option, path, 'cannot be written', error);
   }
@@ -58,11 +58,11 @@ export function checkFile(option: string, path: string): void {
 }
 
 /** The deepest existing directory on `path`, and the missing ones under it, outermost first. */
-function levelsOf(option: string, path: string): { lowest: string; missing: string[] } {
+function splitExistingPath(option: string, path: string): { deepestExisting: string; missing: string[] } {
   const missing: string[] = [];
   for (let at = resolve(path); ; at = dirname(at)) {
     try {
-      if (statSync(at).isDirectory()) return { lowest: at, missing };
+      if (statSync(at).isDirectory()) return { deepestExisting: at, missing };
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       // On Windows even the root, a drive, may not exist.

@@ -10,15 +10,15 @@ const endpointPattern = new RegExp(`^(?:wss?://)?${address}$`);
 
 /** Parses a list such as `a:1,b:2`. Ports are 1 to 65535, and IPv6 addresses are in brackets. */
 export function parseAddresses(text: string): string[] {
-  return listOf(text, addressPattern);
+  return parseList(text, addressPattern);
 }
 
 /** Like `parseAddresses`, but also allows a `wss://` (TLS) or `ws://` prefix. */
 export function parseEndpoints(text: string): string[] {
-  return listOf(text, endpointPattern);
+  return parseList(text, endpointPattern);
 }
 
-function listOf(text: string, pattern: RegExp): string[] {
+function parseList(text: string, pattern: RegExp): string[] {
   const parts = text
     .split(',')
     .map((part) => part.trim())

@@ -3,17 +3,17 @@
 
 import { CommanderError, InvalidArgumentError } from 'commander';
 import { ConflictError, KvorumError } from '../../client/index.js';
-import { escapeBytes, jsonOf, visible, visibleLines } from '../../base/escapes.js';
+import { escapeBytes, toJsonLine, escapeControls, escapeLines } from '../../base/escapes.js';
 import {
   ChildExitError,
-  exitCodeOf,
+  exitCodeForError,
   exitCodes,
   exitCodeDescriptions,
-  Finding,
+  ResultError,
   UsageError,
   type ExitKind,
 } from './exit-codes.js';
-import { entryToJson, paint, printMessage, printMessageSync } from './output.js';
+import { entryToJson, colorize, printMessage, printMessageSync } from './output.js';
 
 /** How many characters of the current value a conflict shows. */
 const shownCharactersMax = 200;
@@ -32,13 +32,13 @@ export class ErrorReporter {
   report(error: unknown): number {
     // Commander also throws after printing the help or version.
     if (error instanceof CommanderError && error.exitCode === 0) return exitCodes.ok;
-    const code = error instanceof CommanderError ? exitCodes.usage : exitCodeOf(error);
+    const code = error instanceof CommanderError ? exitCodes.usage : exitCodeForError(error);
     if (this.json) {
       this.isReported = true;
-      printMessage(jsonOf({ error: { ...errorToJson(error), exitCode: code } }));
+      printMessage(toJsonLine({ error: { ...errorToJson(error), exitCode: code } }));
     } else if (error instanceof InvalidArgumentError) {
       // A value parser that was called outside of commander, which therefore printed nothing.
-      printMessage(`${paint('red', 'error')}: ${visible(error.message)}`);
+      printMessage(`${colorize('red', 'error')}: ${escapeControls(error.message)}`);
     } else if (!(error instanceof CommanderError)) {
       // Commander has already printed its own errors.
       for (const line of errorLines(error)) printMessage(line);
@@ -50,8 +50,8 @@ export class ErrorReporter {
   endWithBug(error: unknown): never {
     const exitCode = exitCodes.failure;
     this.isReported = true;
-    if (this.json) printMessageSync(jsonOf({ error: { ...errorToJson(error), exitCode } }));
-    else printMessageSync(`kvorum: unexpected error: ${stackOf(error)}`);
+    if (this.json) printMessageSync(toJsonLine({ error: { ...errorToJson(error), exitCode } }));
+    else printMessageSync(`kvorum: unexpected error: ${formatStack(error)}`);
     process.exit(exitCode);
   }
 
@@ -60,12 +60,12 @@ export class ErrorReporter {
     if (!this.json || this.isReported || exitCode === exitCodes.ok) return;
     const kind = (Object.keys(exitCodes) as ExitKind[]).find((name) => exitCodes[name] === exitCode);
     const message = kind === undefined ? `exited with code ${exitCode}` : exitCodeDescriptions[kind];
-    printMessageSync(jsonOf({ error: { code: codeOf(kind ?? 'failure'), message, exitCode } }));
+    printMessageSync(toJsonLine({ error: { code: exitKindToCode(kind ?? 'failure'), message, exitCode } }));
   }
 }
 
 /** Converts `keyNotFound` to `KEY_NOT_FOUND`. */
-function codeOf(kind: ExitKind): string {
+function exitKindToCode(kind: ExitKind): string {
   return kind.replace(/[A-Z]/g, '_$&').toUpperCase();
 }
 
@@ -83,7 +83,7 @@ function errorToJson(error: unknown): Record<string, unknown> {
   }
   const message = error instanceof Error ? error.message : String(error);
   if (error instanceof UsageError) return { code: 'USAGE', message };
-  if (error instanceof Finding) return { code: codeOf(error.kind), message };
+  if (error instanceof ResultError) return { code: exitKindToCode(error.kind), message };
   if (error instanceof ChildExitError) return { code: 'COMMAND', message };
   return { code: 'INTERNAL', message };
 }
@@ -93,7 +93,7 @@ function errorLines(error: unknown): string[] {
     const advice =
       error.outcome === 'unknown' ? ' (outcome unknown: check whether it was applied before you retry)' : '';
     const line = `${error.code}: ${error.message}${advice}`;
-    const lines = [`${paint('red', 'error')} ${visible(line)}`];
+    const lines = [`${colorize('red', 'error')} ${escapeControls(line)}`];
     if (error instanceof ConflictError && error.current !== undefined) {
       const value = escapeBytes(error.current.value);
       const end = value.length > shownCharactersMax ? ' …' : '';
@@ -102,13 +102,13 @@ function errorLines(error: unknown): string[] {
     return lines;
   }
   if (error instanceof ChildExitError) return [];
-  if (error instanceof Finding) return [paint('red', visible(error.message))];
+  if (error instanceof ResultError) return [colorize('red', escapeControls(error.message))];
   // A system error such as EACCES needs no stack trace.
   if (error instanceof UsageError || (error instanceof Error && 'syscall' in error))
-    return [`${paint('red', 'error')}: ${visible(error.message)}`];
-  return [`${paint('red', 'error')}: ${stackOf(error)}`];
+    return [`${colorize('red', 'error')}: ${escapeControls(error.message)}`];
+  return [`${colorize('red', 'error')}: ${formatStack(error)}`];
 }
 
-function stackOf(error: unknown): string {
-  return visibleLines(error instanceof Error ? (error.stack ?? error.message) : String(error));
+function formatStack(error: unknown): string {
+  return escapeLines(error instanceof Error ? (error.stack ?? error.message) : String(error));
 }

@@ -74,7 +74,7 @@ export class UsageError extends Error {
  * A command ran correctly, but its result has a non-zero exit code, such as a missing key or an unavailable
  * cluster.
  */
-export class Finding extends Error {
+export class ResultError extends Error {
   override readonly name = 'Finding';
   readonly kind: ExitKind;
 
@@ -130,9 +130,9 @@ const exitCodeByError = {
 } as const satisfies Record<ErrorCode, number>;
 
 /** The exit code for what a command threw. */
-export function exitCodeOf(error: unknown): number {
+export function exitCodeForError(error: unknown): number {
   if (error instanceof UsageError) return exitCodes.usage;
-  if (error instanceof Finding) return exitCodes[error.kind];
+  if (error instanceof ResultError) return exitCodes[error.kind];
   if (error instanceof ChildExitError) return error.exitCode;
   if (!KvorumError.is(error)) return exitCodes.failure;
   if (error.code === 'IDENTITY' && error.details['isRemoved'] === true) return exitCodes.removed;

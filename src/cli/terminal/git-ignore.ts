@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { paint, printMessage } from './output.js';
+import { colorize, printMessage } from './output.js';
 
 /**
  * Writes a `.gitignore` into `directory`. Call it before writing any other file there. If the directory is
@@ -33,5 +33,5 @@ export function ignoreInGit(directory: string, patterns: readonly string[]): voi
 }
 
 function warn(message: string): void {
-  printMessage(`${paint('yellow', 'warning')}: ${message}`);
+  printMessage(`${colorize('yellow', 'warning')}: ${message}`);
 }

@@ -164,14 +164,14 @@ const unitsMs = new Map([
  * users often mean seconds.
  */
 export function parseDuration(text: string): number {
-  const milliseconds = millisecondsOf(text);
+  const milliseconds = parseMilliseconds(text);
   if (milliseconds >= 1 && milliseconds <= 2_147_483_647) return milliseconds;
   throw new InvalidArgumentError('It must be a duration from 1ms to 24d, for example 500ms, 5s or 1m.');
 }
 
 /** As `parseDuration`, for the TTL of a key, lease or lock, which may be longer than any timeout. */
 export function parseTtl(text: string): number {
-  const milliseconds = millisecondsOf(text);
+  const milliseconds = parseMilliseconds(text);
   if (milliseconds >= storeLimits.leaseTtlMsMin && milliseconds <= storeLimits.leaseTtlMsMax)
     return milliseconds;
   throw new InvalidArgumentError(
@@ -180,7 +180,7 @@ export function parseTtl(text: string): number {
 }
 
 /** Returns NaN if the text is not a duration. */
-export function millisecondsOf(text: string): number {
+export function parseMilliseconds(text: string): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
   if (number !== undefined && unit === undefined) {
     throw new InvalidArgumentError(`It needs a unit: ${number}s for seconds, ${number}ms for milliseconds.`);

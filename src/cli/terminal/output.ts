@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
 import { KvorumError } from '../../client/index.js';
-import { bytesToJson, sanitize, jsonOf, visible } from '../../base/escapes.js';
+import { bytesToJson, sanitize, toJsonLine, escapeControls } from '../../base/escapes.js';
 
 /** One stored key as commands print it. */
 export interface PrintableEntry {
@@ -75,7 +75,7 @@ export async function writeLine(line: string): Promise<void> {
 }
 
 export async function writeJson(value: unknown): Promise<void> {
-  await writeData(`${jsonOf(value)}\n`);
+  await writeData(`${toJsonLine(value)}\n`);
 }
 
 /** Limit on buffered stderr output. Further messages are dropped. */
@@ -149,7 +149,7 @@ export type Color = 'red' | 'green' | 'yellow' | 'dim' | 'bold';
 const colorNumbers: Record<Color, number> = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 };
 
 /** The text, coloured when stderr takes colours. */
-export function paint(color: Color, text: string): string {
+export function colorize(color: Color, text: string): string {
   return useColor() ? `\u001b[${colorNumbers[color]}m${text}\u001b[0m` : text;
 }
 
@@ -189,7 +189,7 @@ export function fitColumns(
   rightAligned: readonly number[],
   width: number,
 ): string[] {
-  const cells = rows.map((row) => row.map(visible));
+  const cells = rows.map((row) => row.map(escapeControls));
   const widthOf = (column: number): number => Math.max(...cells.map((row) => row[column]?.length ?? 0));
   const tables: number[][] = [];
   let left = 0;

@@ -1,25 +1,25 @@
 // A progress indicator on stderr. On a terminal it is redrawn in place. Elsewhere it prints one line per
 // minute, to keep long logs readable.
 
-import { visible } from '../../base/escapes.js';
+import { escapeControls } from '../../base/escapes.js';
 import { printMessage } from './output.js';
 
 const redrawMs = 100;
-const plainMs = 60_000;
+const plainLogIntervalMs = 60_000;
 
 export class Progress {
   private readonly terminal = process.stderr.isTTY;
   private readonly name: string;
   private readonly detail: () => string;
   private readonly timer: NodeJS.Timeout;
-  private drawn = false;
+  private isDrawn = false;
 
   /** Shows `name` followed by the current result of `detail`, until `end` is called. */
   constructor(name: string, detail: () => string) {
     this.name = name;
     this.detail = detail;
     if (!this.terminal) printMessage(name);
-    this.timer = setInterval(() => this.draw(), this.terminal ? redrawMs : plainMs);
+    this.timer = setInterval(() => this.draw(), this.terminal ? redrawMs : plainLogIntervalMs);
     this.timer.unref();
   }
 
@@ -40,19 +40,19 @@ export class Progress {
       printMessage(line);
       return;
     }
-    const text = visible(line).slice(0, Math.max(20, (process.stderr.columns || 80) - 1));
+    const text = escapeControls(line).slice(0, Math.max(20, (process.stderr.columns || 80) - 1));
     process.stderr.write(`\r\u001b[2K${text}`);
-    this.drawn = true;
+    this.isDrawn = true;
   }
 
   private clear(): void {
-    if (this.drawn) process.stderr.write('\r\u001b[2K');
-    this.drawn = false;
+    if (this.isDrawn) process.stderr.write('\r\u001b[2K');
+    this.isDrawn = false;
   }
 }
 
 /** `done` of `total` as a bar of `width` characters. */
-export function bar(done: number, total: number, width = 24): string {
+export function progressBar(done: number, total: number, width = 24): string {
   const share = total <= 0 ? 1 : Math.min(1, Math.max(0, done / total));
   const full = Math.round(share * width);
   return `[${'#'.repeat(full)}${'.'.repeat(width - full)}] ${Math.floor(share * 100)} %`;

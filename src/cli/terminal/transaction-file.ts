@@ -2,9 +2,9 @@
 // with their line and column, before anything is sent.
 
 import { KvorumError, type Transaction } from '../../client/index.js';
-import { transactionOf } from '../../client/transactions/operations.js';
+import { toTransactionOperation } from '../../client/transactions/operations.js';
 import { keepTextAsWritten } from './transaction-yaml.js';
-import { offsetOf, parseYamlFile, valueOf, type Path } from './yaml-file.js';
+import { findOffset, parseYamlFile, toPlainValue, type Path } from './yaml-file.js';
 
 const branches = ['compare', 'success', 'failure'];
 
@@ -13,16 +13,16 @@ export function parseTransaction(bytes: Uint8Array, name: string): Transaction {
   const file = parseYamlFile(bytes, name);
   const { document, reject } = file;
   keepTextAsWritten(document, reject);
-  const given = valueOf(file) as Transaction;
-  const error = errorOf(given);
+  const given = toPlainValue(file) as Transaction;
+  const error = findTransactionError(given);
   if (error === undefined) return given;
-  const path = invalidPathOf(given, []);
-  return reject(offsetOf(document, path), error.message);
+  const path = findInvalidPath(given, []);
+  return reject(findOffset(document, path), error.message);
 }
 
-function errorOf(given: unknown): KvorumError | undefined {
+function findTransactionError(given: unknown): KvorumError | undefined {
   try {
-    transactionOf(given as Transaction);
+    toTransactionOperation(given as Transaction);
     return undefined;
   } catch (error) {
     if (KvorumError.is(error)) return error;
@@ -31,7 +31,7 @@ function errorOf(given: unknown): KvorumError | undefined {
 }
 
 /** The path of the smallest part of a transaction that is invalid on its own. */
-function invalidPathOf(given: unknown, path: Path): Path {
+function findInvalidPath(given: unknown, path: Path): Path {
   if (typeof given !== 'object' || given === null) return path;
   const unknownField = Object.keys(given).find((name) => !branches.includes(name));
   if (unknownField !== undefined) return [...path, unknownField];
@@ -39,10 +39,10 @@ function invalidPathOf(given: unknown, path: Path): Path {
     const steps = (given as Record<string, unknown>)[branch];
     if (!Array.isArray(steps)) continue;
     for (const [at, step] of steps.entries()) {
-      if (errorOf({ [branch]: [step] }) === undefined) continue;
+      if (findTransactionError({ [branch]: [step] }) === undefined) continue;
       const inner = (step as { readonly transaction?: unknown } | null)?.transaction;
       const here = [...path, branch, at];
-      return inner === undefined ? here : invalidPathOf(inner, [...here, 'transaction']);
+      return inner === undefined ? here : findInvalidPath(inner, [...here, 'transaction']);
     }
   }
   return path;

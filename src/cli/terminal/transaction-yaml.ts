@@ -38,7 +38,7 @@ const relations = new Set(['=', '!=', '<', '>']);
  * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
  * YAML comments rarely start that way.
  */
-export const textAfterHash = /^(?:\d|[0-9a-f]{6}\b)/i;
+export const truncatedValuePattern = /^(?:\d|[0-9a-f]{6}\b)/i;
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
 export const quotingAdvice = 'if this is text, put it in quotes';
@@ -78,13 +78,13 @@ export function keepTextAsWritten(document: Document, reject: Reject): void {
   visit(document, {
     Pair(_key, pair, ancestors) {
       const node = isAlias(pair.value) ? pair.value.resolve(document) : pair.value;
-      const name = nameOf(pair);
+      const name = pairKey(pair);
       if (!expectsText(pair, ancestors)) {
         if (isScalar(node) && isLargeInteger(node.value, node.source)) node.value = BigInt(node.source ?? '');
         return;
       }
       const offset = (isNode(pair.key) ? pair.key.range?.[0] : undefined) ?? 0;
-      if (isScalar(node) && node.type === 'PLAIN' && textAfterHash.test(node.comment ?? '')) {
+      if (isScalar(node) && node.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? '')) {
         reject(
           offset,
           `${name} would end before #${node.comment?.split(/\s/)[0]}, which YAML reads as a comment; ${quotingAdvice}`,
@@ -101,7 +101,7 @@ export function keepTextAsWritten(document: Document, reject: Reject): void {
 }
 
 function expectsText(pair: Pair, ancestors: readonly unknown[]): boolean {
-  const name = nameOf(pair);
+  const name = pairKey(pair);
   if (relations.has(name)) return parentField(ancestors) === 'value';
   if (name !== 'value') return keyFields.has(name);
   const step = ancestors.at(-1);
@@ -121,9 +121,9 @@ function isLargeInteger(value: unknown, source = ''): boolean {
 }
 
 function parentField(ancestors: readonly unknown[]): string {
-  return nameOf(ancestors.findLast((ancestor) => isPair(ancestor)));
+  return pairKey(ancestors.findLast((ancestor) => isPair(ancestor)));
 }
 
-function nameOf(pair: unknown): string {
+function pairKey(pair: unknown): string {
   return isPair(pair) && isScalar(pair.key) ? String(pair.key.value) : '';
 }

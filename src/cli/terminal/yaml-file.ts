@@ -26,7 +26,7 @@ const misreadTextCodes: readonly ErrorCode[] = [
 export function parseYamlFile(bytes: Uint8Array, name: string): YamlFile {
   const lines = new LineCounter();
   const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false };
-  const document = parseDocument(textOf(bytes, name), options);
+  const document = parseDocument(decodeYamlText(bytes, name), options);
   const reject: Reject = (offset, message) => {
     const { line, col } = lines.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
@@ -47,7 +47,7 @@ export function parseYamlFile(bytes: Uint8Array, name: string): YamlFile {
 }
 
 /** The document as plain values. */
-export function valueOf({ document, reject }: YamlFile): unknown {
+export function toPlainValue({ document, reject }: YamlFile): unknown {
   try {
     return document.toJS();
   } catch (error) {
@@ -56,12 +56,12 @@ export function valueOf({ document, reject }: YamlFile): unknown {
   }
 }
 
-export function offsetOf(document: Document, path: Path): number {
+export function findOffset(document: Document, path: Path): number {
   const node = path.length === 0 ? document.contents : document.getIn(path, true);
   return isNode(node) ? (node.range?.[0] ?? 0) : 0;
 }
 
-function textOf(bytes: Uint8Array, name: string): string {
+function decodeYamlText(bytes: Uint8Array, name: string): string {
   try {
     // YAML defines a lone carriage return as a line break, but the parser does not treat it as one.
     return decodeFileText(bytes).replace(/\r(?!\n)/g, '\n');

@@ -5,7 +5,7 @@
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { hashPassword, saltBytes } from '../../certificates/passwords.js';
-import { mintToken, tokenIdOf } from '../../certificates/tokens.js';
+import { mintToken, parseTokenId } from '../../certificates/tokens.js';
 import { userNameOf, type AccessChange, type Role } from '../../kv/access/model.js';
 import { checkAccessChange } from '../../kv/access/validation.js';
 import { kvLimits, type ChangeAccessOperation, type KeySpan } from '../../kv/commands.js';
@@ -17,10 +17,10 @@ import type { ClientClock } from '../clock-types.js';
 import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
-import { readAt } from '../read-requests.js';
+import { readAtRevision } from '../read-requests.js';
 import { timeLeftMs } from '../wait-scope.js';
 import * as given from './arguments.js';
-import { changesBetween, definitionsOf } from './difference.js';
+import { changesBetween, parseDefinitions } from './difference.js';
 import type {
   Access,
   AccessChangeOptions,
@@ -90,15 +90,15 @@ export class AccessClient implements Access {
     options?: AccessChangeOptions,
   ): Promise<AccessVersion> {
     const call = this.#beginChange('putUser', options);
-    const fields = given.objectOf(user, ['name', 'roles', 'limits', 'password', 'hasPassword'], 'a user');
-    const put = { kind: 'putUser', ...given.userOf(fields) } as const;
+    const fields = given.checkObject(user, ['name', 'roles', 'limits', 'password', 'hasPassword'], 'a user');
+    const put = { kind: 'putUser', ...given.parseUser(fields) } as const;
     if (fields.password === undefined) return this.#change(call, [put]);
     const passwordHash = await this.#hash(fields.password);
     return this.#change(call, [put, { kind: 'setPassword', name: put.name, passwordHash }]);
   }
 
   async removeUser(name: string, options?: AccessChangeOptions): Promise<AccessVersion> {
-    const change = { kind: 'removeUser', name: given.nameOf(name, 'user') } as const;
+    const change = { kind: 'removeUser', name: given.checkName(name, 'user') } as const;
     return this.#change(this.#beginChange('removeUser', options), [change]);
   }
 
@@ -108,7 +108,7 @@ export class AccessClient implements Access {
     options?: AccessChangeOptions,
   ): Promise<AccessVersion> {
     const call = this.#beginChange('setPassword', options);
-    given.nameOf(name, 'user');
+    given.checkName(name, 'user');
     const passwordHash = password === null ? undefined : await this.#hash(password);
     return this.#change(call, [{ kind: 'setPassword', name, passwordHash }]);
   }
@@ -118,27 +118,27 @@ export class AccessClient implements Access {
   }
 
   async putRole(role: AccessRoleDefinition, options?: AccessChangeOptions): Promise<AccessVersion> {
-    return this.#change(this.#beginChange('putRole', options), [{ kind: 'putRole', ...given.roleOf(role) }]);
+    return this.#change(this.#beginChange('putRole', options), [{ kind: 'putRole', ...given.parseRole(role) }]);
   }
 
   async removeRole(name: string, options?: AccessChangeOptions): Promise<AccessVersion> {
-    const change = { kind: 'removeRole', name: given.nameOf(name, 'role') } as const;
+    const change = { kind: 'removeRole', name: given.checkName(name, 'role') } as const;
     return this.#change(this.#beginChange('removeRole', options), [change]);
   }
 
   async roles(options?: CallOptions): Promise<readonly AccessRole[]> {
-    return (await this.#list(this.#begin('roles', options), ['roles'])).roles.map(publicRoleOf);
+    return (await this.#list(this.#begin('roles', options), ['roles'])).roles.map(toPublicRole);
   }
 
   async createToken(user: string, options?: CreateTokenOptions): Promise<NewToken> {
     const call = this.#begin('createToken', options, ['ttlMs', 'note']);
     const { ttlMs, note = '' } = call.options;
-    if (ttlMs !== undefined) given.integerOf(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
+    if (ttlMs !== undefined) given.checkInteger(ttlMs, 'ttlMs', tokenTtlMsMin, tokenTtlMsMax);
     const { text, id, sha256 } = mintToken({ bytes: (length) => this.#clock.randomBytes(length) });
-    const names = { id, user: given.nameOf(user, 'user'), note: given.textOf(note, 'note') };
+    const names = { id, user: given.checkName(user, 'user'), note: given.checkText(note, 'note') };
     // Take the time from a node. Nodes check the expiry, so the expiry must not depend on this machine's
     // clock.
-    const { wallTimeMs: createdMs } = await this.#send<'whoami'>(call, { kind: 'whoami', ...readAt(0) });
+    const { wallTimeMs: createdMs } = await this.#send<'whoami'>(call, { kind: 'whoami', ...readAtRevision(0) });
     const expiresMs = ttlMs === undefined ? undefined : createdMs + ttlMs;
     const token = { ...names, sha256, createdMs, expiresMs: expiresMs ?? 0, isLogin: false };
     await this.#change(call, [{ kind: 'createToken', token }]);
@@ -146,7 +146,7 @@ export class AccessClient implements Access {
   }
 
   async revokeToken(id: string, options?: CallOptions): Promise<void> {
-    const change = { kind: 'revokeToken', id: given.textOf(id, 'a token id') } as const;
+    const change = { kind: 'revokeToken', id: given.checkText(id, 'a token id') } as const;
     await this.#change(this.#begin('revokeToken', options), [change]);
   }
 
@@ -156,48 +156,48 @@ export class AccessClient implements Access {
     const { tokens } = await this.#list(
       call,
       ['tokens'],
-      user === undefined ? user : given.nameOf(user, 'user'),
+      user === undefined ? user : given.checkName(user, 'user'),
     );
     return tokens.map((token) => ({ ...token, expiresMs: expiryOf(token) }));
   }
 
   async login(user: string, password: string, options?: CallOptions): Promise<NewToken> {
     const call = this.#begin('login', options);
-    const credentials = { user: given.nameOf(user, 'user'), password: given.passwordOf(password) };
+    const credentials = { user: given.checkName(user, 'user'), password: given.checkPassword(password) };
     const { token, expiresMs } = await this.#send<'login'>(call, { kind: 'login', ...credentials });
-    return { token, id: tokenIdOf(token) ?? '', user, expiresMs };
+    return { token, id: parseTokenId(token) ?? '', user, expiresMs };
   }
 
   async logout(id: string, options?: CallOptions): Promise<void> {
     await this.#change(this.#begin('logout', options), [
-      { kind: 'logout', id: given.textOf(id, 'a token id') },
+      { kind: 'logout', id: given.checkText(id, 'a token id') },
     ]);
   }
 
   async explain(question: AccessQuestion, options?: CallOptions): Promise<AccessExplanation> {
     const call = this.#begin('explain', options);
-    const fields = given.objectOf(question, ['user', 'right', ...given.selectionNames], 'the question');
-    const user = fields.user === undefined ? undefined : given.nameOf(fields.user, 'user');
+    const fields = given.checkObject(question, ['user', 'right', ...given.selectionNames], 'the question');
+    const user = fields.user === undefined ? undefined : given.checkName(fields.user, 'user');
     const request = {
       kind: 'explainAccess',
       user,
       right: fields.right,
-      ...spanOf(fields),
-      ...readAt(0),
+      ...selectedSpan(fields),
+      ...readAtRevision(0),
     } as const;
     const { isAllowed, reason, roles, grants } = await this.#send<'explainAccess'>(call, request);
     return {
       isAllowed,
       reason,
       roles,
-      grants: grants.map((grant) => ({ role: grant.role, ...given.publicGrantOf(grant) })),
+      grants: grants.map((grant) => ({ role: grant.role, ...given.toPublicGrant(grant) })),
     };
   }
 
   async whoami(options?: CallOptions): Promise<AccessIdentity> {
     const found = await this.#send<'whoami'>(this.#begin('whoami', options), {
       kind: 'whoami',
-      ...readAt(0),
+      ...readAtRevision(0),
     });
     const { isEnabled, principal, user, exists, roles, tokenId } = found;
     return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: expiryOf(found) };
@@ -205,7 +205,7 @@ export class AccessClient implements Access {
 
   async [nodeWallMs](): Promise<number> {
     const call = this.#begin('whoami', undefined);
-    return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readAt(0) })).wallTimeMs;
+    return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readAtRevision(0) })).wallTimeMs;
   }
 
   async unknownCallers(options?: CallOptions): Promise<readonly AccessUnknownCaller[]> {
@@ -214,7 +214,7 @@ export class AccessClient implements Access {
       section: 'callers',
       after: undefined,
       user: undefined,
-      ...readAt(0),
+      ...readAtRevision(0),
     });
     return callers.map(({ principal, idleMs }) => ({ principal, user: userNameOf(principal), idleMs }));
   }
@@ -224,15 +224,15 @@ export class AccessClient implements Access {
       'users',
       'roles',
     ]);
-    return { version, isEnabled, users, roles: roles.map(publicRoleOf) };
+    return { version, isEnabled, users, roles: roles.map(toPublicRole) };
   }
 
   async replace(definitions: AccessDefinitions, options?: AccessChangeOptions): Promise<AccessVersion> {
     const call = this.#beginChange('replace', options);
-    const wanted = definitionsOf(definitions);
+    const wanted = parseDefinitions(definitions);
     const current = await this.#list(call, ['users', 'roles']);
     const { ifVersion = current.version } = call.options;
-    if (ifVersion !== current.version) throw conflict(call, ifVersion, current.version);
+    if (ifVersion !== current.version) throw conflictError(call, ifVersion, current.version);
     const changes = changesBetween(current, wanted);
     return changes.length === 0
       ? { version: ifVersion }
@@ -246,14 +246,14 @@ export class AccessClient implements Access {
   ): Call<Partial<Options>> {
     const known = ['timeoutMs', 'signal', ...extra];
     const fields: Partial<Options> =
-      options === undefined ? {} : given.objectOf(options, known, `the options object of ${name}`);
-    const deadlineMs = this.#clock.nowMs() + check.timeoutOf(fields.timeoutMs, this.#requester.timeoutMs);
+      options === undefined ? {} : given.checkObject(options, known, `the options object of ${name}`);
+    const deadlineMs = this.#clock.nowMs() + check.checkTimeout(fields.timeoutMs, this.#requester.timeoutMs);
     return { name: `access.${name}`, options: fields, deadlineMs };
   }
 
   #beginChange(name: string, options: AccessChangeOptions | undefined): Call {
     const call = this.#begin(name, options, ['ifVersion']);
-    if (call.options.ifVersion !== undefined) given.integerOf(call.options.ifVersion, 'ifVersion', 0);
+    if (call.options.ifVersion !== undefined) given.checkInteger(call.options.ifVersion, 'ifVersion', 0);
     return call;
   }
 
@@ -281,7 +281,7 @@ export class AccessClient implements Access {
       throw new KvorumError('TOO_LARGE', message);
     }
     const { code, count: version } = await this.#send<'write'>(call, { kind: 'write', operation });
-    if (code === 'CONFLICT') throw conflict(call, ifVersion, version);
+    if (code === 'CONFLICT') throw conflictError(call, ifVersion, version);
     return { version };
   }
 
@@ -302,7 +302,7 @@ export class AccessClient implements Access {
             section,
             after,
             user,
-            ...readAt(0),
+            ...readAtRevision(0),
           });
           pages.push(page);
         } while (page.more);
@@ -323,19 +323,19 @@ export class AccessClient implements Access {
   }
 
   #hash(password: unknown): Promise<ByteString> {
-    return hashPassword(given.passwordOf(password), this.#clock.randomBytes(saltBytes));
+    return hashPassword(given.checkPassword(password), this.#clock.randomBytes(saltBytes));
   }
 }
 
-function publicRoleOf({ name, grants, verbs }: Role): AccessRole {
-  return { name, grants: grants.map(given.publicGrantOf), verbs };
+function toPublicRole({ name, grants, verbs }: Role): AccessRole {
+  return { name, grants: grants.map(given.toPublicGrant), verbs };
 }
 
 function expiryOf({ expiresMs }: { readonly expiresMs: number }): number | undefined {
   return expiresMs === 0 ? undefined : expiresMs;
 }
 
-function spanOf(question: AccessQuestion): KeySpan {
+function selectedSpan(question: AccessQuestion): KeySpan {
   const { right } = question;
   if (right === 'backup' || right === 'operate') return { start: '', end: undefined };
   if (right !== 'read' && right !== 'write') {
@@ -343,12 +343,12 @@ function spanOf(question: AccessQuestion): KeySpan {
       `right must be "read", "write", "backup" or "operate", not ${check.describeArgument(right)}`,
     );
   }
-  const { form, start, end } = given.selectionOf(question, 'the question');
+  const { form, start, end } = given.parseKeySelection(question, 'the question');
   if (form === 'range') return { start, end };
   return { start, end: form === 'key' ? `${start}\0` : prefixEnd(start) };
 }
 
-function conflict({ name }: Call, expected: number | undefined, version: number): KvorumError {
+function conflictError({ name }: Call, expected: number | undefined, version: number): KvorumError {
   const message = `${name}: the access table is at version ${version}, not ${expected}; nothing was changed, so read it again`;
   return new KvorumError('CONFLICT', message, { details: { operation: name, version } });
 }

@@ -21,7 +21,7 @@ export const selectionNames = ['key', 'prefix', 'start', 'end'] as const;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Copies the known fields of an object. */
-export function objectOf<Fields extends object>(
+export function checkObject<Fields extends object>(
   given: Fields,
   known: readonly string[],
   what: string,
@@ -31,54 +31,54 @@ export function objectOf<Fields extends object>(
       `${what} must be an object, not ${given === null ? 'null' : `a value of type ${typeof given}`}`,
     );
   }
-  return check.fieldsOf(given, known, what, (name) =>
+  return check.checkFields(given, known, what, (name) =>
     check.invalid(
       `${what} has the unknown field ${JSON.stringify(name)}; its fields are ${known.join(', ')}`,
     ),
   );
 }
 
-export function listOf<Item>(given: readonly Item[] | undefined, what: string): readonly Item[] {
+export function checkList<Item>(given: readonly Item[] | undefined, what: string): readonly Item[] {
   if (given === undefined) return [];
   if (check.isArray(given)) return Array.from(given as readonly Item[]);
   throw check.invalid(`${what} must be an array, not ${check.describeArgument(given)}`);
 }
 
-export function nameOf(name: unknown, what: 'user' | 'role'): string {
+export function checkName(name: unknown, what: 'user' | 'role'): string {
   if (typeof name !== 'string')
     throw check.invalid(`a ${what} name must be text, not ${check.describeArgument(name)}`);
   checkAccessName(name, what);
   return name;
 }
 
-export function textOf(text: unknown, what: string): string {
+export function checkText(text: unknown, what: string): string {
   if (typeof text === 'string') return text;
   throw check.invalid(`${what} must be text, not a value of type ${typeof text}`);
 }
 
-export function passwordOf(password: unknown): Uint8Array {
-  const bytes = toBytes(textOf(password, 'a password'));
+export function checkPassword(password: unknown): Uint8Array {
+  const bytes = toBytes(checkText(password, 'a password'));
   if (bytes.length >= 1 && bytes.length <= accessLimits.passwordBytesMax) return bytes;
   throw check.invalid(`a password must have 1 to ${accessLimits.passwordBytesMax} bytes`);
 }
 
 /** Validates a user definition. The caller has already rejected unknown fields. */
-export function userOf(given: AccessUserDefinition): Omit<User, 'passwordHash'> {
-  const name = nameOf(given.name, 'user');
-  const roles = listOf(given.roles, `the roles of the user "${name}"`).map((role) => nameOf(role, 'role'));
+export function parseUser(given: AccessUserDefinition): Omit<User, 'passwordHash'> {
+  const name = checkName(given.name, 'user');
+  const roles = checkList(given.roles, `the roles of the user "${name}"`).map((role) => checkName(role, 'role'));
   checkUser({ name, roles });
-  return { name, roles, limits: limitsOf(given.limits, name) };
+  return { name, roles, limits: parseUserLimits(given.limits, name) };
 }
 
-function limitsOf(given: AccessUserDefinition['limits'], user: string): UserLimits {
+function parseUserLimits(given: AccessUserDefinition['limits'], user: string): UserLimits {
   if (given === undefined) return {};
-  const entries = Object.entries(objectOf(given, userLimitNames, `the limits object of the user "${user}"`));
+  const entries = Object.entries(checkObject(given, userLimitNames, `the limits object of the user "${user}"`));
   return Object.fromEntries(
-    entries.map(([name, value]) => [name, integerOf(value, `the limit ${name} of the user "${user}"`, 1)]),
+    entries.map(([name, value]) => [name, checkInteger(value, `the limit ${name} of the user "${user}"`, 1)]),
   );
 }
 
-export function integerOf(
+export function checkInteger(
   value: unknown,
   what: string,
   min: number,
@@ -88,31 +88,31 @@ export function integerOf(
   throw check.invalid(`${what} must be an integer ${min} .. ${max}, not ${check.describeArgument(value)}`);
 }
 
-export function roleOf(definition: AccessRoleDefinition): Role {
-  const given = objectOf(definition, ['name', 'grants', 'verbs'], 'a role');
-  const name = nameOf(given.name, 'role');
-  const grants = listOf(given.grants, `the grants of the role "${name}"`).map((grant, position) =>
-    grantOf(grant, `grant ${position + 1} of the role "${name}"`),
+export function parseRole(definition: AccessRoleDefinition): Role {
+  const given = checkObject(definition, ['name', 'grants', 'verbs'], 'a role');
+  const name = checkName(given.name, 'role');
+  const grants = checkList(given.grants, `the grants of the role "${name}"`).map((grant, position) =>
+    parseGrant(grant, `grant ${position + 1} of the role "${name}"`),
   );
-  const verbs = listOf(given.verbs, `the verbs of the role "${name}"`).map(verbOf);
+  const verbs = checkList(given.verbs, `the verbs of the role "${name}"`).map(checkVerb);
   const role = { name, grants, verbs: [...new Set(verbs)].sort() };
   checkRole(role);
   return role;
 }
 
-function verbOf(verb: unknown): Verb {
+function checkVerb(verb: unknown): Verb {
   if (verb === 'backup' || verb === 'operate') return verb;
   throw check.invalid(`a verb must be "backup" or "operate", not ${check.describeArgument(verb)}`);
 }
 
-function grantOf(grant: AccessGrant, what: string): Grant {
-  const given = objectOf(grant, [...selectionNames, 'read', 'write'], what);
-  const read = check.flagOf(given.read, `read in ${what}`);
-  return { ...selectionOf(given, what), read, write: check.flagOf(given.write, `write in ${what}`) };
+function parseGrant(grant: AccessGrant, what: string): Grant {
+  const given = checkObject(grant, [...selectionNames, 'read', 'write'], what);
+  const read = check.checkFlag(given.read, `read in ${what}`);
+  return { ...parseKeySelection(given, what), read, write: check.checkFlag(given.write, `write in ${what}`) };
 }
 
 /** Validates the keys that a grant or an `explain` call selects. */
-export function selectionOf(
+export function parseKeySelection(
   { key, prefix, start, end }: AccessGrant,
   what: string,
 ): Omit<Grant, 'read' | 'write'> {
@@ -121,22 +121,22 @@ export function selectionOf(
     throw check.invalid(`${what} must have exactly one of key, prefix, or start with an optional end`);
   }
   if (key !== undefined)
-    return { form: 'key', start: check.keyOf(key, `the key of ${what}`), end: undefined };
+    return { form: 'key', start: check.checkKey(key, `the key of ${what}`), end: undefined };
   if (prefix !== undefined)
-    return { form: 'prefix', start: check.boundOf(prefix, `the prefix of ${what}`), end: undefined };
+    return { form: 'prefix', start: check.checkBound(prefix, `the prefix of ${what}`), end: undefined };
   return {
     form: 'range',
-    start: check.boundOf(start, `the start of ${what}`),
-    end: end === undefined ? undefined : check.boundOf(end, `the end of ${what}`),
+    start: check.checkBound(start, `the start of ${what}`),
+    end: end === undefined ? undefined : check.checkBound(end, `the end of ${what}`),
   };
 }
 
-export function publicGrantOf({ form, start, end, read, write }: Grant): AccessGrant {
-  const keys = { [form === 'range' ? 'start' : form]: publicBoundOf(start) };
-  return { ...keys, ...(end === undefined ? {} : { end: publicBoundOf(end) }), read, write };
+export function toPublicGrant({ form, start, end, read, write }: Grant): AccessGrant {
+  const keys = { [form === 'range' ? 'start' : form]: toPublicBound(start) };
+  return { ...keys, ...(end === undefined ? {} : { end: toPublicBound(end) }), read, write };
 }
 
-function publicBoundOf(bound: ByteString): BytesLike {
+function toPublicBound(bound: ByteString): BytesLike {
   const bytes = Uint8Array.from(fromByteString(bound));
   try {
     return utf8.decode(bytes);

@@ -3,7 +3,7 @@
 import { AccessWriter } from '../../kv/access/encoding.js';
 import { rootRole, type AccessChange, type Role, type User } from '../../kv/access/model.js';
 import * as check from '../arguments.js';
-import { listOf, objectOf, roleOf, userOf } from './arguments.js';
+import { checkList, checkObject, parseRole, parseUser } from './arguments.js';
 import type { AccessDefinitions } from './types.js';
 
 export interface Definitions {
@@ -12,16 +12,16 @@ export interface Definitions {
 }
 
 /** Also accepts the other fields of a table that was read, and ignores them. */
-export function definitionsOf(definitions: AccessDefinitions): Definitions {
-  const given = objectOf(definitions, ['users', 'roles', 'version', 'isEnabled'], 'the table');
+export function parseDefinitions(definitions: AccessDefinitions): Definitions {
+  const given = checkObject(definitions, ['users', 'roles', 'version', 'isEnabled'], 'the table');
   if (given.users === undefined || given.roles === undefined) {
     throw check.invalid(
       'the table must have both users and roles; to remove all of one kind, give an empty array',
     );
   }
-  const roles = listOf(given.roles, 'roles').map(roleOf);
-  const users = listOf(given.users, 'users').map((user) =>
-    userOf(objectOf(user, ['name', 'roles', 'limits', 'hasPassword'], 'a user')),
+  const roles = checkList(given.roles, 'roles').map(parseRole);
+  const users = checkList(given.users, 'users').map((user) =>
+    parseUser(checkObject(user, ['name', 'roles', 'limits', 'hasPassword'], 'a user')),
   );
   const roleNames = uniqueNames(roles, 'role').add(rootRole);
   uniqueNames(users, 'user');
@@ -38,8 +38,8 @@ export function definitionsOf(definitions: AccessDefinitions): Definitions {
  * access table is at its size limits.
  */
 export function changesBetween(before: Definitions, after: Definitions): AccessChange[] {
-  const users = differenceOf(before.users, after.users, (user) => new AccessWriter().user(user).bytes);
-  const roles = differenceOf(before.roles, after.roles, (role) => new AccessWriter().role(role).bytes);
+  const users = diffByName(before.users, after.users, (user) => new AccessWriter().user(user).bytes);
+  const roles = diffByName(before.roles, after.roles, (role) => new AccessWriter().role(role).bytes);
   return [
     ...users.removed.map((name) => ({ kind: 'removeUser', name }) as const),
     ...roles.removed.map((name) => ({ kind: 'removeRole', name }) as const),
@@ -48,7 +48,7 @@ export function changesBetween(before: Definitions, after: Definitions): AccessC
   ];
 }
 
-function differenceOf<Item extends { readonly name: string }>(
+function diffByName<Item extends { readonly name: string }>(
   before: readonly Item[],
   after: readonly Item[],
   encode: (item: Item) => string,

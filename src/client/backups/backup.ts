@@ -7,8 +7,8 @@ import { decodeHeader, type BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { backupTopic, encodeBackupRequest } from '../../wire/clients/backups.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
-import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
-import { flagOf, signalOf, timeoutOf } from '../arguments.js';
+import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
+import { checkFlag, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
 import { retryActionFor } from '../engine/retry-policy.js';
@@ -29,19 +29,19 @@ export function openBackup(
   defaultTimeoutMs: number,
 ): Promise<Backup> {
   const request: BackupRequest = {
-    argument: encodeBackupRequest({ currentOnly: flagOf(currentOnly, 'currentOnly') }),
-    from: nodeOf(from),
-    idleTimeoutMs: timeoutOf(timeoutMs, defaultTimeoutMs),
-    signal: signalOf(signal),
+    argument: encodeBackupRequest({ currentOnly: checkFlag(currentOnly, 'currentOnly') }),
+    from: checkNodeOption(from),
+    idleTimeoutMs: checkTimeout(timeoutMs, defaultTimeoutMs),
+    signal: checkSignal(signal),
   };
-  const isVerified = verify === undefined || flagOf(verify, 'verify');
+  const isVerified = verify === undefined || checkFlag(verify, 'verify');
   return new Promise((resolve, reject) => {
     const opened = (backup: Backup): void => resolve(isVerified ? new VerifiedBackup(backup) : backup);
     new OpenBackup(engine, request, { resolve: opened, reject }).begin();
   });
 }
 
-function nodeOf(value: unknown): string | undefined {
+function checkNodeOption(value: unknown): string | undefined {
   if (value === undefined || (typeof value === 'string' && isNodeId(value))) return value;
   throw new KvorumError('INVALID_ARGUMENT', `from must be the id of a node: ${nodeIdRule}`);
 }
@@ -74,7 +74,7 @@ class OpenBackup implements Backup {
   #payloads: Uint8Array[] = [];
   /** The error from the last node that was tried. */
   #lastRejection: KvorumError | undefined;
-  readonly #avoid = new Set<string>();
+  readonly #avoidedNodes = new Set<string>();
   /** Nodes whose version does not support backups. */
   readonly #unsupportedNodes = new Set<string>();
   #isEnded = false;
@@ -96,7 +96,7 @@ class OpenBackup implements Backup {
     if (signal !== undefined) listenTo(signal, this.#abort);
     this.#engine.beginWait();
     this.#resetIdleTimeout();
-    if (isAborted(signal)) this.#end(abortedError(reasonOf(signal)));
+    if (isAborted(signal)) this.#end(abortedError(abortReason(signal)));
     else this.#open();
   }
 
@@ -134,9 +134,9 @@ class OpenBackup implements Backup {
     if (this.#isEnded) return;
     const { argument, from } = this.#request;
     const others = this.#engine.nodes().flatMap(({ nodeId }) => nodeId ?? []);
-    const avoid = from === undefined ? this.#avoid : new Set(others.filter((nodeId) => nodeId !== from));
+    const avoidedNodes = from === undefined ? this.#avoidedNodes : new Set(others.filter((nodeId) => nodeId !== from));
     const stream = this.#engine.openStream(
-      { topic: backupTopic, argument, creditBytes: windowBytes, sparesLeader: true, avoid },
+      { topic: backupTopic, argument, creditBytes: windowBytes, prefersFollower: true, avoidedNodes },
       {
         data: (payload) => {
           if (this.#stream === stream) this.#receive(payload, stream);
@@ -164,8 +164,8 @@ class OpenBackup implements Backup {
       return;
     }
     // Once every node has been tried, start another round.
-    if (this.#avoid.size + 1 >= this.#engine.nodes().length) this.#avoid.clear();
-    if (nodeId !== undefined) this.#avoid.add(nodeId);
+    if (this.#avoidedNodes.size + 1 >= this.#engine.nodes().length) this.#avoidedNodes.clear();
+    if (nodeId !== undefined) this.#avoidedNodes.add(nodeId);
     // If no node was reachable, drop this error. The final timeout error describes every connection,
     // which is more useful.
     this.#retry(nodeId === undefined ? undefined : error);
@@ -192,7 +192,7 @@ class OpenBackup implements Backup {
     if (this.#pendingReads.isWaiting) {
       this.#idleTimeout.clear();
       stream.consumed(payload.length);
-      this.#pendingReads.give(payload);
+      this.#pendingReads.deliver(payload);
     } else {
       this.#payloads.push(payload);
     }

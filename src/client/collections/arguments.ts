@@ -6,7 +6,7 @@ import { codecs, type Codec } from './codecs.js';
 import { ValueFormat, versionMax } from './value-format.js';
 import type { StandardSchema } from './schema.js';
 
-export function valueFormatOf<Value, Input>(
+export function createValueFormat<Value, Input>(
   schema: StandardSchema<Input, Value>,
   options: CollectionOptions<Value, Input>,
 ): ValueFormat<Value, Input> {
@@ -28,10 +28,10 @@ export function valueFormatOf<Value, Input>(
       'upgrade must be a function if version is 2 or more, and must be absent for version 1',
     );
   }
-  return new ValueFormat(schema, codecOf(codec), version, upgrade);
+  return new ValueFormat(schema, resolveCodec(codec), version, upgrade);
 }
 
-function codecOf<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {
+function resolveCodec<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {
   if (given === undefined) return codecs.json;
   const codec = typeof given === 'string' && Object.hasOwn(codecs, given) ? codecs[given] : given;
   if (typeof codec === 'object' && check.readSafely('codec', () => isCodec(codec))) return codec;

@@ -22,9 +22,9 @@ import type {
   WatchOptions,
   WriteOptions,
 } from '../options.js';
-import { rangeStepOf } from '../transactions/operations.js';
+import { parseRangeStep } from '../transactions/operations.js';
 import type { RangeStep, TransactionScope } from '../transactions/types.js';
-import { rangesOf } from '../watch/arguments.js';
+import { parseRanges } from '../watch/arguments.js';
 import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
 import type { ValueFormat } from './value-format.js';
@@ -33,7 +33,7 @@ import {
   isLockKey,
   RangeWithoutLocks,
   readWithoutLocks,
-  unlessLockKey,
+  hideLockKey,
 } from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
 import type {
@@ -57,8 +57,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   constructor(client: Kvorum, prefix: string, format: ValueFormat<Value, Input>) {
     this.#client = client;
     this.#format = format;
-    this.#prefixBytes = check.keyOf(prefix, 'prefix');
-    if (typeof prefix !== 'string' || endsInWord.test(prefix)) {
+    this.#prefixBytes = check.checkKey(prefix, 'prefix');
+    if (typeof prefix !== 'string' || endsInAlphanumeric.test(prefix)) {
       throw check.invalid(
         `prefix must be text that ends in a separator, such as 'users/', not ${check.describeArgument(prefix)}; otherwise it would also match unrelated keys`,
       );
@@ -69,8 +69,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   /** Not `async`: an extra promise would be a third of this method's cost. */
   put(id: string, value: Input, options?: PutOptions): Promise<WithPrevious<PutResult, Value>> {
     try {
-      const key = this.#keyOf(id);
-      refuseLockKey(key, options?.lease);
+      const key = this.#idToKey(id);
+      rejectLockKey(key, options?.lease);
       const done = this.#client.put(key, this.#format.encode('put', key, value), options);
       if (options === undefined) return done as Promise<WithPrevious<PutResult, Value>>;
       return done.then((result) => this.#withPrevious(result));
@@ -80,7 +80,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   async get(id: string, options?: ReadOptions): Promise<CollectionEntry<Value> | undefined> {
-    return this.#readable(await this.#client.get(this.#keyOf(id), options));
+    return this.#decodeEagerly(await this.#client.get(this.#idToKey(id), options));
   }
 
   async update(
@@ -88,8 +88,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
     options?: WriteOptions,
   ): Promise<CollectionEntry<Value> | undefined> {
-    const key = this.#keyOf(id);
-    check.updateFunctionOf(fn);
+    const key = this.#idToKey(id);
+    check.checkUpdateFunction(fn);
     const stored = await this.#client.update(
       key,
       (before) => {
@@ -107,8 +107,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     target: string | WithIds<RangeSelection>,
     options?: DeleteOptions,
   ): Promise<WithPrevious<DeleteResult, Value>> {
-    const keys = typeof target === 'string' ? this.#keyOf(target) : this.#spanOf(check.deletionOf(target));
-    const given = check.optionsOf<DeleteOptions>(options ?? check.noOptions, 'delete');
+    const keys = typeof target === 'string' ? this.#idToKey(target) : this.#idsToSpan(check.checkDeleteRange(target));
+    const given = check.checkOptions<DeleteOptions>(options ?? check.noOptions, 'delete');
     // The client rejects these two options for a range.
     if (typeof keys === 'string' || given.ifRevision !== undefined || given.previous === true) {
       return this.#withPrevious(await this.#client.delete(keys, options));
@@ -118,12 +118,12 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   range(options: WithIds<RangeOptions> = check.noOptions): CollectionRange<Value> {
-    const given = check.optionsOf<RangeOptions>(options, 'range');
+    const given = check.checkOptions<RangeOptions>(options, 'range');
     const { after, keysOnly } = given;
     const keys = {
-      ...this.#spanOf(check.rangeOf(given)),
+      ...this.#idsToSpan(check.checkRange(given)),
       prefix: undefined,
-      after: after === undefined ? undefined : this.#keyOf(after, 'after'),
+      after: after === undefined ? undefined : this.#idToKey(after, 'after'),
     };
     return new TypedRange(
       new RangeWithoutLocks(this.#client, { ...given, ...keys }),
@@ -132,8 +132,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   async count(options: WithIds<CountOptions> = check.noOptions): Promise<number> {
-    const given = check.optionsOf<CountOptions>(options, 'count');
-    const keys = { ...this.#spanOf(check.rangeOf(given)), prefix: undefined, keysOnly: true };
+    const given = check.checkOptions<CountOptions>(options, 'count');
+    const keys = { ...this.#idsToSpan(check.checkRange(given)), prefix: undefined, keysOnly: true };
     let count = 0;
     // Count in the client, because the server's count would include the keys of locks below this prefix (see
     // `lock-keys.ts`).
@@ -142,35 +142,35 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   watch(options: WithIds<WatchOptions> = check.noOptions): CollectionWatch<Value> {
-    const given = check.optionsOf<WatchOptions>(options, 'watch');
-    const withPrevious = check.flagOf(given.previous, 'previous');
+    const given = check.checkOptions<WatchOptions>(options, 'watch');
+    const withPrevious = check.checkFlag(given.previous, 'previous');
     // Only the previous entry shows whether a deleted key was a lock key.
-    const watch = this.#client.watch({ ...given, ...this.#watched(given), previous: true });
+    const watch = this.#client.watch({ ...given, ...this.#toWatchSelection(given), previous: true });
     return new TypedWatch(watch, this.prefix, this.#toEntry(given.keysOnly), withPrevious);
   }
 
   async live(options: WithIds<LiveOptions> = check.noOptions): Promise<CollectionView<Value>> {
-    const given = check.optionsOf<LiveOptions>(options, 'live');
-    const view = await this.#client.live({ ...given, ...this.#watched(given) });
+    const given = check.checkOptions<LiveOptions>(options, 'live');
+    const view = await this.#client.live({ ...given, ...this.#toWatchSelection(given) });
     (view as OpenLiveView).exclude(isLockKey);
-    return new TypedView(view, this.prefix, (id) => this.#keyOf(id), this.#toEntry(false));
+    return new TypedView(view, this.prefix, (id) => this.#idToKey(id), this.#toEntry(false));
   }
 
   in(scope: TransactionScope): CollectionScope<Value, Input> {
     return {
-      get: async (id) => this.#readable(await scope.get(this.#keyOf(id))),
+      get: async (id) => this.#decodeEagerly(await scope.get(this.#idToKey(id))),
       range: async (selection: RangeStep['range'] = {}) => {
-        const { start, end, ...rest } = rangeStepOf(selection, 'the range');
-        const keys = { ...rest, ...this.#spanOf({ start, end }) };
+        const { start, end, ...rest } = parseRangeStep(selection, 'the range');
+        const keys = { ...rest, ...this.#idsToSpan({ start, end }) };
         const entries = await readWithoutLocks((limit) => scope.range({ ...keys, limit }), rest.limit);
         return entries.map(this.#toEntry(rest.keysOnly));
       },
       put: (id, value, options) => {
-        const key = this.#keyOf(id);
-        refuseLockKey(key, options?.lease);
+        const key = this.#idToKey(id);
+        rejectLockKey(key, options?.lease);
         scope.put(key, this.#format.encode('put', key, value), options);
       },
-      delete: (id) => scope.delete(this.#keyOf(id)),
+      delete: (id) => scope.delete(this.#idToKey(id)),
     };
   }
 
@@ -192,7 +192,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   /** Decodes eagerly, so that the read throws INVALID_VALUE rather than a later access to `value`. */
-  #readable(stored: Entry | undefined): CollectionEntry<Value> | undefined {
+  #decodeEagerly(stored: Entry | undefined): CollectionEntry<Value> | undefined {
     if (stored === undefined || isLockKey(stored)) return undefined;
     const entry = this.entryOf(stored);
     if (entry.error !== undefined) throw entry.error;
@@ -203,18 +203,18 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     result: Result,
   ): WithPrevious<Result, Value> {
     if (result.previous === undefined) return result as WithPrevious<Result, Value>;
-    const previous = unlessLockKey(result.previous);
+    const previous = hideLockKey(result.previous);
     return { ...result, previous: previous && this.entryOf(previous) } as WithPrevious<Result, Value>;
   }
 
-  #keyOf(id: unknown, name = 'id'): string {
+  #idToKey(id: unknown, name = 'id'): string {
     if (typeof id === 'string' && id !== '') return this.prefix + id;
     const bytesMax = storeLimits.keyBytesMax - this.#prefixBytes.length;
     throw check.invalid(`${name} must be text of 1 .. ${bytesMax} bytes, not ${check.describeArgument(id)}`);
   }
 
   /** Converts a range of ids to a range of keys. */
-  #spanOf({ start, end }: KeyRange): { start: Uint8Array; end: Uint8Array | undefined } {
+  #idsToSpan({ start, end }: KeyRange): { start: Uint8Array; end: Uint8Array | undefined } {
     const prefix = this.#prefixBytes;
     const keyEnd = end === undefined ? prefixEnd(prefix) : prefix + end;
     return {
@@ -224,8 +224,8 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 
   /** Converts the ids that a watch selects to keys. */
-  #watched(given: LiveOptions): Pick<LiveOptions, 'key' | 'ranges' | keyof RangeSelection> {
-    const ranges = rangesOf(given).map((span) => this.#spanOf(span));
+  #toWatchSelection(given: LiveOptions): Pick<LiveOptions, 'key' | 'ranges' | keyof RangeSelection> {
+    const ranges = parseRanges(given).map((span) => this.#idsToSpan(span));
     // Pass a single key as a key: for a key of maximum length, the end of its range would exceed the size
     // limit.
     if (given.key !== undefined) return { key: ranges[0]?.start };
@@ -233,14 +233,14 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
   }
 }
 
-const endsInWord = /[\p{L}\p{N}]$/u;
+const endsInAlphanumeric = /[\p{L}\p{N}]$/u;
 
 /**
  * Throws if the key would look like a lock key. Such an entry would be stored, but every read of the
  * collection would ignore it.
  */
-function refuseLockKey(key: string, lease: PutOptions['lease']): void {
-  if (!isLockKey({ keyText: key, leaseId: check.leaseIdOf(lease) ?? 0 })) return;
+function rejectLockKey(key: string, lease: PutOptions['lease']): void {
+  if (!isLockKey({ keyText: key, leaseId: check.checkLeaseId(lease) ?? 0 })) return;
   throw check.invalid(
     `key ${check.describeArgument(key)} ends in the hexadecimal id of its own lease, which marks a lock key that collections ignore; choose another id`,
   );

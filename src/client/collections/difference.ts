@@ -23,14 +23,14 @@ export function findDifference(written: unknown, read: unknown): Difference | un
     return { path: [], written, read };
   }
   if (ArrayBuffer.isView(written) || written instanceof ArrayBuffer) {
-    return asBuffer(bytesOf(written)).equals(bytesOf(read)) ? undefined : { path: [], written, read };
+    return asBuffer(viewAsBytes(written)).equals(viewAsBytes(read)) ? undefined : { path: [], written, read };
   }
-  const [left, right] = [contentOf(written), contentOf(read)];
+  const [left, right] = [comparableContent(written), comparableContent(read)];
   if (!isObject(left) || !isObject(right)) {
     return Object.is(left, right) ? undefined : { path: [], written, read };
   }
   if (Array.isArray(left) && left.length !== (right as unknown[]).length) return { path: [], written, read };
-  return findInFields(left, right, Object.keys(left)) ?? findInFields(left, right, namesOnlyIn(right, left));
+  return findInFields(left, right, Object.keys(left)) ?? findInFields(left, right, extraFieldNames(right, left));
 }
 
 function findInFields(written: object, read: object, names: readonly string[]): Difference | undefined {
@@ -41,7 +41,7 @@ function findInFields(written: object, read: object, names: readonly string[]): 
   return undefined;
 }
 
-function namesOnlyIn(value: object, other: object): string[] {
+function extraFieldNames(value: object, other: object): string[] {
   return Object.keys(value).filter((name) => !Object.hasOwn(other, name));
 }
 
@@ -52,11 +52,11 @@ function isObject(value: unknown): value is object {
 function haveSameType(written: object, read: object): boolean {
   if (Object.getPrototypeOf(written) === Object.getPrototypeOf(read)) return true;
   // Tags, unlike prototypes, also match between realms, as in Jest.
-  if (tagOf(written) !== tagOf(read)) return false;
-  return tagOf(written) !== '[object Object]' || !hasMethods(written);
+  if (typeTag(written) !== typeTag(read)) return false;
+  return typeTag(written) !== '[object Object]' || !hasMethods(written);
 }
 
-function tagOf(value: object): string {
+function typeTag(value: object): string {
   return Object.prototype.toString.call(value);
 }
 
@@ -68,7 +68,7 @@ function hasMethods(value: object): boolean {
 }
 
 /** What an object holds, including state that its own fields do not show. */
-function contentOf(value: object): unknown {
+function comparableContent(value: object): unknown {
   if (value instanceof Date) return value.getTime();
   if (value instanceof Map || value instanceof Set) return [...value];
   if (value instanceof RegExp) return String(value);
@@ -76,7 +76,7 @@ function contentOf(value: object): unknown {
   return typeof toJSON === 'function' && Object.keys(value).length === 0 ? toJSON.call(value) : value;
 }
 
-function bytesOf(value: object): Uint8Array {
+function viewAsBytes(value: object): Uint8Array {
   if (!ArrayBuffer.isView(value)) return new Uint8Array(value as ArrayBuffer);
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }

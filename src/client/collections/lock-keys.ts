@@ -22,7 +22,7 @@ export function isLockKey({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseId
   return leaseId > 0 && keyText.endsWith(`/${leaseId.toString(16)}`);
 }
 
-export function unlessLockKey(entry: Entry | undefined): Entry | undefined {
+export function hideLockKey(entry: Entry | undefined): Entry | undefined {
   return entry === undefined || isLockKey(entry) ? undefined : entry;
 }
 
@@ -117,7 +117,7 @@ async function deleteListedKeys(
   let deleted = 0;
   let revision = 0;
   try {
-    for await (const keys of partsOf(entries)) {
+    for await (const keys of splitIntoParts(entries)) {
       const result = await client.txn({ success: keys.map((key) => ({ delete: key })) }, options);
       for (const step of result.results) deleted += step.deleted ?? 0;
       revision = result.revision;
@@ -137,7 +137,7 @@ async function deleteListedKeys(
   return { deleted, revision: revision || (entries.revision ?? 0) };
 }
 
-async function* partsOf(entries: AsyncIterable<Entry>): AsyncGenerator<Uint8Array[]> {
+async function* splitIntoParts(entries: AsyncIterable<Entry>): AsyncGenerator<Uint8Array[]> {
   let keys: Uint8Array[] = [];
   let bytes = 0;
   for await (const { key } of entries) {

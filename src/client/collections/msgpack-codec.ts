@@ -12,7 +12,7 @@ const loneSurrogate = /\p{Surrogate}/u;
 
 /** Throws a TypeError for a value that standard MessagePack cannot hold. */
 export function encodeMsgpack(value: unknown): Uint8Array {
-  return packr.pack(toStandard(value, []));
+  return packr.pack(toMsgpackTypes(value, []));
 }
 
 /** Integers that are stored in 64 bits become bigints; see `convertIntegers`. */
@@ -31,19 +31,19 @@ export function convertIntegers(decoded: unknown, rejected: readonly ValuePath[]
     let parent: unknown = root;
     let name = 'value';
     for (const segment of path) {
-      parent = fieldOf(parent, name);
+      parent = readField(parent, name);
       name = segment;
     }
-    const found = fieldOf(parent, name);
+    const found = readField(parent, name);
     if (found === undefined) continue;
-    (parent as Fields)[name] = Number.isSafeInteger(found) ? BigInt(found as number) : toNumbers(found);
+    (parent as Fields)[name] = Number.isSafeInteger(found) ? BigInt(found as number) : bigintsToNumbers(found);
   }
   return root.value;
 }
 
 type Fields = Record<string, unknown>;
 
-function fieldOf(parent: unknown, name: string): unknown {
+function readField(parent: unknown, name: string): unknown {
   const isObject = typeof parent === 'object' && parent !== null;
   return isObject && Object.hasOwn(parent, name) ? (parent as Fields)[name] : undefined;
 }
@@ -52,30 +52,30 @@ function fieldOf(parent: unknown, name: string): unknown {
  * Converts the bigints in a value to numbers, where the conversion is exact. It recurses because a union
  * schema reports the path of the whole object, not of the field.
  */
-function toNumbers(value: unknown): unknown {
+function bigintsToNumbers(value: unknown): unknown {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
-  for (const [name, field] of Object.entries(value)) (value as Fields)[name] = toNumbers(field);
+  for (const [name, field] of Object.entries(value)) (value as Fields)[name] = bigintsToNumbers(field);
   return value;
 }
 
 /** Reduces a value to the types that msgpackr writes as standard MessagePack. */
-function toStandard(value: unknown, path: string[]): unknown {
-  if (typeof value === 'string' && loneSurrogate.test(value)) throw unsupported('a lone surrogate', path);
-  if (value === undefined) throw unsupported('undefined', path);
-  if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`, path);
+function toMsgpackTypes(value: unknown, path: string[]): unknown {
+  if (typeof value === 'string' && loneSurrogate.test(value)) throw unsupportedError('a lone surrogate', path);
+  if (value === undefined) throw unsupportedError('undefined', path);
+  if (typeof value === 'function' || typeof value === 'symbol') throw unsupportedError(`a ${typeof value}`, path);
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   // For typed arrays other than Uint8Array, msgpackr reserves `byteLength` bytes but fills only `length` of
   // them. The rest would be leftovers of other values in its buffer.
-  if (ArrayBuffer.isView(value)) throw unsupported(`a ${value.constructor.name}`, path);
+  if (ArrayBuffer.isView(value)) throw unsupportedError(`a ${value.constructor.name}`, path);
   if (value instanceof Date) {
-    if (Number.isNaN(value.getTime())) throw unsupported('an invalid Date', path);
+    if (Number.isNaN(value.getTime())) throw unsupportedError('an invalid Date', path);
     return new Date(value.getTime());
   }
   const child = (name: unknown, field: unknown): unknown => {
     path.push(String(name));
-    const standard = toStandard(field, path);
+    const standard = toMsgpackTypes(field, path);
     path.pop();
     return standard;
   };
@@ -84,13 +84,13 @@ function toStandard(value: unknown, path: string[]): unknown {
   }
   const { toJSON } = value as Fields;
   const json: unknown = typeof toJSON === 'function' ? toJSON.call(value) : value;
-  if (json !== value) return toStandard(json, path);
+  if (json !== value) return toMsgpackTypes(json, path);
   const fields: [unknown, unknown][] =
     value instanceof Map ? [...value] : Object.entries(value).filter(([, field]) => field !== undefined);
   return new Map(fields.map(([name, field]) => [child(name, name), child(name, field)]));
 }
 
-function unsupported(what: string, path: readonly string[]): TypeError {
+function unsupportedError(what: string, path: readonly string[]): TypeError {
   return new TypeError(
     `MessagePack cannot hold ${what}${path.length === 0 ? '' : ` (at ${path.join('.')})`}`,
   );

@@ -39,20 +39,20 @@ export class ValidationError extends Error {
   readonly paths: readonly ValuePath[];
 
   constructor(issues: readonly SchemaIssue[]) {
-    const named = issues.map(({ path = [], message }) => ({ path: path.map(nameOf).join('.'), message }));
+    const named = issues.map(({ path = [], message }) => ({ path: path.map(formatPathSegment).join('.'), message }));
     const shown = named
       .slice(0, issuesShownMax)
       .map(({ path, message }) => (path === '' ? message : `${path}: ${message}`));
     const more = named.length - shown.length;
     super(`${shown.join('; ')}${more > 0 ? `; and ${more} more` : ''}`);
     this.issues = named;
-    this.paths = issues.map(({ path = [] }) => Array.from(path, nameOf));
+    this.paths = issues.map(({ path = [] }) => Array.from(path, formatPathSegment));
   }
 }
 
 const issuesShownMax = 3;
 
-function nameOf(segment: PropertyKey | { readonly key: PropertyKey }): string {
+function formatPathSegment(segment: PropertyKey | { readonly key: PropertyKey }): string {
   return String(typeof segment === 'object' ? segment.key : segment);
 }
 
@@ -66,7 +66,7 @@ export class SchemaException extends Error {
 }
 
 /** Returns the schema's output for a value. Throws a `ValidationError` or a `SchemaException`. */
-export function validated<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Value {
+export function validateValue<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Value {
   let result: SchemaResult<Value> | Promise<SchemaResult<Value>>;
   try {
     result = schema['~standard'].validate(value);

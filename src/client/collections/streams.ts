@@ -7,7 +7,7 @@ import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
 import type { LiveView, Watch, WatchBatch, WatchEvent, WatchStatus } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
-import { unlessLockKey } from './lock-keys.js';
+import { hideLockKey } from './lock-keys.js';
 import type {
   CollectionChanges,
   CollectionEvent,
@@ -95,7 +95,7 @@ class TypedBatches<
       const next = await this.#batches.next();
       if (next.done === true) return { done: true, value: undefined };
       const batch = next.value;
-      const events = batch.events.flatMap((event) => this.#typed(event) ?? []);
+      const events = batch.events.flatMap((event) => this.#toTypedEvent(event) ?? []);
       // Skip a batch that held only lock keys. A resync (the full state, sent after compaction) and the parts
       // of a revision that spans several batches are kept even when empty, because the reader needs their
       // boundaries.
@@ -105,9 +105,9 @@ class TypedBatches<
     }
   }
 
-  #typed(event: WatchEvent): CollectionEvent<Value> | undefined {
-    const entry = unlessLockKey(event.entry);
-    const previous = unlessLockKey(event.previous);
+  #toTypedEvent(event: WatchEvent): CollectionEvent<Value> | undefined {
+    const entry = hideLockKey(event.entry);
+    const previous = hideLockKey(event.previous);
     const isOfLock = entry !== event.entry || previous !== event.previous;
     if (isOfLock && entry === undefined && previous === undefined) return undefined;
     const fields = {
@@ -156,13 +156,13 @@ export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implement
 export class TypedView<Value> implements CollectionView<Value> {
   readonly #view: LiveView;
   readonly #prefix: string;
-  readonly #keyOf: (id: string) => string;
+  readonly #idToKey: (id: string) => string;
   readonly #toEntry: ToEntry<Value>;
 
-  constructor(view: LiveView, prefix: string, keyOf: (id: string) => string, toEntry: ToEntry<Value>) {
+  constructor(view: LiveView, prefix: string, idToKey: (id: string) => string, toEntry: ToEntry<Value>) {
     this.#view = view;
     this.#prefix = prefix;
-    this.#keyOf = keyOf;
+    this.#idToKey = idToKey;
     // A view is read often, so each entry is decoded once and cached for as long as the entry exists.
     const entries = new WeakMap<Entry, CollectionEntry<Value>>();
     this.#toEntry = (stored) => {
@@ -187,12 +187,12 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 
   get(id: string): CollectionEntry<Value> | undefined {
-    const stored = this.#view.get(this.#keyOf(id));
+    const stored = this.#view.get(this.#idToKey(id));
     return stored === undefined ? undefined : this.#toEntry(stored);
   }
 
   has(id: string): boolean {
-    return this.#view.has(this.#keyOf(id));
+    return this.#view.has(this.#idToKey(id));
   }
 
   reached(revision: Revision, options?: CallOptions): Promise<void> {

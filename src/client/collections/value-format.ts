@@ -3,12 +3,12 @@
 
 import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
-import { describeArgument, valueOf } from '../arguments.js';
-import { errorOfKey } from '../call-errors.js';
+import { describeArgument, checkValue } from '../arguments.js';
+import { withKeyContext } from '../call-errors.js';
 import type { Entry } from '../entry.js';
 import type { AmbiguousCodec, Codec } from './codecs.js';
 import { findDifference, type Difference } from './difference.js';
-import { ValidationError, SchemaException, validated, type StandardSchema } from './schema.js';
+import { ValidationError, SchemaException, validateValue, type StandardSchema } from './schema.js';
 
 /**
  * The prefix of stored values of version 2 and above. One version byte follows it. No JSON, protobuf or
@@ -45,16 +45,16 @@ export class ValueFormat<Value, Input> {
     let output: Value;
     let body: string | Uint8Array;
     try {
-      output = validated(this.#schema, value);
+      output = validateValue(this.#schema, value);
       body = this.#codec.encode(output);
     } catch (error) {
       const messagePrefix =
         error instanceof ValidationError || error instanceof SchemaException
           ? ''
           : 'the value cannot be encoded: ';
-      throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
+      throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
-    this.#expectReadsBack(operation, key, output, valueOf(body));
+    this.#checkRoundTrip(operation, key, output, checkValue(body));
     return this.#version === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, this.#version);
   }
 
@@ -62,14 +62,14 @@ export class ValueFormat<Value, Input> {
    * Throws if the value would not read back as written. Every read decodes and validates again, so neither
    * step may change the value.
    */
-  #expectReadsBack(operation: string, key: string, written: Value, body: Uint8Array): void {
+  #checkRoundTrip(operation: string, key: string, written: Value, body: Uint8Array): void {
     try {
-      const difference = findDifference(written, this.#validated(this.#codec.decode(body)));
+      const difference = findDifference(written, this.#validate(this.#codec.decode(body)));
       if (difference !== undefined) throw new ValidationError([{ message: describe(difference) }]);
     } catch (error) {
       const messagePrefix =
         'the value would not read back as written, after decoding and validating it again: ';
-      throw errorOf('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
+      throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
   }
 
@@ -82,38 +82,38 @@ export class ValueFormat<Value, Input> {
         error instanceof ValidationError || error instanceof SchemaException
           ? 'the stored value does not fit the schema: '
           : 'the stored value cannot be decoded: ';
-      throw errorOf('INVALID_VALUE', 'read', key, messagePrefix, error);
+      throw valueError('INVALID_VALUE', 'read', key, messagePrefix, error);
     }
   }
 
   #read(bytes: Uint8Array): Value {
-    if (!hasVersionMarker(bytes)) return this.#valueOf(bytes, 1);
-    return this.#valueOf(bytes.subarray(versionMarker.length + 1), bytes[versionMarker.length] ?? 1);
+    if (!hasVersionMarker(bytes)) return this.#decodeValue(bytes, 1);
+    return this.#decodeValue(bytes.subarray(versionMarker.length + 1), bytes[versionMarker.length] ?? 1);
   }
 
-  #valueOf(body: Uint8Array, version: number): Value {
+  #decodeValue(body: Uint8Array, version: number): Value {
     if (version > this.#version) {
       throw new Error(
         `it has version ${version}, but this collection supports versions up to ${this.#version}`,
       );
     }
     const found = this.#codec.decode(body);
-    if (version === this.#version || this.#upgrade === undefined) return this.#validated(found);
+    if (version === this.#version || this.#upgrade === undefined) return this.#validate(found);
     let upgraded: Input;
     try {
       upgraded = this.#upgrade(found, version);
     } catch (cause) {
       throw new Error(`upgrade threw for a value of version ${version} (see cause)`, { cause });
     }
-    return this.#validated(upgraded);
+    return this.#validate(upgraded);
   }
 
-  #validated(decoded: unknown): Value {
+  #validate(decoded: unknown): Value {
     try {
-      return validated(this.#schema, decoded);
+      return validateValue(this.#schema, decoded);
     } catch (error) {
       if (!(error instanceof ValidationError && 'reinterpret' in this.#codec)) throw error;
-      return validated(this.#schema, this.#codec.reinterpret(decoded, error.paths));
+      return validateValue(this.#schema, this.#codec.reinterpret(decoded, error.paths));
     }
   }
 }
@@ -141,7 +141,7 @@ function withVersionMarker(body: string | Uint8Array, version: number): string |
   return typeof body === 'string' ? head + body : concatBytes([toBytes(head), body]);
 }
 
-function errorOf(
+function valueError(
   code: ErrorCode,
   operation: string,
   key: Uint8Array,
@@ -151,5 +151,5 @@ function errorOf(
   const message = `${messagePrefix}${reason instanceof Error ? reason.message : String(reason)}`;
   const cause = reason instanceof SchemaException ? reason.cause : reason;
   const options = reason instanceof ValidationError ? { details: { issues: reason.issues } } : { cause };
-  return errorOfKey(operation, toByteString(key), new KvorumError(code, message, options));
+  return withKeyContext(operation, toByteString(key), new KvorumError(code, message, options));
 }

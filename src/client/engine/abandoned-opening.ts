@@ -14,17 +14,17 @@ import { Alarm } from './timer-queue.js';
  */
 const waitMsMax = 4_000;
 
-interface Awaited {
+interface AwaitedWrite {
   readonly session: Session;
   readonly requestId: number;
   readonly connection: Pick<Connection, 'address'>;
 }
 
-export class AbandonedOpening {
+export class AbandonedFirstWrite {
   private readonly context: EngineContext;
   private readonly decide: (session: Session, isOpen: boolean) => void;
   private readonly alarm: Alarm;
-  private awaited: Awaited | undefined;
+  private awaited: AwaitedWrite | undefined;
 
   /** `decide` is called once for each session that was passed to `await`. */
   constructor(context: EngineContext, decide: (session: Session, isOpen: boolean) => void) {
@@ -33,7 +33,7 @@ export class AbandonedOpening {
     this.alarm = new Alarm(context.alarms, () => this.end(false));
   }
 
-  await(awaited: Awaited): void {
+  await(awaited: AwaitedWrite): void {
     this.end(false);
     this.awaited = awaited;
     this.alarm.set(this.context.env.clock.nowMs() + waitMsMax);

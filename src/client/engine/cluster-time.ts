@@ -99,13 +99,13 @@ class PingProbe {
 
 export class ClusterTime implements ClusterTimeSource {
   /** The node's last pong carried no cluster time, which means that the node cannot reach the leader. */
-  isRefused = false;
+  isUnavailable = false;
   private readonly context: EngineContext;
   private readonly address: string;
   private readonly onUpdate: () => void;
   private timeMs = 0;
   /** The local time at which `timeMs` was received, or -Infinity if `timeMs` must not be used. */
-  private learnedAtMs = -Infinity;
+  private receivedAtMs = -Infinity;
   private nodeId: string | undefined;
   private readonly ping: () => number | undefined;
   private probe: ClockProbe | PingProbe | undefined;
@@ -125,11 +125,11 @@ export class ClusterTime implements ClusterTimeSource {
   }
 
   /** Records a time that the node reported on its connection. */
-  learn(nodeId: string, clusterTimeMs: number): void {
+  recordTime(nodeId: string, clusterTimeMs: number): void {
     this.nodeId = nodeId;
     this.timeMs = clusterTimeMs;
-    this.isRefused = false;
-    this.learnedAtMs = this.context.env.clock.nowMs();
+    this.isUnavailable = false;
+    this.receivedAtMs = this.context.env.clock.nowMs();
   }
 
   get isPinging(): boolean {
@@ -138,18 +138,18 @@ export class ClusterTime implements ClusterTimeSource {
 
   onPong({ requestId, clusterTimeMs }: PongResponse): void {
     if (!(this.probe instanceof PingProbe) || this.probe.requestId !== requestId) return;
-    this.isRefused = clusterTimeMs === undefined;
+    this.isUnavailable = clusterTimeMs === undefined;
     this.probe.end(clusterTimeMs);
   }
 
   /** Discards the time, because it is a follower's or the cluster rejected it as too old. */
   invalidate(): void {
-    this.learnedAtMs = -Infinity;
+    this.receivedAtMs = -Infinity;
   }
 
   /** Discards all state after the connection is lost. */
   reset(): void {
-    this.learnedAtMs = -Infinity;
+    this.receivedAtMs = -Infinity;
     this.pause.clear();
     this.probe?.stop();
     this.probe = undefined;
@@ -157,7 +157,7 @@ export class ClusterTime implements ClusterTimeSource {
 
   clusterTime(nowMs: number): number | undefined {
     const { limits } = this.context;
-    if (nowMs - this.learnedAtMs <= limits.sessionTimeAgeMs) return this.timeMs;
+    if (nowMs - this.receivedAtMs <= limits.sessionTimeAgeMs) return this.timeMs;
     const { nodeId } = this;
     if (this.probe !== undefined || this.pause.isSet || nodeId === undefined) return undefined;
     const done: ProbeDone = (clusterTimeMs) => {
@@ -166,7 +166,7 @@ export class ClusterTime implements ClusterTimeSource {
         this.pause.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);
         return;
       }
-      this.learn(nodeId, clusterTimeMs);
+      this.recordTime(nodeId, clusterTimeMs);
       this.onUpdate();
     };
     const requestId = this.ping();

@@ -20,7 +20,7 @@ import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
 import { Liveness } from './liveness.js';
 import { Outbox } from './outbox.js';
-import type { PendingRequest, RequestCarrier, SentRequest } from './pending-request.js';
+import type { PendingRequest, RequestConnection, SentRequest } from './pending-request.js';
 import { ReadStats } from './read-routing.js';
 import type { EngineResult } from './requests.js';
 import { StreamTable, type StreamHandle, type StreamReader, type StreamRequest } from './streams.js';
@@ -53,7 +53,7 @@ export interface ConnectionEvents {
   /** The connection was lost, or a dial failed. `requests` were sent and got no response. */
   onLost(connection: Connection, requests: readonly SentRequest[]): void;
   /** Stream frames are waiting to be flushed. */
-  onGathered(): void;
+  onFlushNeeded(): void;
   /** An attempt to refresh a connection's cluster time has finished, successfully or not. */
   onClusterTime(): void;
   /** The node is silent although a response is outstanding. */
@@ -65,11 +65,11 @@ export interface ConnectionEvents {
 }
 
 /** How long to wait before sending again on a link that rejected a message. */
-const blockedMs = 5;
+const blockedRetryMs = 5;
 /** A connection that lived this long is dialed again without back-off. */
-const stableMs = 1_000;
+const stableAfterMs = 1_000;
 
-export class Connection implements LinkOwner, RequestCarrier {
+export class Connection implements LinkOwner, RequestConnection {
   readonly address: string;
   state: ConnectionState = 'down';
   /** The node that last responded at this address. */
@@ -77,7 +77,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   /** The highest format level that this node knows. */
   formatLevelMax = 0;
   /** The node does not advertise this address, which may therefore be a load balancer's. */
-  isIndirect = false;
+  mayBeProxy = false;
   /** The node can relay requests to the leader. */
   canRelay = false;
   /** The leader according to this node, while the connection is ready. */
@@ -86,7 +86,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   /** This node's explanation of why there is no leader; empty if there is one. */
   noLeaderReason = '';
   /** After NOT_LEADER, the node is not treated as leader until this time. */
-  deniedUntilMs = -Infinity;
+  notLeaderUntilMs = -Infinity;
   /** Round-trip time; smoothed when it rises. */
   latencyMs = Infinity;
   readsOutstanding = 0;
@@ -130,7 +130,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     );
     this.outbox = new Outbox({
       send: (message) => this.send(message),
-      left: (request, nowMs) => this.left(request, nowMs),
+      markTransmitted: (request, nowMs) => this.markTransmitted(request, nowMs),
     });
     this.streams = new StreamTable({
       nextRequestId: () => context.nextRequestId(),
@@ -138,7 +138,7 @@ export class Connection implements LinkOwner, RequestCarrier {
         // Drop frames that streams send while they are being ended after a lost link.
         if (this.state !== 'ready') return;
         this.outbox.add(frame, undefined, frame.kind === 'openStream' ? frame.argument.length : 0);
-        events.onGathered();
+        events.onFlushNeeded();
       },
     });
     this.liveness = this.createLiveness();
@@ -146,21 +146,21 @@ export class Connection implements LinkOwner, RequestCarrier {
   }
 
   private createLiveness(): Liveness {
-    const isWaiting = (): boolean =>
+    const awaitsResponse = (): boolean =>
       this.outstanding.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
-    const isListening = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
+    const expectsPushes = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
     return new Liveness(this.context, {
-      get isWaiting() {
-        return isWaiting();
+      get awaitsResponse() {
+        return awaitsResponse();
       },
-      get isListening() {
-        return isListening();
+      get expectsPushes() {
+        return expectsPushes();
       },
       ping: (nowMs) => {
         this.ping(nowMs);
         if (this.isSuspect) this.events.onSuspect(this);
       },
-      silent: (silentMs) =>
+      onPingTimeout: (silentMs) =>
         this.fail(new KvorumError('UNAVAILABLE', `no data received for ${Math.round(silentMs)} ms`)),
     });
   }
@@ -231,17 +231,17 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.outbox.add(request.frame(requestId, nowMs), request, request.bytes);
   }
 
-  forget(request: SentRequest, quietly: boolean): void {
+  forget(request: SentRequest, isSilent: boolean): void {
     const isOutstanding = this.outstanding.delete(request.requestId);
     if (!request.isWrite) this.readsOutstanding--;
-    if (!isOutstanding || quietly) return;
+    if (!isOutstanding || isSilent) return;
     this.outbox.add({ kind: 'cancel', requestId: request.requestId }, undefined, 0);
   }
 
   /**
    * Removes and returns the outstanding requests that `choose` selects, so that they can be sent elsewhere.
    */
-  takeBack(choose: (request: SentRequest) => boolean): SentRequest[] {
+  withdraw(choose: (request: SentRequest) => boolean): SentRequest[] {
     const taken = this.outstanding.values().filter(choose);
     for (const request of taken) this.forget(request, true);
     return taken;
@@ -276,7 +276,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   /** Sends the buffered frames, in messages near the target size. */
   flush(nowMs: number): void {
     if (this.outbox.flush(nowMs)) return;
-    this.blockedUntilMs = nowMs + blockedMs;
+    this.blockedUntilMs = nowMs + blockedRetryMs;
     this.returnUnsent();
   }
 
@@ -291,8 +291,8 @@ export class Connection implements LinkOwner, RequestCarrier {
     return isTaken;
   }
 
-  private left(request: SentRequest, nowMs: number): void {
-    request.left(nowMs);
+  private markTransmitted(request: SentRequest, nowMs: number): void {
+    request.markTransmitted(nowMs);
     if (this.outstanding.size === 0) this.liveness.startWaiting(nowMs);
     this.outstanding.set(request.requestId, request);
   }
@@ -306,7 +306,7 @@ export class Connection implements LinkOwner, RequestCarrier {
   // ---- streams
 
   /** Whether the client's own limits allow another stream. */
-  get hasRoomForStream(): boolean {
+  get canOpenStream(): boolean {
     return this.streams.hasCapacity && this.outbox.count < this.context.limits.connectionRequestsMax;
   }
 
@@ -415,7 +415,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     }
     this.outstanding.delete(frame.requestId);
     if (!request.isWrite) this.readsOutstanding--;
-    if (frame.kind === 'got') this.reads.measure(request, nowMs);
+    if (frame.kind === 'getResponse') this.reads.measure(request, nowMs);
     this.events.onResponse(this, request, frame);
   }
 
@@ -428,7 +428,7 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
     this.canRelay = hello.relays === true;
-    this.isIndirect = !hello.members.some(({ address }) => address === this.address);
+    this.mayBeProxy = !hello.members.some(({ address }) => address === this.address);
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
       this.reset();
@@ -446,9 +446,9 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.leaderId = hello.leaderId;
     this.leaderTerm = hello.term;
     this.noLeaderReason = '';
-    this.deniedUntilMs = -Infinity;
+    this.notLeaderUntilMs = -Infinity;
     this.reads.reset();
-    this.clusterTime.learn(hello.nodeId, hello.clusterTimeMs);
+    this.clusterTime.recordTime(hello.nodeId, hello.clusterTimeMs);
     this.events.onReady(this);
   }
 
@@ -457,8 +457,8 @@ export class Connection implements LinkOwner, RequestCarrier {
     this.leaderTerm = notice.term;
     this.noLeaderReason = notice.why;
     if (notice.leaderId === undefined || notice.leaderId !== this.nodeId) return;
-    this.deniedUntilMs = -Infinity;
-    this.clusterTime.learn(notice.leaderId, notice.clusterTimeMs);
+    this.notLeaderUntilMs = -Infinity;
+    this.clusterTime.recordTime(notice.leaderId, notice.clusterTimeMs);
   }
 
   /**
@@ -488,7 +488,7 @@ export class Connection implements LinkOwner, RequestCarrier {
 
   private lost(error: KvorumError): void {
     const nowMs = this.context.env.clock.nowMs();
-    const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableMs;
+    const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableAfterMs;
     const requests = this.outstanding.values();
     this.returnUnsent();
     this.reset();

@@ -11,7 +11,7 @@ import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
-import { isFurther, ReadRoute } from './read-routing.js';
+import { isSlower, ReadRoute } from './read-routing.js';
 import { RelayRoute } from './relay-route.js';
 import type { StreamRequest } from './streams.js';
 import { Alarm } from './timer-queue.js';
@@ -56,7 +56,7 @@ export class Connections {
    * Re-evaluates the leader when a node's NOT_LEADER response expires, or when it is time to try a leader of
    * a lower term.
    */
-  private readonly reviewAlarm: Alarm;
+  private readonly leaderRecheckTimer: Alarm;
   private readonly rebalanceAlarm: Alarm;
 
   /** `onLeaderChange` is called whenever `leader` changes, including to `undefined`. */
@@ -72,7 +72,7 @@ export class Connections {
     this.dialsMembers = dialsMembers;
     this.events = events;
     this.onLeaderChange = onLeaderChange;
-    this.reviewAlarm = new Alarm(context.alarms, () => this.updateLeader());
+    this.leaderRecheckTimer = new Alarm(context.alarms, () => this.updateLeader());
     this.rebalanceAlarm = new Alarm(context.alarms, () => this.rebalance());
     for (const endpoint of endpoints) this.add(endpoint);
   }
@@ -88,7 +88,7 @@ export class Connections {
 
   /** Whether writes wait because the relaying node could not get the cluster time from the leader. */
   get isRelayBroken(): boolean {
-    return this.isRelayed && this.leaderConnection?.clusterTime.isRefused === true;
+    return this.isRelayed && this.leaderConnection?.clusterTime.isUnavailable === true;
   }
 
   /** Whether no responsive leader is connected. */
@@ -105,7 +105,7 @@ export class Connections {
   }
 
   stop(reason: string): void {
-    this.reviewAlarm.clear();
+    this.leaderRecheckTimer.clear();
     this.rebalanceAlarm.clear();
     for (const connection of this.byAddress.values()) connection.stop(reason);
     this.leaderConnection = undefined;
@@ -122,7 +122,7 @@ export class Connections {
     const direct = this.byAddress.get(address);
     if (direct?.state === 'ready') return direct;
     const nodeId = this.members.find((member) => member.address === address)?.nodeId ?? direct?.nodeId;
-    return (nodeId === undefined ? undefined : this.readyTo(nodeId)) ?? direct;
+    return (nodeId === undefined ? undefined : this.readyConnectionTo(nodeId)) ?? direct;
   }
 
   /** Like `forAddress`, for a request that names its node. A format upgrade may also be relayed. */
@@ -137,7 +137,7 @@ export class Connections {
    * Returns `undefined` if this client seems able to reach the members at their own addresses.
    */
   statusRelayFor(nodeId: string): string | undefined {
-    if (this.readyTo(nodeId) !== undefined) return undefined;
+    if (this.readyConnectionTo(nodeId) !== undefined) return undefined;
     const ready = [...this.all].filter(({ state }) => state === 'ready');
     const isDirect = ready.some(({ address }) => this.members.some((member) => member.address === address));
     return isDirect && !this.isRelayed ? undefined : ready.find(({ canRelay }) => canRelay)?.address;
@@ -149,27 +149,27 @@ export class Connections {
     if (request.needsLeader) return leader?.hasCapacity(nowMs) === true ? leader : undefined;
     const nearest = request.readFrom === 'nearest';
     if (!nearest && leader !== undefined) {
-      const isFree = request.readFrom === 'leaderOrQuicker' && request.readsNewest;
+      const isFree = request.readFrom === 'leaderOrFaster' && request.needsLatestState;
       const first = isFree ? this.route.first(request, leader, nowMs) : leader;
-      if (this.takesFirst(first, request, nowMs)) return first;
-      if (first !== leader && this.takesFirst(leader, request, nowMs)) return leader;
+      if (this.isFirstChoice(first, request, nowMs)) return first;
+      if (first !== leader && this.isFirstChoice(leader, request, nowMs)) return leader;
     }
     let best: Connection | undefined;
     for (const connection of this.byAddress.values()) {
       if (!connection.hasCapacity(nowMs)) continue;
       if (best === undefined || isBetter(connection, best, request, nearest, nowMs)) best = connection;
     }
-    if (nearest && best !== undefined && ++best.reads.share > shareMax) {
-      for (const { reads } of this.byAddress.values()) reads.share >>>= 1;
+    if (nearest && best !== undefined && ++best.reads.recentReads > recentReadsMax) {
+      for (const { reads } of this.byAddress.values()) reads.recentReads >>>= 1;
       // A high latency may be one bad sample, such as the handshake of a busy client, so measure again.
       this.probeAll(nowMs);
     }
     return best;
   }
 
-  private takesFirst(connection: Connection, request: PendingRequest, nowMs: number): boolean {
+  private isFirstChoice(connection: Connection, request: PendingRequest, nowMs: number): boolean {
     return (
-      connection !== request.avoid &&
+      connection !== request.avoidedNode &&
       connection.reads.canServe(request, nowMs) &&
       connection.readsOutstanding < this.context.limits.leaderReadsMax &&
       connection.hasCapacity(nowMs)
@@ -180,8 +180,8 @@ export class Connections {
   forStream(request: StreamRequest): Connection | KvorumError {
     const { leader } = this;
     const { readFrom = 'nearest' } = request;
-    if (readFrom !== 'nearest' && leader?.hasRoomForStream === true) {
-      const isAvoided = leader.nodeId !== undefined && request.avoid?.has(leader.nodeId) === true;
+    if (readFrom !== 'nearest' && leader?.canOpenStream === true) {
+      const isAvoided = leader.nodeId !== undefined && request.avoidedNodes?.has(leader.nodeId) === true;
       if (readFrom === 'leaderOnly' || !(leader.isSuspect || isAvoided)) return leader;
     }
     let best: Connection | undefined;
@@ -190,7 +190,7 @@ export class Connections {
       if (connection.state !== 'ready' || (readFrom === 'leaderOnly' && connection !== leader)) continue;
       if (request.nodeId !== undefined && connection.nodeId !== request.nodeId) continue;
       isConnected = true;
-      if (!connection.hasRoomForStream) continue;
+      if (!connection.canOpenStream) continue;
       if (best === undefined || isBetterForStream(connection, best, request, leader)) best = connection;
     }
     if (best !== undefined) return best;
@@ -200,14 +200,14 @@ export class Connections {
     }
     const node = request.nodeId === undefined ? 'no node' : `no node ${request.nodeId}`;
     const what = readFrom === 'leaderOnly' ? 'no leader' : node;
-    return this.denial ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
+    return this.accessError ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
   }
 
   /**
    * The error with which to fail requests when access is denied. It is set if a node rejected this client's
    * identity or version at the last dial, and no other node is connected or still on its first dial.
    */
-  get denial(): KvorumError | undefined {
+  get accessError(): KvorumError | undefined {
     let denial: KvorumError | undefined;
     for (const { address, state, lastError } of this.byAddress.values()) {
       if (state === 'ready' || lastError === undefined) return undefined;
@@ -255,7 +255,7 @@ export class Connections {
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
     if (this.isRelayBroken && nodeId === this.leaderConnection?.nodeId)
       return `${follows} but cannot relay to it: they are not connected, or ${leaderId} runs an older version`;
-    if (!this.endpointsOnly || this.isRelayed || this.readyTo(leaderId) !== undefined) return follows;
+    if (!this.endpointsOnly || this.isRelayed || this.readyConnectionTo(leaderId) !== undefined) return follows;
     return `${follows}; ${leaderId} is not among the endpoints that responded, and this client is restricted to its endpoints`;
   }
 
@@ -281,8 +281,8 @@ export class Connections {
       return new KvorumError('UNAVAILABLE', 'the node has not bootstrapped its cluster yet');
     context.clusterId ??= hello.clusterId;
     if (this.isSuccessor(hello, context.clusterId, seen)) {
-      context.lineage.left(context.clusterId);
-      this.restored(connection, hello);
+      context.lineage.markSuperseded(context.clusterId);
+      this.switchToRestored(connection, hello);
     }
     if (hello.clusterId !== context.clusterId) {
       const message =
@@ -292,21 +292,21 @@ export class Connections {
     }
     context.lineage.accepted(hello);
     if (!this.endpointsOnly) this.members = hello.members;
-    const other = this.readyTo(hello.nodeId);
+    const other = this.readyConnectionTo(hello.nodeId);
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
   }
 
   /** Whether the node belongs to a cluster that has replaced this client's cluster, `ownId`. */
   private isSuccessor(hello: ServerHello, ownId: string, seen: Revision): boolean {
     if (hello.earlierIds?.includes(ownId)) return true;
-    if (hello.clusterId === ownId || !this.context.lineage.isLaterSibling(hello, seen)) return false;
+    if (hello.clusterId === ownId || !this.context.lineage.isLaterRestore(hello, seen)) return false;
     // The two clusters are siblings, restored from the same original. Both may be running on purpose, so
     // switch only if no node of the current cluster is connected.
     return [...this.all].every(({ state }) => state !== 'ready');
   }
 
   /** Switches to a cluster that was restored from a backup of the previous one. */
-  private restored(first: Connection, { clusterId }: ServerHello): void {
+  private switchToRestored(first: Connection, { clusterId }: ServerHello): void {
     this.context.clusterId = clusterId;
     this.termMax = 0;
     this.members = [];
@@ -320,7 +320,7 @@ export class Connections {
     if (this.endpointsOnly) return;
     this.members = members;
     for (const connection of [...this.byAddress.values()]) {
-      if (connection.state === 'down') this.dropFormer(connection);
+      if (connection.state === 'down') this.dropRemovedMember(connection);
     }
     this.dialMembers();
   }
@@ -335,7 +335,7 @@ export class Connections {
     for (const other of this.byAddress.values()) {
       if (other.state === 'parked' && other.nodeId === connection.nodeId) other.dial();
     }
-    this.dropFormer(connection);
+    this.dropRemovedMember(connection);
     this.dialMembers();
     this.updateLeader();
   }
@@ -363,14 +363,14 @@ export class Connections {
     this.updateLeader();
     if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isRelayed)) return;
     for (const connection of this.byAddress.values()) {
-      if (connection.state === 'down' && this.leadsTo(connection, leaderId)) connection.dial();
+      if (connection.state === 'down' && this.reachesNode(connection, leaderId)) connection.dial();
     }
   }
 
   /** Handles NOT_LEADER, which overrides what this node and others reported earlier. */
-  denied(connection: Connection): void {
+  handleNotLeader(connection: Connection): void {
     const { env, limits } = this.context;
-    connection.deniedUntilMs = env.clock.nowMs() + limits.leaderDenialMs;
+    connection.notLeaderUntilMs = env.clock.nowMs() + limits.leaderDenialMs;
     this.updateLeader();
   }
 
@@ -380,15 +380,15 @@ export class Connections {
     let leaderId: string | undefined;
     let fallbackId: string | undefined;
     let fallbackTerm = -1;
-    let reviewAtMs = Infinity;
+    let recheckAtMs = Infinity;
     for (const connection of this.byAddress.values()) {
       if (connection.state !== 'ready') continue;
       this.termMax = Math.max(this.termMax, connection.leaderTerm);
-      if (connection.deniedUntilMs > nowMs) reviewAtMs = Math.min(reviewAtMs, connection.deniedUntilMs);
+      if (connection.notLeaderUntilMs > nowMs) recheckAtMs = Math.min(recheckAtMs, connection.notLeaderUntilMs);
     }
     for (const connection of this.byAddress.values()) {
       const { state, leaderId: named, leaderTerm } = connection;
-      if (state !== 'ready' || named === undefined || this.denies(named, leaderTerm, nowMs)) continue;
+      if (state !== 'ready' || named === undefined || this.deniesLeadership(named, leaderTerm, nowMs)) continue;
       if (leaderTerm === this.termMax) leaderId = named;
       if (leaderTerm > fallbackTerm) {
         fallbackTerm = leaderTerm;
@@ -401,31 +401,31 @@ export class Connections {
       this.leaderlessSinceMs ??= nowMs;
       const fallbackAtMs = this.leaderlessSinceMs + this.context.limits.leaderlessMs;
       if (nowMs >= fallbackAtMs) leaderId = fallbackId;
-      else if (fallbackId !== undefined) reviewAtMs = Math.min(reviewAtMs, fallbackAtMs);
+      else if (fallbackId !== undefined) recheckAtMs = Math.min(recheckAtMs, fallbackAtMs);
     }
-    const direct = leaderId === undefined ? undefined : this.readyTo(leaderId);
+    const direct = leaderId === undefined ? undefined : this.readyConnectionTo(leaderId);
     const relay = this.relayRoute.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
     relay.connection?.startRelaying();
-    reviewAtMs = Math.min(reviewAtMs, relay.reviewAtMs);
-    this.reviewAlarm.clear();
-    if (reviewAtMs !== Infinity) this.reviewAlarm.set(reviewAtMs);
+    recheckAtMs = Math.min(recheckAtMs, relay.recheckAtMs);
+    this.leaderRecheckTimer.clear();
+    if (recheckAtMs !== Infinity) this.leaderRecheckTimer.set(recheckAtMs);
     const connection = direct ?? relay.connection;
     this.setLeader(connection, connection === undefined ? undefined : leaderId, nowMs);
-    if (this.strandedConnection === undefined) this.rebalanceAlarm.clear();
+    if (this.connectionToRebalance === undefined) this.rebalanceAlarm.clear();
     else if (!this.rebalanceAlarm.isSet) this.rebalanceAlarm.set(nowMs + rebalanceMs);
   }
 
   /** The only ready connection, if it does not reach a leader and may pass through a load balancer. */
-  private get strandedConnection(): Connection | undefined {
+  private get connectionToRebalance(): Connection | undefined {
     if (this.leaderConnection !== undefined || !this.dialsMembers) return undefined;
     const [only, other] = [...this.all].filter(({ state }) => state === 'ready');
-    return other === undefined && only?.isIndirect === true ? only : undefined;
+    return other === undefined && only?.mayBeProxy === true ? only : undefined;
   }
 
   /** Reconnects, so that a load balancer can choose another node. Used only while requests are waiting. */
   private rebalance(): void {
     const reason = `the node has had no contact with a leader for ${rebalanceMs} ms; reconnecting, so that a load balancer can choose another node`;
-    if (this.events.pendingCount > 0) this.strandedConnection?.reconnect(reason);
+    if (this.events.pendingCount > 0) this.connectionToRebalance?.reconnect(reason);
     else this.updateLeader();
   }
 
@@ -439,27 +439,27 @@ export class Connections {
   }
 
   /** Whether the reported leader of `term` itself denies being the leader. */
-  private denies(nodeId: string, term: number, nowMs: number): boolean {
-    const itself = this.readyTo(nodeId);
+  private deniesLeadership(nodeId: string, term: number, nowMs: number): boolean {
+    const itself = this.readyConnectionTo(nodeId);
     if (itself === undefined) return false;
-    if (itself.deniedUntilMs > nowMs) return true;
+    if (itself.notLeaderUntilMs > nowMs) return true;
     return itself.leaderTerm >= term && itself.leaderId !== nodeId;
   }
 
-  private readyTo(nodeId: string): Connection | undefined {
+  private readyConnectionTo(nodeId: string): Connection | undefined {
     for (const connection of this.byAddress.values()) {
       if (connection.state === 'ready' && connection.nodeId === nodeId) return connection;
     }
     return undefined;
   }
 
-  private leadsTo(connection: Connection, nodeId: string): boolean {
+  private reachesNode(connection: Connection, nodeId: string): boolean {
     const member = this.members.find(({ address }) => address === connection.address);
     return (member?.nodeId ?? connection.nodeId) === nodeId;
   }
 
   /** Forgets the address of a removed member once its connection is gone. */
-  private dropFormer(connection: Connection): void {
+  private dropRemovedMember(connection: Connection): void {
     const { address } = connection;
     if (this.endpoints.includes(address)) return;
     if (this.members.some((member) => member.address === address)) return;
@@ -471,7 +471,7 @@ export class Connections {
     if (!this.dialsMembers) return;
     for (const { nodeId, address } of this.members) {
       if (this.byAddress.has(address) || this.byAddress.size >= addressesMax) continue;
-      if (this.readyTo(nodeId) === undefined) this.add(address).dial();
+      if (this.readyConnectionTo(nodeId) === undefined) this.add(address).dial();
     }
   }
 
@@ -483,10 +483,10 @@ export class Connections {
 }
 
 /**
- * When a node's count of recent reads (`share`) exceeds this, the counts of all nodes are halved. Otherwise a
+ * When a node's count of recent reads (`recentReads`) exceeds this, the counts of all nodes are halved. Otherwise a
  * node that was down would get a long run of reads until its count caught up.
  */
-const shareMax = 16_384;
+const recentReadsMax = 16_384;
 
 /**
  * Balancing by outstanding reads alone would give a slightly faster node at least twice as many reads as
@@ -495,7 +495,7 @@ const shareMax = 16_384;
  */
 const backlogFactor = 2;
 
-function sharesWith({ readsOutstanding: a }: Connection, { readsOutstanding: b }: Connection): boolean {
+function hasSimilarLoad({ readsOutstanding: a }: Connection, { readsOutstanding: b }: Connection): boolean {
   return Math.max(a, b) < Math.min(a, b) * backlogFactor;
 }
 
@@ -511,13 +511,13 @@ function isBetter(
   nearest: boolean,
   nowMs: number,
 ): boolean {
-  if ((a === request.avoid) !== (b === request.avoid)) return b === request.avoid;
+  if ((a === request.avoidedNode) !== (b === request.avoidedNode)) return b === request.avoidedNode;
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
-  const aMay = a.reads.canServe(request, nowMs);
-  if (aMay !== b.reads.canServe(request, nowMs)) return aMay;
-  if (nearest && isFurther(b.latencyMs, a.latencyMs)) return true;
-  if (nearest && isFurther(a.latencyMs, b.latencyMs)) return false;
-  if (nearest && a.reads.share !== b.reads.share && sharesWith(a, b)) return a.reads.share < b.reads.share;
+  const aCanServe = a.reads.canServe(request, nowMs);
+  if (aCanServe !== b.reads.canServe(request, nowMs)) return aCanServe;
+  if (nearest && isSlower(b.latencyMs, a.latencyMs)) return true;
+  if (nearest && isSlower(a.latencyMs, b.latencyMs)) return false;
+  if (nearest && a.reads.recentReads !== b.reads.recentReads && hasSimilarLoad(a, b)) return a.reads.recentReads < b.reads.recentReads;
   if (a.readsOutstanding !== b.readsOutstanding) return a.readsOutstanding < b.readsOutstanding;
   return nearest && a.latencyMs < b.latencyMs;
 }
@@ -525,14 +525,14 @@ function isBetter(
 function isBetterForStream(
   a: Connection,
   b: Connection,
-  { avoid, sparesLeader = false }: StreamRequest,
+  { avoidedNodes, prefersFollower = false }: StreamRequest,
   leader: Connection | undefined,
 ): boolean {
   const rank = (of: Connection): number => {
-    const isLeader = sparesLeader && of === leader;
+    const isLeader = prefersFollower && of === leader;
     return (
       (of.isSuspect ? 4 : 0) +
-      (of.nodeId !== undefined && avoid?.has(of.nodeId) === true ? 2 : 0) +
+      (of.nodeId !== undefined && avoidedNodes?.has(of.nodeId) === true ? 2 : 0) +
       (isLeader ? 1 : 0)
     );
   };

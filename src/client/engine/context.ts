@@ -24,7 +24,7 @@ export class EngineContext {
   readonly links = new Map<LinkId, LinkOwner>();
   /** Set by the first node that responds; changes only when the cluster is restored from a backup. */
   clusterId: string | undefined = undefined;
-  readonly lineage = new Lineage();
+  readonly lineage = new RestoreLineage();
   private readonly random: Prng;
   private lastRequestId = 0;
 
@@ -52,17 +52,17 @@ export class EngineContext {
 
   /** Exponential back-off with full jitter: `min` .. `min * 2^failures`, at most `max` milliseconds. */
   backOffMs(failures: number, min: number, max: number): number {
-    return this.between(min, Math.min(max, min * 2 ** Math.min(failures, 30)));
+    return this.randomBetween(min, Math.min(max, min * 2 ** Math.min(failures, 30)));
   }
 
   /** A random number in `min` .. `max`. */
-  between(min: number, max: number): number {
+  randomBetween(min: number, max: number): number {
     return min + this.random.fraction() * (max - min);
   }
 }
 
 /** How many earlier cluster ids are remembered; the oldest is dropped first. */
-const earlierMax = 64;
+const earlierIdsMax = 64;
 
 type Origin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRevision'>;
 
@@ -71,28 +71,28 @@ type Origin = Pick<ServerHello, 'clusterId' | 'earlierIds' | 'compactedRevision'
  * restore when the first one used the wrong backup. The client must never return to a cluster that it has
  * left, nor move to one that reuses revisions it has already seen.
  */
-export class Lineage {
+export class RestoreLineage {
   /** The ids of the clusters that the client has left, and of those from which its clusters were restored. */
-  private readonly earlier = new Set<string>();
+  private readonly supersededIds = new Set<string>();
   /** The highest compacted revision that any of this client's clusters has reported. */
   private compactedRevision: Revision = 0;
 
   /** Whether the client's cluster is a restored one. */
   get isRestored(): boolean {
-    return this.earlier.size > 0;
+    return this.supersededIds.size > 0;
   }
 
   /** Records the hello of a node of the client's cluster. */
   accepted({ earlierIds = [], compactedRevision = 0 }: Origin): void {
-    for (const clusterId of earlierIds) this.left(clusterId);
+    for (const clusterId of earlierIds) this.markSuperseded(clusterId);
     this.compactedRevision = Math.max(this.compactedRevision, compactedRevision);
   }
 
   /** Records a cluster as superseded. */
-  left(clusterId: string): void {
-    this.earlier.add(clusterId);
-    const [oldest = ''] = this.earlier;
-    if (this.earlier.size > earlierMax) this.earlier.delete(oldest);
+  markSuperseded(clusterId: string): void {
+    this.supersededIds.add(clusterId);
+    const [oldest = ''] = this.supersededIds;
+    if (this.supersededIds.size > earlierIdsMax) this.supersededIds.delete(oldest);
   }
 
   /**
@@ -100,8 +100,8 @@ export class Lineage {
    * know of each other, so the test is whether the other cluster has compacted every revision that the client
    * has seen. Watches then get a resync, and no revision condition can hold by coincidence.
    */
-  isLaterSibling({ clusterId, earlierIds = [], compactedRevision = 0 }: Origin, seen: Revision): boolean {
-    if (this.earlier.has(clusterId) || !earlierIds.some((id) => this.earlier.has(id))) return false;
+  isLaterRestore({ clusterId, earlierIds = [], compactedRevision = 0 }: Origin, seen: Revision): boolean {
+    if (this.supersededIds.has(clusterId) || !earlierIds.some((id) => this.supersededIds.has(id))) return false;
     return compactedRevision > Math.max(seen, this.compactedRevision);
   }
 }

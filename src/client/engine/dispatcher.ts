@@ -18,7 +18,7 @@ import { isFinalRejection } from './failures.js';
 /** How often a full buffer is polled. */
 const congestedMs = 5;
 
-export class Dispatcher {
+export class RequestSender {
   private readonly context: EngineContext;
   private readonly connections: Connections;
   private readonly sessions: Sessions;
@@ -87,7 +87,7 @@ export class Dispatcher {
     for (let request = resends.first; request !== undefined; request = resends.first) {
       if (!leader.hasCapacity(nowMs)) return;
       resends.remove(request);
-      if (this.isTooNew(request, leader)) continue;
+      if (this.failIfUnsupported(request, leader)) continue;
       // If no earlier attempt of the write can take effect and its session may have expired, give it a new
       // stamp. That is safe, and avoids a rejection.
       if (!request.mayHaveEffect && this.sessions.unstampIfStale(request, nowMs)) queues.add(request);
@@ -95,9 +95,9 @@ export class Dispatcher {
     }
     for (let request = queues.nextWrite; request !== undefined; request = queues.nextWrite) {
       if (!leader.hasCapacity(nowMs)) return;
-      if (this.isTooNew(request, leader)) continue;
-      if (!this.sessions.stampNext(request, leader.clusterTime, nowMs)) return;
-      queues.unstampedQueueOf(request).remove(request);
+      if (this.failIfUnsupported(request, leader)) continue;
+      if (!this.sessions.assignSequence(request, leader.clusterTime, nowMs)) return;
+      queues.unstampedQueueFor(request).remove(request);
       this.sendWrite(request, leader, nowMs);
     }
   }
@@ -114,12 +114,12 @@ export class Dispatcher {
       const connection = this.connections.forRead(request, nowMs);
       if (connection === undefined) return;
       waiting.remove(request);
-      if (!this.isTooNew(request, connection)) connection.add(request, nowMs);
+      if (!this.failIfUnsupported(request, connection)) connection.add(request, nowMs);
     }
   }
 
   /** Fails a request that the node's older version could not decode. */
-  private isTooNew(request: PendingRequest, { nodeId, formatLevelMax }: Connection): boolean {
+  private failIfUnsupported(request: PendingRequest, { nodeId, formatLevelMax }: Connection): boolean {
     const level = request.rule.level(request.request);
     if (level <= formatLevelMax) return false;
     const message = `${nodeId} runs an older version, which supports format levels up to ${formatLevelMax}, but this request needs level ${level}: upgrade all nodes, then run kvorum upgrade`;

@@ -12,15 +12,15 @@ import { assertNever, defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
-import { AbandonedOpening } from './abandoned-opening.js';
+import { AbandonedFirstWrite } from './abandoned-opening.js';
 import type { Connection, ConnectionEvents } from './connection.js';
 import { Connections, type Addresses } from './connections.js';
 import { EngineContext } from './context.js';
 import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from './env.js';
-import { Dispatcher } from './dispatcher.js';
+import { RequestSender } from './dispatcher.js';
 import { abandonedError, outcomeSuffix, deadlineError, isFinalRejection } from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
-import { clockReadingOf, msBetween, type ClockReading } from './liveness.js';
+import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
 import { isUrgent, RequestQueues } from './request-queues.js';
 import {
   createRequest,
@@ -30,7 +30,7 @@ import {
 } from './pending-request.js';
 import type { EngineDone, EngineRequest, EngineResult } from './requests.js';
 import { SeenRevision } from './read-routing.js';
-import { Sessions, type StampEnd } from './sessions.js';
+import { Sessions, type WriteFate } from './sessions.js';
 import {
   rejectedStream,
   validateStreamRequest,
@@ -40,7 +40,7 @@ import {
 } from './streams.js';
 import { Alarm, TimerQueue } from './timer-queue.js';
 import { transactionTooLarge } from './transaction-limits.js';
-import { errorOf, retryActionFor, losesSession, wasExecuted } from './retry-policy.js';
+import { errorFromResponse, retryActionFor, isSessionRejection, wasExecuted } from './retry-policy.js';
 
 export interface EngineOptions extends Addresses {
   readonly limits?: Partial<ClientLimits>;
@@ -54,13 +54,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private readonly context: EngineContext;
   private readonly connections: Connections;
   private readonly sessions: Sessions;
-  private readonly abandonedOpening: AbandonedOpening;
+  private readonly abandonedFirstWrite: AbandonedFirstWrite;
   private readonly queues = new RequestQueues();
-  private readonly seen = new SeenRevision();
+  private readonly seenRevision = new SeenRevision();
   /** Holds every request that is not completed, by its deadline. */
   private readonly deadlines: TimerQueue<PendingRequest>;
   private pendingBytes = 0;
-  private readonly dispatcher: Dispatcher;
+  private readonly sender: RequestSender;
   /** The most recent leader connection. */
   private lastLeader: Connection | undefined;
   /** The nodes that were reported as connected and still are. */
@@ -70,7 +70,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private phase: 'idle' | 'running' | 'closing' | 'closed' = 'idle';
   private readonly closeCallbacks: (() => void)[] = [];
   /** One function per pending pause, which ends it early. */
-  private readonly pauses = new Set<() => void>();
+  private readonly sleepCancellers = new Set<() => void>();
 
   /** Throws INVALID_ARGUMENT for a limit out of its bounds. Nothing is dialed before `start`. */
   constructor(env: ClientEnv, options: EngineOptions) {
@@ -78,12 +78,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const { limits, links } = this.context;
     this.deadlines = new TimerQueue(env.clock, env.timers);
     this.sessions = new Sessions(env.entropy, limits.sessionIdleMs);
-    this.abandonedOpening = new AbandonedOpening(this.context, (session, isOpen) => {
-      this.sessions.openingEnded(session, isOpen);
-      this.dispatcher.schedule();
+    this.abandonedFirstWrite = new AbandonedFirstWrite(this.context, (session, isOpen) => {
+      this.sessions.firstWriteEnded(session, isOpen);
+      this.sender.schedule();
     });
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
-    this.dispatcher = new Dispatcher(
+    this.sender = new RequestSender(
       this.context,
       this.connections,
       this.sessions,
@@ -149,7 +149,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   /** A starting point for `elapsedMs`. */
   readClocks(): ClockReading {
-    return clockReadingOf(this.context.env.clock);
+    return readBothClocks(this.context.env.clock);
   }
 
   /** The time elapsed since `since`, including time during which this machine was suspended. */
@@ -158,7 +158,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** A random integer 1 .. 2^53-1. */
-  drawId(): number {
+  randomId(): number {
     const [high = 0, mid = 0, low = 0, ...rest] = this.context.env.entropy.bytes(7);
     const top = ((high & 0x1f) << 16) | (mid << 8) | low;
     return Math.max(
@@ -176,12 +176,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   pause(msMin: number, msMax: number, done: () => void): void {
     const end = (): void => {
       alarm.clear();
-      this.pauses.delete(end);
+      this.sleepCancellers.delete(end);
       done();
     };
     const alarm = this.alarm(end);
-    this.pauses.add(end);
-    if (this.closedError() === undefined) alarm.set(this.nowMs() + this.context.between(msMin, msMax));
+    this.sleepCancellers.add(end);
+    if (this.closedError() === undefined) alarm.set(this.nowMs() + this.context.randomBetween(msMin, msMax));
     else this.context.env.timers.defer(end);
   }
 
@@ -194,7 +194,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const cancel = (): void => {
       isPending = false;
       alarm.clear();
-      this.pauses.delete(end);
+      this.sleepCancellers.delete(end);
     };
     const end = (): void => {
       if (!isPending) return;
@@ -202,7 +202,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       done(this.closedError() !== undefined);
     };
     const alarm = this.alarm(end);
-    this.pauses.add(end);
+    this.sleepCancellers.add(end);
     if (this.closedError() === undefined) alarm.set(atMs);
     else this.context.env.timers.defer(end);
     return cancel;
@@ -215,7 +215,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   /** Records a revision that a watch has delivered. */
   observeRevision(revision: Revision): void {
-    this.seen.observe(revision);
+    this.seenRevision.observe(revision);
   }
 
   /**
@@ -249,7 +249,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const callback = this.beginCall(request, done);
     const pending = createRequest(
       this,
-      this.seen.withMinRevision(request),
+      this.seenRevision.withMinRevision(request),
       this.nowMs(),
       timeoutMs,
       callback,
@@ -294,10 +294,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     for (const request of this.deadlines.items()) {
       this.abandon(request, abandonedError(request, 'CLOSED', 'the client was closed', undefined));
     }
-    for (const end of [...this.pauses]) end();
+    for (const end of [...this.sleepCancellers]) end();
     const closed = new KvorumError('CLOSED', 'the client was closed');
     for (const connection of this.connections.all) connection.endStreams(closed);
-    const session = this.connections.leader === undefined ? undefined : this.sessions.closable();
+    const session = this.connections.leader === undefined ? undefined : this.sessions.sessionToClose();
     if (session === undefined) {
       this.context.env.timers.defer(() => this.finishClose());
       return;
@@ -319,7 +319,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private finishClose(): void {
     if (this.phase === 'closed') return;
     this.phase = 'closed';
-    this.dispatcher.stop();
+    this.sender.stop();
     this.connections.stop('the client was closed');
     this.context.alarms.close();
     this.deadlines.close();
@@ -382,7 +382,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   private enqueue(request: PendingRequest): void {
     this.queues.add(request);
-    this.dispatcher.schedule();
+    this.sender.schedule();
   }
 
   // ---- connection events
@@ -392,7 +392,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onHello(connection: Connection, hello: ServerHello): KvorumError | 'duplicate' | undefined {
-    return this.connections.verifyHello(connection, hello, this.seen.revision);
+    return this.connections.verifyHello(connection, hello, this.seenRevision.revision);
   }
 
   onRestored(): void {
@@ -409,23 +409,23 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onReady(connection: Connection): void {
-    const node = nodeOf(connection);
+    const node = toConnectedNode(connection);
     this.connected.set(connection, node);
     this.emit({ name: 'connected', event: node });
     this.connections.ready();
-    this.dispatcher.schedule();
+    this.sender.schedule();
   }
 
   onLeaderNotice(_connection: Connection, notice: LeaderNotice): void {
     this.connections.onLeaderNotice(notice.leaderId);
   }
 
-  onGathered(): void {
-    this.dispatcher.schedule();
+  onFlushNeeded(): void {
+    this.sender.schedule();
   }
 
   onClusterTime(): void {
-    this.dispatcher.schedule();
+    this.sender.schedule();
   }
 
   onSuspect(connection: Connection): void {
@@ -433,8 +433,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (this.connections.isLeaderMissing) return;
     // The caller did not choose this silent node and the leader is responsive, so resend these reads
     // elsewhere without waiting for the timeout.
-    this.sendElsewhere(connection.takeBack(({ readFrom }) => readFrom === 'leaderOrQuicker'));
-    this.dispatcher.schedule();
+    this.rerouteRequests(connection.withdraw(({ readFrom }) => readFrom === 'leaderOrFaster'));
+    this.sender.schedule();
   }
 
   onUnsent(requests: readonly SentRequest[]): void {
@@ -442,7 +442,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       request.unsent();
       this.queues.add(request);
     }
-    this.dispatcher.schedule();
+    this.sender.schedule();
   }
 
   /**
@@ -460,23 +460,23 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       request.lost({ code: 'UNAVAILABLE', message: `${connection.address}: ${message}` });
       this.queues.add(request);
     }
-    this.abandonedOpening.lost(connection);
+    this.abandonedFirstWrite.lost(connection);
     this.connections.lost(connection);
-    if (isFinalRejection(connection.lastError)) this.denied();
-    this.dispatcher.schedule();
+    if (isFinalRejection(connection.lastError)) this.failIfAccessDenied();
+    this.sender.schedule();
   }
 
   /** Fails all pending requests if a node has denied this client and no other node is available. */
-  private denied(): void {
-    const { denial } = this.connections;
-    if (denial === undefined) return;
+  private failIfAccessDenied(): void {
+    const { accessError } = this.connections;
+    if (accessError === undefined) return;
     for (const request of this.deadlines.items()) {
       const { outcome } = request;
       this.abandon(
         request,
-        new KvorumError(denial.code, denial.message + outcomeSuffix(outcome), {
+        new KvorumError(accessError.code, accessError.message + outcomeSuffix(outcome), {
           outcome,
-          details: denial.details,
+          details: accessError.details,
         }),
       );
     }
@@ -484,17 +484,17 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onResponse(connection: Connection, request: SentRequest, response: EngineResult | ErrorResponse): void {
     if (response.kind === 'error') {
-      this.rejected(connection, request, response);
+      this.handleRejection(connection, request, response);
       return;
     }
     connection.reads.onResponse(request, false);
-    this.seen.onResponse(response);
+    this.seenRevision.onResponse(response);
     this.sessions.onResponse(request, response);
-    this.complete(request, 'judged', response);
+    this.complete(request, 'executed', response);
   }
 
   onLateResponse(response: EngineResult | ErrorResponse): void {
-    this.abandonedOpening.responded(
+    this.abandonedFirstWrite.responded(
       response.requestId,
       response.kind !== 'error' || this.opensSession(response),
     );
@@ -508,25 +508,25 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     const event = leader === undefined || id === undefined ? undefined : { id, address: leader.address };
     this.emit({ name: 'leader', event });
     if (leader === undefined) return;
-    this.abandonedOpening.leaderChanged(leader);
+    this.abandonedFirstWrite.leaderChanged(leader);
     const former = this.lastLeader;
     this.lastLeader = leader;
     for (const connection of this.connections.all) {
       if (connection === leader) continue;
       const isFormer = connection === former;
-      this.sendElsewhere(
-        connection.takeBack((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
+      this.rerouteRequests(
+        connection.withdraw((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
       );
     }
     for (const request of this.queues.delayed) {
       if (request.cause?.code !== 'OVERLOADED') this.onRetry(request);
     }
-    this.dispatcher.schedule();
+    this.sender.schedule();
   }
 
-  private sendElsewhere(taken: readonly SentRequest[]): void {
+  private rerouteRequests(taken: readonly SentRequest[]): void {
     for (const request of taken) {
-      request.takenBack();
+      request.markWithdrawn();
       this.queues.add(request);
     }
   }
@@ -542,13 +542,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   // ---- rejections
 
-  private rejected(connection: Connection, request: SentRequest, response: ErrorResponse): void {
+  private handleRejection(connection: Connection, request: SentRequest, response: ErrorResponse): void {
     const { code } = response;
     request.rejected(connection, response);
     const cannotRelay = code === 'UNAVAILABLE' && this.connections.isRelayed;
-    if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.denied(connection);
+    if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.handleNotLeader(connection);
     if (code === 'UNAVAILABLE') connection.reads.onResponse(request, true);
-    const isSessionLost = request.isWrite && losesSession(response);
+    const isSessionLost = request.isWrite && isSessionRejection(response);
     if (isSessionLost) {
       // The session's first write was rejected, so the session was created with a cluster time that is too
       // old.
@@ -575,8 +575,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         this.delay(request);
         return;
       case 'fail': {
-        const error = errorOf(code, response.message, request.outcomeOf(code));
-        this.complete(request, this.opensSession(response) ? 'judged' : 'dropped', error);
+        const error = errorFromResponse(code, response.message, request.outcomeForError(code));
+        this.complete(request, this.opensSession(response) ? 'executed' : 'dropped', error);
         return;
       }
       default:
@@ -616,28 +616,28 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   private abandon(request: PendingRequest, error: KvorumError): void {
-    let end: StampEnd = 'dropped';
+    let end: WriteFate = 'dropped';
     if (request.state === 'sent') {
       // A session's first write is not cancelled even if its caller gave up, because later writes need the
       // session.
       const { session, connection, requestId } = request;
       const opens = session?.state === 'opening';
       connection.forget(request, opens);
-      if (request.isWrite && request.hasLeft) end = 'leftOnTheWay';
-      if (opens && request.hasLeft) this.abandonedOpening.await({ session, connection, requestId });
-      this.dispatcher.schedule();
+      if (request.isWrite && request.isTransmitted) end = 'abandonedInFlight';
+      if (opens && request.isTransmitted) this.abandonedFirstWrite.await({ session, connection, requestId });
+      this.sender.schedule();
     }
     this.complete(request, end, error);
   }
 
-  private complete(request: PendingRequest, end: StampEnd, result: EngineResult | KvorumError): void {
+  private complete(request: PendingRequest, end: WriteFate, result: EngineResult | KvorumError): void {
     if (request.state === 'done') return;
     this.queues.remove(request);
     if (request.isWrite) this.sessions.end(request, end);
     request.finish();
     this.deadlines.remove(request);
     this.pendingBytes -= request.bytes;
-    if (!this.queues.isEmpty) this.dispatcher.schedule();
+    if (!this.queues.isEmpty) this.sender.schedule();
     request.done(result);
   }
 }
@@ -648,6 +648,6 @@ function tooLargeError(request: EngineRequest): KvorumError | undefined {
 }
 
 /** The node at the other end of a connection that is ready. */
-function nodeOf({ nodeId, address }: Connection): ConnectedNode {
+function toConnectedNode({ nodeId, address }: Connection): ConnectedNode {
   return { id: defined(nodeId, 'the node ID of a ready connection'), address };
 }

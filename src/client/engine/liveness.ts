@@ -8,12 +8,12 @@ import { Alarm } from './timer-queue.js';
 
 export interface LivenessOwner {
   /** A response is outstanding. */
-  readonly isWaiting: boolean;
+  readonly awaitsResponse: boolean;
   /** The client depends on unsolicited messages from the node. */
-  readonly isListening: boolean;
+  readonly expectsPushes: boolean;
   ping(nowMs: number): void;
   /** The node did not respond to the ping. */
-  silent(silentMs: number): void;
+  onPingTimeout(silentMs: number): void;
 }
 
 export class Liveness {
@@ -35,7 +35,7 @@ export class Liveness {
 
   begin(nowMs: number): void {
     const { pingAfterMs, idlePingMs } = this.context.limits;
-    this.checkAlarm.set(nowMs + (this.owner.isListening ? pingAfterMs : idlePingMs));
+    this.checkAlarm.set(nowMs + (this.owner.expectsPushes ? pingAfterMs : idlePingMs));
   }
 
   reset(): void {
@@ -80,18 +80,18 @@ export class Liveness {
       return;
     }
     if (this.pingedAtMs !== undefined && this.receivedAtMs < this.pingedAtMs) {
-      this.owner.silent(nowMs - this.receivedAtMs);
+      this.owner.onPingTimeout(nowMs - this.receivedAtMs);
       return;
     }
     this.pingedAtMs = undefined;
-    const { isWaiting, isListening } = this.owner;
-    const silentSinceMs = isWaiting ? Math.max(this.receivedAtMs, this.waitingSinceMs) : this.receivedAtMs;
-    const pingAtMs = silentSinceMs + (isWaiting || isListening ? pingAfterMs : idlePingMs);
+    const { awaitsResponse, expectsPushes } = this.owner;
+    const silentSinceMs = awaitsResponse ? Math.max(this.receivedAtMs, this.waitingSinceMs) : this.receivedAtMs;
+    const pingAtMs = silentSinceMs + (awaitsResponse || expectsPushes ? pingAfterMs : idlePingMs);
     if (nowMs < pingAtMs) {
       this.checkAlarm.set(pingAtMs);
       return;
     }
-    this.isSuspect = isWaiting;
+    this.isSuspect = awaitsResponse;
     this.ping(nowMs);
   }
 
@@ -146,7 +146,7 @@ export interface ClockReading {
   readonly wallMs: Millis;
 }
 
-export function clockReadingOf(clock: Clock): ClockReading {
+export function readBothClocks(clock: Clock): ClockReading {
   return { nowMs: clock.nowMs(), wallMs: clock.wallMs() };
 }
 

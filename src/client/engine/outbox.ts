@@ -1,6 +1,6 @@
 // The send buffer of one client connection: collects frames during an event-loop tick and packs them into
 // messages near the target size. A request that ends (by timeout or abort) before it is sent is dropped,
-// because its caller was told that it had no effect. Frames without a request stay until they can be sent.
+// because it was reported as having no effect. Frames without a request stay until they can be sent.
 // The connection's request limit bounds the buffer.
 
 import { encodeOutgoingFrames, type OutgoingFrame } from '../../wire/clients/request-codec.js';
@@ -19,7 +19,7 @@ export interface OutboxCallbacks {
   /** Returns false if the link rejected the message. */
   send(message: Uint8Array): boolean;
   /** The link accepted the request's message. */
-  left(request: SentRequest, nowMs: number): void;
+  markTransmitted(request: SentRequest, nowMs: number): void;
 }
 
 export class Outbox {
@@ -69,7 +69,7 @@ export class Outbox {
         }
         for (let sent = first; sent < i; sent++) {
           const request = requests[sent];
-          if (request?.state === 'sent') this.callbacks.left(request, nowMs);
+          if (request?.state === 'sent') this.callbacks.markTransmitted(request, nowMs);
         }
         first = i;
         bytes = 0;

@@ -5,7 +5,7 @@
 // `sent` (buffered or transmitted by a connection) or `done` (completed exactly once). Callers see a union of
 // the four. The implementation is one tagged record, and each transition asserts its source state.
 //
-// `copiesOpen` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
+// `copiesInDoubt` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
 // that may still take effect, so only this file updates it.
 
 import { assert } from '../../base/assert.js';
@@ -21,8 +21,8 @@ import {
   type RequestRule,
 } from './requests.js';
 import type { Session } from './session.js';
-import { Alarm, type Timed, type TimerQueue } from './timer-queue.js';
-import { losesSession, rejectsEveryCopy } from './retry-policy.js';
+import { Alarm, type TimerItem, type TimerQueue } from './timer-queue.js';
+import { isSessionRejection, provesNoEffect } from './retry-policy.js';
 
 /** Why the last attempt failed. */
 export interface Cause {
@@ -31,10 +31,10 @@ export interface Cause {
 }
 
 /** The part of a connection that requests use. */
-export interface RequestCarrier {
+export interface RequestConnection {
   readonly address: string;
-  /** Stops waiting for the request, and sends a cancel to the node unless `quietly`. */
-  forget(request: SentRequest, quietly: boolean): void;
+  /** Stops waiting for the request, and sends a cancel to the node unless `isSilent`. */
+  forget(request: SentRequest, isSilent: boolean): void;
 }
 
 /** Callbacks from a request to its engine. */
@@ -46,19 +46,19 @@ export interface RequestOwner {
 }
 
 /** The fields and transitions common to all states. */
-export interface RequestBase extends Timed {
+export interface RequestBase extends TimerItem {
   readonly request: EngineRequest;
   readonly lane: Lane;
   /** The request's position in its queue, set by that queue. */
-  ticket: number;
+  queuePosition: number;
   readonly isWrite: boolean;
   readonly readFrom: ReadFrom;
   /** Only the leader can serve it. */
   readonly needsLeader: boolean;
   /** A read for which the node must be up to date with the cluster. */
-  readonly readsNewest: boolean;
+  readonly needsLatestState: boolean;
   /** A read for which the node must have reached at least the revision that the client knows. */
-  readonly readsRecent: boolean;
+  readonly needsSeenRevision: boolean;
   /** Counted against `requestBytesMax`; an estimate of the frame's size without its fixed part. */
   readonly bytes: number;
   readonly rule: RequestRule<EngineRequest>;
@@ -75,7 +75,7 @@ export interface RequestBase extends Timed {
   readonly rejections: number;
   readonly cause: Cause | undefined;
   /** The node that just rejected this read; other nodes are preferred. */
-  readonly avoid: RequestCarrier | undefined;
+  readonly avoidedNode: RequestConnection | undefined;
   /**
    * Whether a sent copy may have taken effect or still may. Always false for requests that change nothing.
    */
@@ -83,7 +83,7 @@ export interface RequestBase extends Timed {
   /** `none` only when no copy can take effect. */
   readonly outcome: Outcome;
   /** The outcome if the request fails with this code. */
-  outcomeOf(code: string): Outcome;
+  outcomeForError(code: string): Outcome;
   /** The frame for an attempt that starts now. */
   frame(requestId: number, nowMs: number): RequestFrame;
 
@@ -92,17 +92,17 @@ export interface RequestBase extends Timed {
   /** Removes the stamp of a queued write of which no copy can take effect. */
   unstamp(): void;
   /** queued -> sent: the connection takes it into its next message. */
-  send(connection: RequestCarrier, requestId: number): void;
+  send(connection: RequestConnection, requestId: number): void;
   /** Records that the request was transmitted, and may take effect from now on. */
-  left(nowMs: number): void;
+  markTransmitted(nowMs: number): void;
   /** sent -> queued: its message could not be transmitted. */
   unsent(): void;
   /** sent -> queued: its connection is lost. The copy may still take effect. */
   lost(cause: Cause): void;
   /** sent -> queued: it moves to another node. The copy may still take effect. */
-  takenBack(): void;
+  markWithdrawn(): void;
   /** Records the node's rejection. A separate call makes the transition. */
-  rejected(connection: RequestCarrier, response: ErrorResponse): void;
+  rejected(connection: RequestConnection, response: ErrorResponse): void;
   /** sent -> queued, after a rejection. */
   retry(): void;
   /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
@@ -128,11 +128,11 @@ export interface DelayedRequest extends RequestBase {
 
 export interface SentRequest extends RequestBase {
   readonly state: 'sent';
-  readonly connection: RequestCarrier;
+  readonly connection: RequestConnection;
   /** Each attempt has its own id. */
   readonly requestId: number;
   /** Whether the request was transmitted. False while it is still in the connection's send buffer. */
-  readonly hasLeft: boolean;
+  readonly isTransmitted: boolean;
   /** When it was transmitted; until then, the time of the previous attempt. */
   readonly sentAtMs: number;
 }
@@ -159,8 +159,8 @@ export function createRequest(
  * machine has processed this copy without executing it, whatever outcome the node reports for the write as a
  * whole.
  */
-function isDead(response: ErrorResponse): boolean {
-  return response.outcome === 'none' || response.code === 'STALE' || losesSession(response);
+function cannotTakeEffect(response: ErrorResponse): boolean {
+  return response.outcome === 'none' || response.code === 'STALE' || isSessionRejection(response);
 }
 
 class RequestRecord implements RequestBase {
@@ -169,8 +169,8 @@ class RequestRecord implements RequestBase {
   readonly rule: RequestRule<EngineRequest>;
   readonly isWrite: boolean;
   readonly readFrom: ReadFrom;
-  readonly readsNewest: boolean;
-  readonly readsRecent: boolean;
+  readonly needsLatestState: boolean;
+  readonly needsSeenRevision: boolean;
   readonly bytes: number;
   readonly done: EngineDone;
   readonly submittedAtMs: number;
@@ -178,19 +178,19 @@ class RequestRecord implements RequestBase {
   /** The caller's deadline. */
   atMs: number;
   heapIndex = -1;
-  ticket = 0;
-  connection: RequestCarrier | undefined = undefined;
+  queuePosition = 0;
+  connection: RequestConnection | undefined = undefined;
   requestId = 0;
-  hasLeft = false;
+  isTransmitted = false;
   sentAtMs = 0;
   session: Session | undefined = undefined;
   sequence = 0;
   rejections = 0;
   cause: Cause | undefined = undefined;
-  avoid: RequestCarrier | undefined = undefined;
+  avoidedNode: RequestConnection | undefined = undefined;
   /** The current attempt was rejected. */
   private isRejected = false;
-  private copiesOpen = 0;
+  private copiesInDoubt = 0;
   private retryAlarm: Alarm | undefined = undefined;
   private readonly owner: RequestOwner;
 
@@ -207,8 +207,8 @@ class RequestRecord implements RequestBase {
     this.rule = rule;
     this.isWrite = rule.lane === 'write';
     this.readFrom = rule.readFrom(request);
-    this.readsNewest = rule.readsNewest(request);
-    this.readsRecent = rule.readsRecent(request);
+    this.needsLatestState = rule.needsLatestState(request);
+    this.needsSeenRevision = rule.needsSeenRevision(request);
     this.bytes = rule.bytes(request);
     this.done = done;
     this.submittedAtMs = nowMs;
@@ -225,15 +225,15 @@ class RequestRecord implements RequestBase {
   }
 
   get mayHaveEffect(): boolean {
-    return this.copiesOpen > 0;
+    return this.copiesInDoubt > 0;
   }
 
   get outcome(): Outcome {
-    return this.copiesOpen > 0 ? 'unknown' : 'none';
+    return this.copiesInDoubt > 0 ? 'unknown' : 'none';
   }
 
   /** STALE should be impossible for a write whose caller still waits, so its outcome is `unknown`. */
-  outcomeOf(code: string): Outcome {
+  outcomeForError(code: string): Outcome {
     return this.isWrite && code === 'STALE' ? 'unknown' : this.outcome;
   }
 
@@ -256,34 +256,34 @@ class RequestRecord implements RequestBase {
   unstamp(): void {
     this.expect('queued', 'unstamped');
     assert(
-      this.copiesOpen === 0,
+      this.copiesInDoubt === 0,
       'the session stamp of a write was cleared while an earlier attempt may still be applied',
     );
     this.session = undefined;
     this.sequence = 0;
   }
 
-  send(connection: RequestCarrier, requestId: number): void {
+  send(connection: RequestConnection, requestId: number): void {
     this.expect('queued', 'sent');
     assert(!this.isWrite || this.session !== undefined, 'a write was sent without a session stamp');
     this.state = 'sent';
     this.connection = connection;
     this.requestId = requestId;
-    this.hasLeft = false;
+    this.isTransmitted = false;
     this.isRejected = false;
   }
 
-  left(nowMs: number): void {
+  markTransmitted(nowMs: number): void {
     this.expect('sent', 'marked as sent');
-    assert(!this.hasLeft, 'one attempt of a request was sent twice');
-    this.hasLeft = true;
+    assert(!this.isTransmitted, 'one attempt of a request was sent twice');
+    this.isTransmitted = true;
     this.sentAtMs = nowMs;
-    if (this.rule.takesEffect) this.copiesOpen++;
+    if (this.rule.isMutation) this.copiesInDoubt++;
   }
 
   unsent(): void {
     this.expect('sent', 'returned');
-    assert(!this.hasLeft, 'a request that was already sent was marked as unsent');
+    assert(!this.isTransmitted, 'a request that was already sent was marked as unsent');
     this.toQueued();
   }
 
@@ -293,18 +293,18 @@ class RequestRecord implements RequestBase {
     this.toQueued();
   }
 
-  takenBack(): void {
+  markWithdrawn(): void {
     this.expectInFlight('taken back');
     this.toQueued();
   }
 
-  rejected(connection: RequestCarrier, response: ErrorResponse): void {
+  rejected(connection: RequestConnection, response: ErrorResponse): void {
     this.expectInFlight('refused');
     this.isRejected = true;
-    if (this.isWrite && rejectsEveryCopy(response)) this.copiesOpen = 0;
-    else if (this.rule.takesEffect && isDead(response)) this.copiesOpen--;
+    if (this.isWrite && provesNoEffect(response)) this.copiesInDoubt = 0;
+    else if (this.rule.isMutation && cannotTakeEffect(response)) this.copiesInDoubt--;
     this.cause = { code: response.code, message: `${connection.address}: ${response.message}` };
-    this.avoid = connection;
+    this.avoidedNode = connection;
     this.rejections++;
   }
 
@@ -340,7 +340,7 @@ class RequestRecord implements RequestBase {
     this.owner.onCancel(this as PendingRequest, cause);
   }
 
-  onTime(): void {
+  onDue(): void {
     this.owner.onDeadline(this as PendingRequest);
   }
 
@@ -352,7 +352,7 @@ class RequestRecord implements RequestBase {
   private expectInFlight(what: string): void {
     this.expect('sent', what);
     assert(
-      this.hasLeft && !this.isRejected,
+      this.isTransmitted && !this.isRejected,
       'a response or a lost connection was reported for a request that is not in flight',
     );
   }

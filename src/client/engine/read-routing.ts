@@ -10,7 +10,7 @@ import type { EngineRequest, EngineResult } from './requests.js';
 
 export class ReadStats {
   /** How many `nearest` reads this node received recently. */
-  share = 0;
+  recentReads = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
   readMs = 0;
   /**
@@ -54,13 +54,13 @@ export class ReadStats {
   /** Records that the node served the request, or rejected it as temporarily unavailable. */
   onResponse(request: PendingRequest, isRejected: boolean): void {
     const { env, limits } = this.context;
-    if (isRejected && request.readsRecent) this.isBehindUntilMs = env.clock.nowMs() + limits.readDenialMs;
+    if (isRejected && request.needsSeenRevision) this.isBehindUntilMs = env.clock.nowMs() + limits.readDenialMs;
     // Only a linearizable read proves that the node has caught up; reaching one `minRevision` does not.
-    else if (request.readsNewest) this.isBehindUntilMs = -Infinity;
+    else if (request.needsLatestState) this.isBehindUntilMs = -Infinity;
   }
 
   canServe(request: PendingRequest, nowMs: number): boolean {
-    return !request.readsRecent || this.isBehindUntilMs <= nowMs;
+    return !request.needsSeenRevision || this.isBehindUntilMs <= nowMs;
   }
 }
 
@@ -68,19 +68,19 @@ export class ReadStats {
  * Whether the request's duration depends only on the route to the node. The duration of a range depends on
  * its size, and a read with `minRevision` may have to wait.
  */
-function isMeasured({ request, readsNewest }: PendingRequest): boolean {
-  return readsNewest && request.kind === 'get' && request.minRevision === 0;
+function isMeasured({ request, needsLatestState }: PendingRequest): boolean {
+  return needsLatestState && request.kind === 'get' && request.minRevision === 0;
 }
 
 /**
  * Latencies that differ by less than this time or this factor count as equal: they are sampled rarely, and
  * are unreliable just after the client starts.
  */
-const nearMs = 10;
-const nearFactor = 2;
+const equalLatencyMs = 10;
+const equalLatencyFactor = 2;
 
-export function isFurther(latencyMs: number, thanMs: number): boolean {
-  return latencyMs > thanMs * nearFactor && latencyMs > thanMs + nearMs;
+export function isSlower(latencyMs: number, thanMs: number): boolean {
+  return latencyMs > thanMs * equalLatencyFactor && latencyMs > thanMs + equalLatencyMs;
 }
 
 /**
@@ -95,12 +95,12 @@ const trialMsMin = 5_000;
 const triesMax = 3;
 /**
  * A follower becomes preferred when its reads take less than this fraction of the preferred node's time, and
- * are at least `savedMsMin` faster.
+ * are at least `latencyGainMsMin` faster.
  */
-const enterShare = 0.7;
-const savedMsMin = 5;
+const preferFollowerRatio = 0.7;
+const latencyGainMsMin = 5;
 /** A follower stops being preferred when its reads take this fraction of the leader's time, or more. */
-const leaveShare = 0.9;
+const dropFollowerRatio = 0.9;
 /**
  * A follower also stops being preferred after this long without a sample. Otherwise a workload of only ranges
  * would stay on that follower however slow it became.
@@ -127,7 +127,7 @@ export class ReadRoute<Node extends ReadCandidate> {
   private readonly nodes: ReadonlyMap<string, Node>;
   /** The follower that is preferred over the leader, if any. */
   private follower: Node | undefined = undefined;
-  private onTrial: Node | undefined = undefined;
+  private trialNode: Node | undefined = undefined;
   /** Reads that the node on trial was given. */
   private tries = 0;
   private getsSinceTrial = 0;
@@ -140,14 +140,14 @@ export class ReadRoute<Node extends ReadCandidate> {
   /** Discards the comparisons after a leader change. */
   reset(): void {
     this.follower = undefined;
-    this.onTrial = undefined;
+    this.trialNode = undefined;
   }
 
   first(request: PendingRequest, leader: Node, nowMs: number): Node {
     const { follower } = this;
     if (follower !== undefined) {
       const isQuicker =
-        follower.reads.samples > 0 && follower.reads.readMs < leaveShare * leader.reads.readMs;
+        follower.reads.samples > 0 && follower.reads.readMs < dropFollowerRatio * leader.reads.readMs;
       const isSampleRecent = nowMs - follower.reads.sampledAtMs < sampleMsMax;
       if (!isQuicker || !isSampleRecent || !isEligible(follower, request, nowMs)) this.follower = undefined;
     }
@@ -169,10 +169,10 @@ export class ReadRoute<Node extends ReadCandidate> {
     for (const node of this.nodes.values()) {
       if (node === usual || !isEligible(node, request, nowMs)) continue;
       const hasChance =
-        node === leader ? leaveShare * node.latencyMs < usualMs : isFurther(usualMs, node.latencyMs);
+        node === leader ? dropFollowerRatio * node.latencyMs < usualMs : isSlower(usualMs, node.latencyMs);
       if (hasChance && (next === undefined || node.reads.triedAtMs < next.reads.triedAtMs)) next = node;
     }
-    this.onTrial = next;
+    this.trialNode = next;
     if (next === undefined) return;
     next.reads.beginTrial(nowMs);
     next.probe(nowMs);
@@ -182,26 +182,26 @@ export class ReadRoute<Node extends ReadCandidate> {
 
   /** Returns the node on trial if this read should go to it. */
   private continueTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): Node | undefined {
-    const node = this.onTrial;
+    const node = this.trialNode;
     if (node === undefined || !node.hasReceivedSince(this.trialAtMs) || !isEligible(node, request, nowMs))
       return undefined;
     if (node === leader) {
       // One read on the leader is enough, because `first` compares its latency with the follower's.
-      this.onTrial = undefined;
+      this.trialNode = undefined;
       return leader;
     }
     const { readMs, samples } = node.reads;
     // Wait for the previous trial read, and try a follower only if the leader is clearly further away. A
     // leader that is near but slow is busy, and the follower would have to wait for it too.
-    if (samples < this.tries || !isFurther(leader.latencyMs, node.latencyMs)) return undefined;
+    if (samples < this.tries || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
     const usualMs = usual.reads.readMs;
-    if (samples > 0 && (readMs >= enterShare * usualMs || readMs > usualMs - savedMsMin)) {
-      this.onTrial = undefined;
+    if (samples > 0 && (readMs >= preferFollowerRatio * usualMs || readMs > usualMs - latencyGainMsMin)) {
+      this.trialNode = undefined;
       return undefined;
     }
     if (this.tries++ === triesMax) {
       this.follower = node;
-      this.onTrial = undefined;
+      this.trialNode = undefined;
     }
     return node;
   }

@@ -10,15 +10,15 @@ const firstDialMs = 500;
  * How long to wait before relaying if the client was connected to this leader before. The leader has then
  * usually failed, and an election follows.
  */
-const formerConnectionMs = 3_000;
+const relayDelayAfterLossMs = 3_000;
 
 export interface RelayChoice {
   readonly connection: Connection | undefined;
   /** When to choose again even if nothing has happened. */
-  readonly reviewAtMs: number;
+  readonly recheckAtMs: number;
 }
 
-const noRelay: RelayChoice = { connection: undefined, reviewAtMs: Infinity };
+const noRelay: RelayChoice = { connection: undefined, recheckAtMs: Infinity };
 
 export class RelayRoute {
   private leaderId: string | undefined;
@@ -33,19 +33,19 @@ export class RelayRoute {
     this.chosen = undefined;
     if (leaderId === undefined) return noRelay;
     const all = [...connections];
-    const able = all.filter((each) => each.state === 'ready' && each.canRelay && each.leaderId === leaderId);
-    if (able.length === 0) return noRelay;
+    const candidates = all.filter((each) => each.state === 'ready' && each.canRelay && each.leaderId === leaderId);
+    if (candidates.length === 0) return noRelay;
     const startAtMs = this.sinceMs + delayMs(leaderId, all);
-    if (nowMs < startAtMs) return { connection: undefined, reviewAtMs: startAtMs };
-    const eligible = able.filter(({ deniedUntilMs }) => deniedUntilMs <= nowMs);
-    const best = eligible.length > 0 ? eligible : able;
+    if (nowMs < startAtMs) return { connection: undefined, recheckAtMs: startAtMs };
+    const eligible = candidates.filter(({ notLeaderUntilMs }) => notLeaderUntilMs <= nowMs);
+    const best = eligible.length > 0 ? eligible : candidates;
     this.chosen = previous !== undefined && best.includes(previous) ? previous : best[0];
-    return { connection: this.chosen, reviewAtMs: Infinity };
+    return { connection: this.chosen, recheckAtMs: Infinity };
   }
 }
 
 function delayMs(leaderId: string, all: readonly Connection[]): number {
-  if (all.some(({ nodeId }) => nodeId === leaderId)) return formerConnectionMs;
+  if (all.some(({ nodeId }) => nodeId === leaderId)) return relayDelayAfterLossMs;
   const isFirstDial = ({ state, nodeId, lastError }: Connection): boolean =>
     state === 'dialing' && nodeId === undefined && lastError === undefined;
   return all.some(isFirstDial) ? firstDialMs : 0;

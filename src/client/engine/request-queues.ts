@@ -7,16 +7,16 @@ import type { PendingRequest } from './pending-request.js';
 
 /** A FIFO queue that also supports removing a cancelled request from the middle. */
 export class RequestQueue extends AscendingMap<PendingRequest> {
-  private lastTicket = 0;
+  private lastPosition = 0;
 
   add(request: PendingRequest): void {
-    request.ticket = ++this.lastTicket;
-    this.set(request.ticket, request);
+    request.queuePosition = ++this.lastPosition;
+    this.set(request.queuePosition, request);
   }
 
   /** Ignores a request that is not in this queue. */
   remove(request: PendingRequest): void {
-    if (this.get(request.ticket) === request) this.delete(request.ticket);
+    if (this.get(request.queuePosition) === request) this.delete(request.queuePosition);
   }
 }
 
@@ -48,18 +48,18 @@ export class RequestQueues {
   }
 
   /** The queue in which a write waits for its stamp. */
-  unstampedQueueOf(request: PendingRequest): RequestQueue {
+  unstampedQueueFor(request: PendingRequest): RequestQueue {
     return isUrgent(request) ? this.urgentWrites : this.writes;
   }
 
   add(request: PendingRequest): void {
-    this.queueOf(request).add(request);
+    this.queueFor(request).add(request);
   }
 
   remove(request: PendingRequest): void {
     switch (request.state) {
       case 'queued':
-        this.queueOf(request).remove(request);
+        this.queueFor(request).remove(request);
         return;
       case 'delayed':
         this.delayed.delete(request);
@@ -72,10 +72,10 @@ export class RequestQueues {
     }
   }
 
-  private queueOf(request: PendingRequest): RequestQueue {
+  private queueFor(request: PendingRequest): RequestQueue {
     switch (request.lane) {
       case 'write':
-        return request.session === undefined ? this.unstampedQueueOf(request) : this.resends;
+        return request.session === undefined ? this.unstampedQueueFor(request) : this.resends;
       case 'read':
         return request.needsLeader ? this.leaderReads : this.reads;
       case 'status':

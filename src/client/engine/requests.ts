@@ -20,10 +20,10 @@ import type { ResponseFrame } from '../../wire/clients/responses.js';
 
 /**
  * `leader`: the leader, unless it is busy or missing. `nearest`: the connected node with the lowest latency.
- * `leaderOnly`: only the leader. `leaderOrQuicker`: like `leader`, but linearizable reads go to a follower
+ * `leaderOnly`: only the leader. `leaderOrFaster`: like `leader`, but linearizable reads go to a follower
  * that is measurably faster.
  */
-export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrQuicker';
+export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrFaster';
 
 /** A request that has the fields of its frame, except those that each attempt sets. */
 type FromFrame<Kind extends ClientFrame['kind']> = Kind extends unknown
@@ -121,16 +121,16 @@ export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 export interface RequestRule<Request extends EngineRequest> {
   readonly lane: Lane;
   /** Whether the request changes state, so that an attempt without a response may have taken effect. */
-  readonly takesEffect: boolean;
+  readonly isMutation: boolean;
   /** The frame kind of its response. */
   readonly responseKind: ResponseFrame['kind'];
   /** An estimate of the frame's size without its fixed part. */
   bytes(request: Request): number;
   readFrom(request: Request): ReadFrom;
   /** The node must be up to date with the cluster. */
-  readsNewest(request: Request): boolean;
+  needsLatestState(request: Request): boolean;
   /** The node must have reached at least the revision that the client knows. */
-  readsRecent(request: Request): boolean;
+  needsSeenRevision(request: Request): boolean;
   /** The lowest format level at which a node can decode it. */
   level(request: Request): number;
   /** The address of the only node that can serve it, if there is one. */
@@ -144,14 +144,14 @@ export interface RequestRule<Request extends EngineRequest> {
   ): RequestFrame;
 }
 
-const writing = {
+const writeRule = {
   lane: 'write',
-  takesEffect: true,
+  isMutation: true,
   bytes: ({ operation }: EngineWrite | EngineTransaction): number =>
     operationRule(operation).bytes(operation),
   readFrom: (): ReadFrom => 'leaderOnly',
-  readsNewest: (): boolean => false,
-  readsRecent: (): boolean => false,
+  needsLatestState: (): boolean => false,
+  needsSeenRevision: (): boolean => false,
   level: (request: EngineWrite | EngineTransaction): number => commandLevels[newestFeatureOf(request)],
   endpoint: (): undefined => undefined,
   frame: (
@@ -165,13 +165,13 @@ const writing = {
   },
 } as const;
 
-const reading = {
+const readRule = {
   lane: 'read',
-  takesEffect: false,
+  isMutation: false,
   readFrom: ({ readFrom, consistency }: Read): ReadFrom =>
     consistency.kind === 'leaderLease' ? 'leaderOnly' : readFrom,
-  readsNewest: ({ consistency }: Read): boolean => consistency.kind === 'linearizable',
-  readsRecent: ({ consistency, minRevision }: Read): boolean =>
+  needsLatestState: ({ consistency }: Read): boolean => consistency.kind === 'linearizable',
+  needsSeenRevision: ({ consistency, minRevision }: Read): boolean =>
     consistency.kind === 'linearizable' || minRevision > 0,
   endpoint: (): undefined => undefined,
 } as const;
@@ -183,7 +183,7 @@ function read<Response extends ResponseFrame['kind'], Request = unknown>(
   bytes: (request: Request) => number = () => 0,
 ) {
   return {
-    ...reading,
+    ...readRule,
     responseKind,
     bytes,
     level: () => level,
@@ -202,22 +202,22 @@ function read<Response extends ResponseFrame['kind'], Request = unknown>(
 /**
  * Membership requests are retried on the next leader, which gives the same response to a repeated request.
  */
-const ofMembers = {
+const memberRequestRule = {
   lane: 'read',
-  takesEffect: false,
+  isMutation: false,
   bytes: (): number => 0,
   readFrom: (): ReadFrom => 'leaderOnly',
-  readsNewest: (): boolean => false,
-  readsRecent: (): boolean => false,
+  needsLatestState: (): boolean => false,
+  needsSeenRevision: (): boolean => false,
   level: (): number => formatLevels.min,
   endpoint: (): undefined => undefined,
 } as const;
 
 const requestRules = {
-  write: { ...writing, responseKind: 'written' },
-  transaction: { ...writing, responseKind: 'transacted' },
+  write: { ...writeRule, responseKind: 'written' },
+  transaction: { ...writeRule, responseKind: 'transacted' },
   readTransaction: {
-    ...reading,
+    ...readRule,
     responseKind: 'transacted',
     bytes: ({ operation }) => transactionBytes(operation),
     level: () => commandLevels.transaction,
@@ -232,7 +232,7 @@ const requestRules = {
     }),
   },
   get: {
-    ...read('got', formatLevels.min, keyBytes),
+    ...read('getResponse', formatLevels.min, keyBytes),
     // Written out, because copying with a spread is slower.
     frame: ({ consistency, revision, minRevision, key }, requestId, timeoutMs) => ({
       kind: 'get',
@@ -247,9 +247,9 @@ const requestRules = {
   range: read('page', formatLevels.min, rangeBytes),
   count: read('counted', formatLevels.min, rangeBytes),
   // History came with the format level of compaction.
-  history: read('changed', commandLevels.compact, keyBytes),
-  changes: read('changed', commandLevels.compact, rangeBytes),
-  revisionAt: read('dated', commandLevels.compact),
+  history: read('changesResponse', commandLevels.compact, keyBytes),
+  changes: read('changesResponse', commandLevels.compact, rangeBytes),
+  revisionAt: read('revisionAtResponse', commandLevels.compact),
   leases: read('leases', commandLevels.grantLease),
   leaseKeys: read(
     'leaseKeys',
@@ -261,12 +261,12 @@ const requestRules = {
   whoami: read('identity', commandLevels.changeAccess),
   status: {
     lane: 'status',
-    takesEffect: false,
+    isMutation: false,
     responseKind: 'status',
     bytes: () => 0,
     readFrom: () => 'leader',
-    readsNewest: () => false,
-    readsRecent: () => false,
+    needsLatestState: () => false,
+    needsSeenRevision: () => false,
     level: () => formatLevels.min,
     endpoint: ({ endpoint }) => endpoint,
     frame: ({ nodeId }, requestId, timeoutMs) => ({
@@ -278,36 +278,36 @@ const requestRules = {
   },
   raiseFormat: {
     lane: 'status',
-    takesEffect: true,
+    isMutation: true,
     responseKind: 'formatRaised',
     bytes: () => 0,
     readFrom: () => 'leader',
-    readsNewest: () => false,
-    readsRecent: () => false,
+    needsLatestState: () => false,
+    needsSeenRevision: () => false,
     level: () => formatLevels.min,
     endpoint: ({ endpoint }) => endpoint,
     frame: ({ level }, requestId, timeoutMs) => ({ kind: 'raiseFormat', requestId, timeoutMs, level }),
   },
   members: {
-    ...ofMembers,
+    ...memberRequestRule,
     responseKind: 'members',
     frame: (_request, requestId, timeoutMs) => ({ kind: 'members', requestId, timeoutMs }),
   },
   changeMember: {
-    ...ofMembers,
-    takesEffect: true,
+    ...memberRequestRule,
+    isMutation: true,
     responseKind: 'memberChanged',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   join: {
-    ...ofMembers,
-    takesEffect: true,
+    ...memberRequestRule,
+    isMutation: true,
     responseKind: 'joined',
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   // Retrying a login may create an extra token. That is harmless: nobody receives the token, and it expires.
   login: {
-    ...ofMembers,
+    ...memberRequestRule,
     responseKind: 'loggedIn',
     level: () => commandLevels.login,
     frame: (request, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),

@@ -38,7 +38,7 @@ const retryActions: Readonly<Record<ErrorCode, RetryAction>> = {
   LEASE_LIMIT: 'fail',
   GUARD_FAILED: 'fail',
   LOCK_LOST: 'fail',
-  // Denied access to a lease. For a denied session see `losesSession`.
+  // Denied access to a lease. For a denied session see `isSessionRejection`.
   DENIED: 'fail',
   COMPACTED: 'fail',
   RESULT_GONE: 'fail',
@@ -61,12 +61,12 @@ const retryActions: Readonly<Record<ErrorCode, RetryAction>> = {
  * has changed and no longer owns it. DENIED for a session has the outcome `unknown`, since the node cannot
  * report on earlier copies; DENIED for a lease is a definite result.
  */
-export function losesSession({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
+export function isSessionRejection({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
   return code === 'SESSION_EXPIRED' || (code === 'DENIED' && outcome === 'unknown');
 }
 
 /** Errors that only the state machine produces, and that it stores in the session as the write's result. */
-const storedResults: readonly string[] = [
+const cachedErrorCodes: readonly string[] = [
   'GUARD_FAILED',
   'LEASE_NOT_FOUND',
   'LEASE_LIMIT',
@@ -86,8 +86,8 @@ const finalRejections: readonly string[] = ['TOO_LARGE', 'INVALID_ARGUMENT'];
  * Errors that depend on the node or the moment (NO_SPACE, SESSION_LIMIT, UNSUPPORTED) prove nothing about
  * other copies. Neither does DENIED, which may be about the session and then hides the stored result.
  */
-export function rejectsEveryCopy({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
-  return outcome === 'none' && (storedResults.includes(code) || finalRejections.includes(code));
+export function provesNoEffect({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
+  return outcome === 'none' && (cachedErrorCodes.includes(code) || finalRejections.includes(code));
 }
 
 /**
@@ -95,7 +95,7 @@ export function rejectsEveryCopy({ code, outcome }: Pick<ErrorResponse, 'code' |
  * counts because the client has already checked the limits that a node checks before proposing.
  */
 export function wasExecuted({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
-  return outcome === 'none' && (storedResults.includes(code) || code === 'TOO_LARGE');
+  return outcome === 'none' && (cachedErrorCodes.includes(code) || code === 'TOO_LARGE');
 }
 
 /**
@@ -108,7 +108,7 @@ export function retryActionFor(code: string, isWrite: boolean, mayHaveEffect: bo
 }
 
 /** The error for an error response. An unknown code is preserved. */
-export function errorOf(code: string, message: string, outcome: Outcome): KvorumError {
+export function errorFromResponse(code: string, message: string, outcome: Outcome): KvorumError {
   if (isErrorCode(code)) return new KvorumError(code, message, { outcome });
   const error = new KvorumError('INTERNAL', message, { outcome, details: { code } });
   Object.defineProperty(error, 'code', { value: code, enumerable: true });

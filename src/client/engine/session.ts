@@ -3,7 +3,7 @@
 // state machine would reject that write as STALE forever.
 
 import {
-  claimOf,
+  createSlotClaim,
   type SessionId,
   type SessionSlot,
   type SessionHeader,
@@ -84,8 +84,8 @@ export class Session {
   }
 
   /** Records the slot reported in a write response. */
-  learn(reported: SessionSlot): void {
-    this.claim = claimOf(this.id, reported.slot, reported);
+  recordSlot(reported: SessionSlot): void {
+    this.claim = createSlotClaim(this.id, reported.slot, reported);
   }
 
   /** Identifies the session by its id again, until a response reports its slot. */

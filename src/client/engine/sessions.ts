@@ -21,11 +21,11 @@ export interface ClusterTimeSource {
 }
 
 /** How a stamped write ended. */
-export type StampEnd =
+export type WriteFate =
   /** The state machine processed it. */
-  | 'judged'
+  | 'executed'
   /** It was abandoned while a copy is in flight on a live connection. */
-  | 'leftOnTheWay'
+  | 'abandonedInFlight'
   /** It was abandoned, or rejected before it reached the state machine. */
   | 'dropped';
 
@@ -46,8 +46,8 @@ export class Sessions {
    * Stamps an unstamped write. Returns false if it must wait for a session, for window space or for the
    * cluster time.
    */
-  stampNext(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
-    const session = this.usable(source, nowMs);
+  assignSequence(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
+    const session = this.usableSession(source, nowMs);
     if (session === undefined) return false;
     request.stamp(session, session.take());
     return true;
@@ -70,7 +70,7 @@ export class Sessions {
   /** Records the session's short id (its slot), if the response has one. Called before the request completes. */
   onResponse({ session }: PendingRequest, response: EngineResult): void {
     if (session === undefined || (response.kind !== 'written' && response.kind !== 'transacted')) return;
-    if (response.sessionSlot !== undefined) session.learn(response.sessionSlot);
+    if (response.sessionSlot !== undefined) session.recordSlot(response.sessionSlot);
   }
 
   /** Drops the request's session, which the cluster does not know. */
@@ -94,17 +94,17 @@ export class Sessions {
   }
 
   /** Settles the sequence of a request that is about to complete. */
-  end(request: PendingRequest, how: StampEnd): void {
+  end(request: PendingRequest, how: WriteFate): void {
     const { session } = request;
     if (session === undefined) return;
     switch (how) {
-      case 'judged':
+      case 'executed':
         assert(request.state === 'sent', 'a response was processed for a write that was never sent');
         session.confirmedAtMs = Math.max(session.confirmedAtMs, request.sentAtMs);
         if (session.state === 'opening') session.state = 'open';
         break;
-      case 'leftOnTheWay':
-        // A session in the state `opening` stays in that state until `openingEnded` is called.
+      case 'abandonedInFlight':
+        // A session in the state `opening` stays in that state until `firstWriteEnded` is called.
         break;
       case 'dropped':
         if (session.state === 'opening') this.kill(session);
@@ -119,18 +119,18 @@ export class Sessions {
    * Called when the abandoned first write of a session was executed (`isOpen`), or when the client stops
    * waiting for its response.
    */
-  openingEnded(session: Session, isOpen: boolean): void {
+  firstWriteEnded(session: Session, isOpen: boolean): void {
     if (session.state !== 'opening') return;
     if (isOpen) session.state = 'open';
     else this.kill(session);
   }
 
   /** The session to close when the client is closed: the current one, if the cluster may know it. */
-  closable(): Session | undefined {
+  sessionToClose(): Session | undefined {
     return this.current?.state === 'open' ? this.current : undefined;
   }
 
-  private usable(source: ClusterTimeSource, nowMs: number): Session | undefined {
+  private usableSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
     let session = this.current;
     if (session?.state === 'open') {
       const replace = this.isIdle(session, nowMs) || session.isStuck;

@@ -10,7 +10,7 @@ import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
 import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { streamsMax } from './limits.js';
 import type { ReadFrom } from './requests.js';
-import { errorOf } from './retry-policy.js';
+import { errorFromResponse } from './retry-policy.js';
 
 export interface StreamRequest {
   /** The kind of stream; ASCII. */
@@ -22,9 +22,9 @@ export interface StreamRequest {
   /** Default `nearest`. */
   readonly readFrom?: ReadFrom;
   /** Prefer a follower, to reduce the leader's load. */
-  readonly sparesLeader?: boolean;
+  readonly prefersFollower?: boolean;
   /** Prefer nodes other than these. */
-  readonly avoid?: ReadonlySet<string>;
+  readonly avoidedNodes?: ReadonlySet<string>;
   /** Use only this node. Requires `readFrom: 'nearest'`. */
   readonly nodeId?: string;
 }
@@ -58,9 +58,9 @@ class Stream implements StreamHandle {
   /** Bytes that the node may still send; negative if its last frame exceeded the credit. */
   private creditBytes: number;
   /** Given to the reader and not consumed. */
-  private heldBytes = 0;
+  private unconsumedBytes = 0;
   /** Consumed, but not yet returned to the node as credit. */
-  private owedBytes = 0;
+  private unreturnedCredit = 0;
   private nextSequence = 1;
 
   constructor(
@@ -82,14 +82,14 @@ class Stream implements StreamHandle {
 
   consumed(bytes: number): void {
     if (this.isEnded) return;
-    const isPossible = Number.isSafeInteger(bytes) && bytes >= 0 && bytes <= this.heldBytes;
-    assert(isPossible, `a stream's reader consumed ${bytes} of ${this.heldBytes} bytes`);
-    this.heldBytes -= bytes;
-    this.owedBytes += bytes;
-    if (this.owedBytes < this.windowBytes / 2) return;
-    while (this.owedBytes > 0) {
-      const given = Math.min(this.owedBytes, wireLimits.streamCreditBytesMax);
-      this.owedBytes -= given;
+    const isPossible = Number.isSafeInteger(bytes) && bytes >= 0 && bytes <= this.unconsumedBytes;
+    assert(isPossible, `a stream's reader consumed ${bytes} of ${this.unconsumedBytes} bytes`);
+    this.unconsumedBytes -= bytes;
+    this.unreturnedCredit += bytes;
+    if (this.unreturnedCredit < this.windowBytes / 2) return;
+    while (this.unreturnedCredit > 0) {
+      const given = Math.min(this.unreturnedCredit, wireLimits.streamCreditBytesMax);
+      this.unreturnedCredit -= given;
       this.creditBytes += given;
       this.send({ kind: 'streamCredit', requestId: this.streamId, bytes: given });
     }
@@ -113,7 +113,7 @@ class Stream implements StreamHandle {
     }
     this.nextSequence++;
     this.creditBytes -= payload.length;
-    this.heldBytes += payload.length;
+    this.unconsumedBytes += payload.length;
     this.reader.data(payload);
   }
 
@@ -181,7 +181,7 @@ export class StreamTable {
         stream.data(frame);
         return;
       case 'streamEnd':
-        stream.end(frame.code === 'OK' ? undefined : errorOf(frame.code, frame.message, 'none'));
+        stream.end(frame.code === 'OK' ? undefined : errorFromResponse(frame.code, frame.message, 'none'));
         return;
       default:
         assertNever(frame);

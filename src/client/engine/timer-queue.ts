@@ -6,16 +6,16 @@ import type { Clock, TimerHandle, Timers } from '../../base/env.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 
 /** An item of a `TimerQueue`. `atMs` must not change while it is queued. */
-export interface Timed {
+export interface TimerItem {
   /** When it is due, in the clock's monotonic milliseconds. */
   readonly atMs: number;
   /** The index in the heap, set by the queue; -1 while not queued. */
   heapIndex: number;
   /** Called once when it is due, after it was taken out. */
-  onTime(nowMs: number): void;
+  onDue(nowMs: number): void;
 }
 
-export class TimerQueue<Item extends Timed = Timed> {
+export class TimerQueue<Item extends TimerItem = TimerItem> {
   private readonly clock: Clock;
   private readonly timers: Timers;
   /** A binary heap by `atMs`: no item is due before its parent. */
@@ -88,7 +88,7 @@ export class TimerQueue<Item extends Timed = Timed> {
     const now = this.clock.nowMs();
     for (let first = this.heap[0]; first !== undefined && first.atMs <= now; first = this.heap[0]) {
       this.remove(first);
-      first.onTime(now);
+      first.onDue(now);
     }
     this.arm();
   }
@@ -146,7 +146,7 @@ export class TimerQueue<Item extends Timed = Timed> {
 }
 
 /** A resettable one-shot timer. */
-export class Alarm implements Timed {
+export class Alarm implements TimerItem {
   atMs = 0;
   heapIndex = -1;
   private readonly queue: TimerQueue;
@@ -171,7 +171,7 @@ export class Alarm implements Timed {
     this.queue.remove(this);
   }
 
-  onTime(nowMs: number): void {
+  onDue(nowMs: number): void {
     this.callback(nowMs, this.atMs);
   }
 }

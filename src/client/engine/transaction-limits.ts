@@ -16,7 +16,7 @@ interface TransactionCounts {
 
 /** TOO_LARGE naming the first limit that the transaction exceeds, or `undefined`. */
 export function transactionTooLarge(operation: TransactionOperation, guard?: Guard): KvorumError | undefined {
-  const { operations, ranges, transactions, depth } = countsOf(operation);
+  const { operations, ranges, transactions, depth } = countTransaction(operation);
   return (
     overLimit('compares and steps', operations, kvLimits.transactionOperationsMax) ??
     overLimit('ranges', ranges, kvLimits.transactionRangesMax) ??
@@ -30,7 +30,7 @@ export function depthTooLarge(depth: number): KvorumError | undefined {
   return overLimit('levels of nested transactions', depth, kvLimits.transactionDepthMax);
 }
 
-function countsOf(
+function countTransaction(
   { compare, success, failure }: TransactionOperation,
   depth = 1,
   counts: TransactionCounts = { operations: 0, ranges: 0, transactions: 0, depth: 0 },
@@ -42,7 +42,7 @@ function countsOf(
   for (const steps of [success, failure]) {
     for (const step of steps) {
       if (step.kind === 'range' || step.kind === 'deleteRange') counts.ranges++;
-      else if (step.kind === 'transaction') countsOf(step, depth + 1, counts);
+      else if (step.kind === 'transaction') countTransaction(step, depth + 1, counts);
     }
   }
   return counts;

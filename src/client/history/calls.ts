@@ -9,7 +9,7 @@ import { responseOrThrow, previousError } from '../call-errors.js';
 import type { EngineResponses, EngineRequest, RequestKind } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { CallOptions, WriteOptions } from '../options.js';
-import { getAt, readAt, readOf } from '../read-requests.js';
+import { getAtRevision, readAtRevision, buildReadFields } from '../read-requests.js';
 import { changesPageMax, type HistoryCalls } from './history.js';
 
 /** The client's functions for sending requests. */
@@ -27,15 +27,15 @@ export interface Requester {
 }
 
 export function historyCalls(requester: Requester, options: WriteOptions): HistoryCalls {
-  const within = timeLeftOf(requester, options);
-  check.guardOf(options.guard);
+  const within = startDeadline(requester, options);
+  check.checkGuard(options.guard);
   const send = async <Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
   ): Promise<EngineResponses[Kind]> =>
     responseOrThrow(await requester.call<Kind>(request, within()), request);
   // Read linearizably, so that a request for a future revision is rejected immediately. With a weaker read,
   // the node would assume that it lags and wait for that revision.
-  const newest = readAt(0);
+  const newest = readAtRevision(0);
   return {
     keyHistory: (key, revision, limit) =>
       send<'history'>({ kind: 'history', key, limit, ...newest, revision }),
@@ -43,7 +43,7 @@ export function historyCalls(requester: Requester, options: WriteOptions): Histo
       const position = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
       return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
     },
-    get: (key, revision) => send<'get'>(getAt(key, revision)),
+    get: (key, revision) => send<'get'>(getAtRevision(key, revision)),
     commit: (operation) => requester.commit(operation, { ...within(), guard: options.guard }),
   };
 }
@@ -57,13 +57,13 @@ export async function writeAndReadPrevious(
   operation: PutOperation | DeleteOperation,
   options: WriteOptions,
 ): Promise<{ readonly count: number; readonly revision: Revision; readonly previous: Entry | undefined }> {
-  const within = timeLeftOf(requester, options);
+  const within = startDeadline(requester, options);
   const { count, revision } = await requester.write(operation, options);
   const before = revision - 1;
   const wasAbsent =
     before === 0 || operation.condition?.revision === 0 || (operation.kind === 'delete' && count === 0);
   if (wasAbsent) return { count, revision, previous: undefined };
-  const read = { ...readOf({ consistency: 'serializable' }), revision: before, minRevision: before };
+  const read = { ...buildReadFields({ consistency: 'serializable' }), revision: before, minRevision: before };
   const response = await requester.call<'get'>({ kind: 'get', key: operation.key, ...read }, within());
   if (response instanceof KvorumError) throw previousError(response, operation, revision);
   return {
@@ -77,8 +77,8 @@ export async function writeAndReadPrevious(
  * Starts a call's deadline. The returned function gives the options for each request, with the remaining
  * time.
  */
-function timeLeftOf(requester: Requester, options: CallOptions): () => CallOptions {
-  const deadlineMs = requester.nowMs() + check.timeoutOf(options.timeoutMs, requester.timeoutMs);
-  const signal = check.signalOf(options.signal);
+function startDeadline(requester: Requester, options: CallOptions): () => CallOptions {
+  const deadlineMs = requester.nowMs() + check.checkTimeout(options.timeoutMs, requester.timeoutMs);
+  const signal = check.checkSignal(options.signal);
   return () => ({ timeoutMs: Math.max(1, deadlineMs - requester.nowMs()), signal });
 }

@@ -15,7 +15,7 @@ import { subMax, wireLimits } from '../../wire/limits.js';
 import { formatKey } from '../call-errors.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
-import { revisionReadSteps, namedKeysMax, revisionOf } from '../transactions/changed-keys.js';
+import { revisionReadSteps, namedKeysMax, revisionReadAt } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
 
 /** The requests that these calls make. Each is limited to the call's remaining time. */
@@ -41,7 +41,7 @@ const concurrentReads = 64;
  * The maximum number of deleted keys for which `undo` uses one range compare each. The rest of a
  * transaction's range limit is reserved for the reads that name the changed keys in a CONFLICT error.
  */
-const deletedAloneMax = storeLimits.transactionRangesMax - namedKeysMax;
+const deletedKeyComparesMax = storeLimits.transactionRangesMax - namedKeysMax;
 
 type WriteOperation = Extract<TransactionOperation['success'][number], { kind: 'put' | 'delete' }>;
 
@@ -78,7 +78,7 @@ export async function diff(
     const [old, now] = [before[at], last.get(key)];
     const after = now?.deleted === true ? undefined : now;
     // The key may have been created and deleted in between.
-    return old === undefined && after === undefined ? [] : [differenceOf(key, old, after)];
+    return old === undefined && after === undefined ? [] : [toChange(key, old, after)];
   });
 }
 
@@ -99,7 +99,7 @@ export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpa
   const response = await calls.commit({ kind: 'transaction', compare, success, failure });
   if (response.path.charCodeAt(0) === 1) return { revision: response.revision, keys: success.length };
   const written = named.flatMap((key, at) => {
-    const now = revisionOf(response, at);
+    const now = revisionReadAt(response, at);
     return now === (last.get(key)?.deleted === true ? 0 : revision)
       ? []
       : [{ key: formatKey(key), revision: now }];
@@ -134,7 +134,7 @@ function unchangedSinceCompares(
     ...keys.flatMap((of): Compare[] =>
       last.get(of)?.deleted === true ? [] : [{ kind: 'modRevision', of, relation: '=', number: revision }],
     ),
-    ...(deleted.length <= deletedAloneMax ? deleted.map((key) => unchanged([key])) : [unchanged(deleted)]),
+    ...(deleted.length <= deletedKeyComparesMax ? deleted.map((key) => unchanged([key])) : [unchanged(deleted)]),
   ];
   return compares.length + keys.length <= storeLimits.transactionOperationsMax ? compares : [unchanged(keys)];
 }
@@ -182,7 +182,7 @@ async function lastChanges(
   }
 }
 
-function differenceOf(
+function toChange(
   key: ByteString,
   before: KeyRecord | undefined,
   after: KeyRecord | undefined,

@@ -20,27 +20,27 @@ export function enclosingLocks(): readonly HeldLock[] {
   return context.getStore()?.filter((lock) => running.has(lock)) ?? [];
 }
 
-const cleanUps = new WeakMap<LeaseState, Promise<unknown>>();
+const pendingCleanups = new WeakMap<LeaseState, Promise<unknown>>();
 
 /** Makes a closing client wait for `done` before it revokes the lease, as it does for a lock's function. */
 export function revokeAfter(lease: LeaseState, done: Promise<unknown>): void {
-  cleanUps.set(lease, done);
+  pendingCleanups.set(lease, done);
 }
 
 /** Tracks the `withLock` and `lead` functions that are running on one client. */
-export class Holders {
+export class RunningHolders {
   /** Each promise resolves when the function has returned or thrown. */
-  readonly #returns = new Map<HeldLock, Promise<void>>();
+  readonly #completions = new Map<HeldLock, Promise<void>>();
 
   async run<T>(lock: HeldLock, fn: () => Promise<T> | T): Promise<T> {
     let returned = (): void => undefined;
-    this.#returns.set(lock, new Promise((resolve) => (returned = resolve)));
+    this.#completions.set(lock, new Promise((resolve) => (returned = resolve)));
     const locks = [...enclosingLocks(), lock];
     running.add(lock);
     try {
       return await context.run(locks, fn);
     } finally {
-      this.#returns.delete(lock);
+      this.#completions.delete(lock);
       running.delete(lock);
       // An enabled `AsyncLocalStorage` slows down every promise in the process.
       if (running.size === 0) context.disable();
@@ -53,14 +53,14 @@ export class Holders {
    * returned. Functions that the caller itself runs inside are omitted. The promises of `revokeAfter` are
    * included for the leases in `open`.
    */
-  returnsByLease(open: Iterable<LeaseState>): ReadonlyMap<LeaseId, Promise<unknown>> {
+  completionsByLease(open: Iterable<LeaseState>): ReadonlyMap<LeaseId, Promise<unknown>> {
     const own = enclosingLocks();
     const returns = new Map<LeaseId, Promise<unknown>>();
     for (const lease of open) {
-      const done = cleanUps.get(lease);
+      const done = pendingCleanups.get(lease);
       if (done !== undefined) returns.set(lease.id, done);
     }
-    for (const [lock, returned] of this.#returns) {
+    for (const [lock, returned] of this.#completions) {
       const { id } = lock.lease;
       if (!own.includes(lock)) returns.set(id, Promise.all([returns.get(id), returned]));
     }

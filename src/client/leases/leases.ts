@@ -12,7 +12,7 @@ import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
 import { WaitScope, timeLeftMs } from '../wait-scope.js';
 import { endSubscriptions } from '../watch/subscription.js';
-import { Holders } from './holders.js';
+import { RunningHolders } from './holders.js';
 import { LeaseRenewer } from './renewer.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
@@ -57,7 +57,7 @@ interface Revocable {
 
 export class Leases {
   /** The functions that run under locks of this client. */
-  readonly holders = new Holders();
+  readonly holders = new RunningHolders();
   readonly #engine: ClientEngine;
   readonly #calls: ClusterCalls;
   readonly #renewer: LeaseRenewer;
@@ -69,12 +69,12 @@ export class Leases {
   #closed: KvorumError | undefined;
   readonly #leaseCalls: LeaseCalls = {
     revoke: (lease, options) =>
-      this.#whileInFlight(revocableOf(lease), async ({ id, mayExist }) => {
+      this.#whileInFlight(toRevocable(lease), async ({ id, mayExist }) => {
         if (await mayExist) await this.#revoke(id, options);
       }),
     revokeAndCheck: (lease, guard, options) =>
-      this.#whileInFlight(revocableOf(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
-    keys: (id, options) => this.keysOf(id, options),
+      this.#whileInFlight(toRevocable(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
+    keys: (id, options) => this.listKeys(id, options),
     ended: (lease) => void this.#open.delete(lease),
   };
 
@@ -100,9 +100,9 @@ export class Leases {
     const untilMs = this.#engine.nowMs() + timeoutMs;
     for (;;) {
       const sent = this.#engine.readClocks();
-      const leftMs = timeLeftMs(untilMs, sent.nowMs);
-      const open = (id: LeaseId): OpenLease => this.#opened({ id, ttlMs, sent });
-      const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: leftMs }, open);
+      const remainingMs = timeLeftMs(untilMs, sent.nowMs);
+      const open = (id: LeaseId): OpenLease => this.#openGranted({ id, ttlMs, sent });
+      const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: remainingMs }, open);
       // If the response took so long that the lease has already expired, grant another.
       if (lease?.isAlive === true) return lease;
     }
@@ -114,9 +114,9 @@ export class Leases {
    */
   begin(ttlMs: number, options: TimedOptions): OpenLease {
     if (this.#closed !== undefined) throw this.#closed;
-    const [id, sent] = [this.#engine.drawId(), this.#engine.readClocks()];
+    const [id, sent] = [this.#engine.randomId(), this.#engine.readClocks()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
-    return this.#opened({ id, ttlMs, sent }, granting);
+    return this.#openGranted({ id, ttlMs, sent }, granting);
   }
 
   /** Grants a lease that this client does not renew. */
@@ -142,7 +142,7 @@ export class Leases {
     }
   }
 
-  async keysOf(id: LeaseId, options: CallOptions): Promise<readonly string[]> {
+  async listKeys(id: LeaseId, options: CallOptions): Promise<readonly string[]> {
     const found: ByteString[] = [];
     for (;;) {
       const { keys, more } = await this.#calls.leaseKeys(
@@ -175,8 +175,8 @@ export class Leases {
   async close(): Promise<void> {
     const closed = new KvorumError('CLOSED', 'the client was closed');
     this.#closed = closed;
-    const returns = this.holders.returnsByLease(this.#open);
-    const leases = [...this.#inFlight, ...[...this.#open].map(revocableOf)];
+    const returns = this.holders.completionsByLease(this.#open);
+    const leases = [...this.#inFlight, ...[...this.#open].map(toRevocable)];
     for (const lease of [...this.#open]) lease.close(closed);
     // End the watches first, because a `withLock` or `lead` function may be waiting for one.
     endSubscriptions(this.#engine, closed);
@@ -184,17 +184,17 @@ export class Leases {
     await Promise.allSettled(
       leases.map(async ({ id, mayExist }) => {
         const returned = returns.get(id);
-        if (returned !== undefined) await this.#within(closeGraceMs, returned, closed);
-        const revoked = mayExist.then((may) =>
-          may ? this.#revoke(id, { timeoutMs: closeTimeoutMs }) : undefined,
+        if (returned !== undefined) await this.#awaitWithTimeout(closeGraceMs, returned, closed);
+        const revoked = mayExist.then((exists) =>
+          exists ? this.#revoke(id, { timeoutMs: closeTimeoutMs }) : undefined,
         );
-        await this.#within(closeTimeoutMs, revoked, closed);
+        await this.#awaitWithTimeout(closeTimeoutMs, revoked, closed);
       }),
     );
     this.#engine.endWait();
   }
 
-  async #within(timeMs: number, awaited: Promise<unknown>, error: KvorumError): Promise<void> {
+  async #awaitWithTimeout(timeMs: number, awaited: Promise<unknown>, error: KvorumError): Promise<void> {
     const scope = new WaitScope();
     scope.endAfter(this.#engine, timeMs, () => error);
     await scope.race(awaited).finally(() => scope.close());
@@ -209,7 +209,7 @@ export class Leases {
     }
   }
 
-  #opened(
+  #openGranted(
     granted: { readonly id: LeaseId; readonly ttlMs: number; readonly sent: ClockReading },
     granting?: Promise<unknown>,
   ): OpenLease {
@@ -229,7 +229,7 @@ export class Leases {
     accept: (id: LeaseId) => T,
   ): Promise<T | undefined> {
     if (this.#closed !== undefined) throw this.#closed;
-    const id = this.#engine.drawId();
+    const id = this.#engine.randomId();
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
     const lease = { id, mayExist: granting.then(() => true, mayHaveBeenGranted) };
     return this.#whileInFlight(lease, async () => {
@@ -271,8 +271,8 @@ export class Leases {
   }
 }
 
-function revocableOf({ id, grantError: refusal }: OpenLease): Revocable {
-  return { id, mayExist: refusal.then((error) => error === undefined || mayHaveBeenGranted(error)) };
+function toRevocable({ id, grantError: rejection }: OpenLease): Revocable {
+  return { id, mayExist: rejection.then((error) => error === undefined || mayHaveBeenGranted(error)) };
 }
 
 /** After CONFLICT the id is that of another lease, which must not be revoked. */

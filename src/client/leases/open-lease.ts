@@ -98,9 +98,9 @@ export class OpenLease implements Lease, RenewedLease {
 
   remainingAt(now: ClockReading): number {
     if (this.#end !== undefined) return 0;
-    const leftMs = this.#ttlMs - msBetween(this.#confirmed, now);
-    if (leftMs > 0) return leftMs;
-    this.#lose('could not be renewed in time');
+    const remainingMs = this.#ttlMs - msBetween(this.#confirmed, now);
+    if (remainingMs > 0) return remainingMs;
+    this.#markLost('could not be renewed in time');
     return 0;
   }
 
@@ -162,8 +162,8 @@ export class OpenLease implements Lease, RenewedLease {
       this.#scheduleAlarm(this.#engine.elapsedMs(this.#confirmed) + this.ttlMs * batchFraction);
   }
 
-  gone(): void {
-    this.#lose('has expired or was revoked');
+  onNotFound(): void {
+    this.#markLost('has expired or was revoked');
   }
 
   /** How long the lease counts as alive after its last confirmation. */
@@ -186,7 +186,7 @@ export class OpenLease implements Lease, RenewedLease {
     this.#alarm.set(this.#confirmed.nowMs + this.#ttlMs);
   }
 
-  #lose(how: string): void {
+  #markLost(how: string): void {
     const message = `lease ${this.id} of ${this.ttlMs} ms ${how}: its keys have been or will be deleted`;
     this.close(new KvorumError('LEASE_NOT_FOUND', message));
   }

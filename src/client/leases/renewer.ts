@@ -19,7 +19,7 @@ export interface RenewedLease {
   /** A renewal failed, but a retry may succeed. */
   onRenewalFailed(): void;
   /** The cluster reported that the lease no longer exists. */
-  gone(): void;
+  onNotFound(): void;
 }
 
 export class LeaseRenewer {
@@ -49,10 +49,10 @@ export class LeaseRenewer {
     const alive: RenewedLease[] = [];
     let timeoutMs = Infinity;
     for (const lease of leases) {
-      const leftMs = lease.remainingAt(sent);
-      if (leftMs === 0) continue;
+      const remainingMs = lease.remainingAt(sent);
+      if (remainingMs === 0) continue;
       alive.push(lease);
-      timeoutMs = Math.min(timeoutMs, Math.ceil(leftMs));
+      timeoutMs = Math.min(timeoutMs, Math.ceil(remainingMs));
     }
     if (alive.length === 0) return;
     const operation = { kind: 'keepLeases', leaseIds: alive.map(({ id }) => id) } as const;
@@ -62,7 +62,7 @@ export class LeaseRenewer {
       } else if (response.count === alive.length) {
         for (const lease of alive) lease.onRenewed(sent);
       } else if (alive.length === 1) {
-        alive[0]?.gone();
+        alive[0]?.onNotFound();
       } else {
         // Some leases are gone: bisect to find which.
         const half = alive.length >>> 1;

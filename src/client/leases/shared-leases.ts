@@ -27,7 +27,7 @@ export interface SharedLease {
   /** Settles when the latest grant or renewal of the lease completes. */
   ready: Promise<unknown>;
   /** Once `ready` has resolved, the lease lives at least `ttlMs` from this moment. */
-  since: ClockReading;
+  validFrom: ClockReading;
   /** The deadline of the request that `ready` waits for, or 0 once `ready` has resolved. */
   pendingUntilMs: number;
   /**
@@ -83,7 +83,7 @@ export class SharedLeases {
     const now = this.#engine.readClocks();
     const groups = new Map<string, { readonly bucket: Bucket; readonly ttlsMs: number[] }>();
     for (const ttlMs of ttlsMs) {
-      const bucket = bucketOf(ttlMs, now.nowMs);
+      const bucket = bucketFor(ttlMs, now.nowMs);
       const group = groups.get(bucket.name) ?? { bucket, ttlsMs: [] };
       group.ttlsMs.push(ttlMs);
       groups.set(bucket.name, group);
@@ -115,7 +115,7 @@ export class SharedLeases {
     for (const lease of this.#byBucket.get(bucket.name) ?? []) {
       if (lease.reserved + keys > storeLimits.leaseKeysMax) continue;
       // Round down to whole milliseconds, so that writes within one millisecond do not each renew the lease.
-      const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.since));
+      const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.validFrom));
       if (lease.ttlMs - elapsedMs >= ttlMs) return lease;
       if (bucket.isRenewed) return this.#renew(lease, now, untilMs);
       // The lease would expire too early. The machine was suspended, and the monotonic clock that selects
@@ -130,27 +130,27 @@ export class SharedLeases {
       if (first === undefined || first.bucket.endMs < now.nowMs) this.#byBucket.delete(name);
     }
     const ttlMs = bucket.leaseTtlMs;
-    const granted = this.#requests.grant(ttlMs, this.#leftMs(untilMs)).then((id) => (lease.id = id));
+    const granted = this.#requests.grant(ttlMs, this.#remainingMs(untilMs)).then((id) => (lease.id = id));
     const lease: SharedLease = {
       bucket,
       ttlMs,
       granted,
       id: undefined,
       ready: granted,
-      since: now,
+      validFrom: now,
       pendingUntilMs: untilMs,
       reserved: 0,
     };
     this.#byBucket.set(bucket.name, [...(this.#byBucket.get(bucket.name) ?? []), lease]);
-    this.#follow(lease);
+    this.#discardOnFailure(lease);
     return lease;
   }
 
   #renew(lease: SharedLease, now: ClockReading, untilMs: number): SharedLease {
-    lease.ready = lease.granted.then((id) => this.#requests.renew(id, this.#leftMs(untilMs)));
-    lease.since = now;
+    lease.ready = lease.granted.then((id) => this.#requests.renew(id, this.#remainingMs(untilMs)));
+    lease.validFrom = now;
     lease.pendingUntilMs = Math.max(lease.pendingUntilMs, untilMs);
-    this.#follow(lease);
+    this.#discardOnFailure(lease);
     return lease;
   }
 
@@ -158,7 +158,7 @@ export class SharedLeases {
    * Discards the lease if its grant or renewal fails. This handler is registered before those of the waiting
    * writes, so their retries get another lease.
    */
-  #follow(lease: SharedLease): void {
+  #discardOnFailure(lease: SharedLease): void {
     const { ready } = lease;
     ready.then(
       () => {
@@ -168,12 +168,12 @@ export class SharedLeases {
     );
   }
 
-  #leftMs(untilMs: number): number {
+  #remainingMs(untilMs: number): number {
     return timeLeftMs(untilMs, this.#engine.nowMs());
   }
 }
 
-function bucketOf(ttlMs: number, nowMs: number): Bucket {
+function bucketFor(ttlMs: number, nowMs: number): Bucket {
   const { leaseTtlMsMax } = storeLimits;
   const stepMs = 2 ** Math.floor(Math.log2(ttlMs / 21));
   const endMs = Math.ceil((nowMs + ttlMs) / stepMs) * stepMs;

@@ -38,7 +38,7 @@ type Write<T> = (leaseOf: (ttlMs: number) => LeaseId, timeoutMs: number) => Prom
  */
 const retriesMax = 10;
 /** The number of keys that a lease can always hold, even if all have the maximum length. */
-const alwaysFittingKeys = 1_000;
+const guaranteedKeyCapacity = 1_000;
 
 export class TtlKeys {
   readonly #engine: ClientEngine;
@@ -56,7 +56,7 @@ export class TtlKeys {
    */
   async write<T>(timed: TtlWrite, write: Write<T>): Promise<T> {
     const untilMs = this.#engine.nowMs() + timed.timeoutMs;
-    const leftMs = (): number => timeLeftMs(untilMs, this.#engine.nowMs());
+    const remainingMs = (): number => timeLeftMs(untilMs, this.#engine.nowMs());
     // The signal cancels this call's wait for a lease, but not the grant, because other calls may be waiting
     // for the same lease.
     const scope = new WaitScope();
@@ -70,11 +70,11 @@ export class TtlKeys {
           if (!(await this.#ready(leases, timed, untilMs, scope))) continue;
           return await write(
             (ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
-            leftMs(),
+            remainingMs(),
           );
         } catch (error) {
           if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
-          const unusable = timed.isTransaction ? await this.#findUnusable(leases, timed, leftMs()) : leases;
+          const unusable = timed.isTransaction ? await this.#findEndedOrFull(leases, timed, remainingMs()) : leases;
           for (const lease of unusable) this.#shared.discard(lease);
           const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
           if (unusable.length === 0 || !mayRetry) throw error;
@@ -91,7 +91,7 @@ export class TtlKeys {
    * Returns the leases that have ended or may be full. It queries each lease, because no field of the
    * transaction's error names the lease that failed.
    */
-  async #findUnusable(
+  async #findEndedOrFull(
     leases: readonly SharedLease[],
     { ttlsMs, signal }: TtlWrite,
     timeoutMs: number,
@@ -106,7 +106,7 @@ export class TtlKeys {
     return leases.filter((_, at) => {
       const keys = counts[at];
       // Replacing an empty lease would not help.
-      return keys === undefined || (keys > 0 && keys + ttlsMs.length > alwaysFittingKeys);
+      return keys === undefined || (keys > 0 && keys + ttlsMs.length > guaranteedKeyCapacity);
     });
   }
 

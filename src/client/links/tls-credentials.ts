@@ -6,23 +6,23 @@ import { createReadStream } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
 import { Credentials } from '../../certificates/credentials.js';
-import { identityOfUri, uriOf } from '../../certificates/identity.js';
+import { parseIdentityUri, identityUri } from '../../certificates/identity.js';
 import { decodeText, type NamedText } from '../../certificates/pem.js';
-import { subjectNamesOf } from '../../certificates/x509.js';
+import { parseSubjectNames } from '../../certificates/x509.js';
 import { platform } from './platform.js';
 
 /** PEM, or the path of a file with it. */
-export interface GivenPem {
+export interface PemInput {
   /** The option's name, for errors. */
   readonly option: string;
   readonly text: string;
   readonly isPath: boolean;
 }
 
-export interface GivenTls {
-  readonly ca: GivenPem | undefined;
-  readonly cert: GivenPem | undefined;
-  readonly key: GivenPem | undefined;
+export interface TlsInput {
+  readonly ca: PemInput | undefined;
+  readonly cert: PemInput | undefined;
+  readonly key: PemInput | undefined;
   readonly passphrase: string | undefined;
   readonly servername: string | undefined;
 }
@@ -51,9 +51,9 @@ const minVersion = 'TLSv1.2';
  * `earlyMs`: accepts certificates that become valid within this time. Throws `CONFIG`, naming the option or
  * the file, and what is wrong with it.
  */
-export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<TlsCredentials> {
+export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<TlsCredentials> {
   const { passphrase, servername } = given;
-  const [ca, certificate, key] = await Promise.all([given.ca, given.cert, given.key].map(textOf));
+  const [ca, certificate, key] = await Promise.all([given.ca, given.cert, given.key].map(readPem));
   if (ca === undefined) {
     const own = certificate ?? key;
     // The CAs that Node trusts by default do not issue client certificates for a cluster.
@@ -69,13 +69,13 @@ export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<Tls
   }
   const credentials = new Credentials({ ca, certificate, key, passphrase }, platform.wallMs(), earlyMs);
   if (certificate !== undefined) credentials.checkUsableAs(['client'], certificate.source);
-  const uris = credentials.certificate === undefined ? [] : subjectNamesOf(credentials.certificate).uris;
-  const [identity] = uris.flatMap((uri) => identityOfUri(uri) ?? []);
-  const principal = certificate === undefined ? anonymous : identity && uriOf(identity);
+  const uris = credentials.certificate === undefined ? [] : parseSubjectNames(credentials.certificate).uris;
+  const [identity] = uris.flatMap((uri) => parseIdentityUri(uri) ?? []);
+  const principal = certificate === undefined ? anonymous : identity && identityUri(identity);
   try {
-    // Bun ignores the trust settings by which `forTls` marks an intermediate CA as a trust anchor.
+    // Bun ignores the trust settings by which `toTlsMaterial` marks an intermediate CA as a trust anchor.
     const partial = credentials.hasIntermediateAnchor ? { allowPartialTrustChain: true } : {};
-    const context = createSecureContext({ ...credentials.forTls(), ...partial, minVersion });
+    const context = createSecureContext({ ...credentials.toTlsMaterial(), ...partial, minVersion });
     return { context, cluster: identity?.cluster, principal, servername };
   } catch (cause) {
     const { source } = certificate ?? ca;
@@ -83,7 +83,7 @@ export async function readCredentials(given: GivenTls, earlyMs = 0): Promise<Tls
   }
 }
 
-async function textOf(given: GivenPem | undefined): Promise<NamedText | undefined> {
+async function readPem(given: PemInput | undefined): Promise<NamedText | undefined> {
   if (given === undefined) return undefined;
   const { option, text, isPath } = given;
   if (!isPath) return { source: option, text };
@@ -130,9 +130,9 @@ export class CredentialSource {
   #loadCount = 0;
   #isLoading = false;
   #hasFailed = false;
-  #wasLost = false;
+  #wasConnectionLost = false;
   /** The credentials were reloaded after a failure, and no connection has succeeded since. */
-  #isSecondTry = false;
+  #isRetryAfterReload = false;
   /** Resolves when the reload finishes or the wait for it times out. */
   #waiting: Promise<void> | undefined;
   #warning = '';
@@ -158,7 +158,7 @@ export class CredentialSource {
     const passedMs = this.#nowMs() - this.#loadedAtMs;
     const isDue = passedMs >= reloadMs;
     const isDoubtful =
-      (this.#hasFailed || this.#wasLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
+      (this.#hasFailed || this.#wasConnectionLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
     if (this.#load !== undefined && (isDoubtful || isDue)) {
       const waitMs = isDue || this.#hasFailed ? reloadWaitMs : shortReloadWaitMs;
       this.#waiting = this.#renew(this.#load, waitMs);
@@ -169,8 +169,8 @@ export class CredentialSource {
 
   /** An established connection was lost, possibly because the node no longer accepts the credentials. */
   lost(): void {
-    this.#wasLost = true;
-    this.#isSecondTry = false;
+    this.#wasConnectionLost = true;
+    this.#isRetryAfterReload = false;
   }
 
   /**
@@ -179,22 +179,22 @@ export class CredentialSource {
    */
   failed(used: TlsCredentials): boolean {
     this.#hasFailed = true;
-    return this.#load !== undefined && (used !== this.#credentials || !this.#isSecondTry);
+    return this.#load !== undefined && (used !== this.#credentials || !this.#isRetryAfterReload);
   }
 
   #renew(load: () => Promise<TlsCredentials>, waitMs: number): Promise<void> {
     const number = ++this.#loadCount;
     this.#loadedAtMs = this.#nowMs();
     this.#isLoading = true;
-    const isSecondTry = this.#hasFailed || this.#wasLost;
+    const isRetryAfterReload = this.#hasFailed || this.#wasConnectionLost;
     this.#hasFailed = false;
-    this.#wasLost = false;
+    this.#wasConnectionLost = false;
     return new Promise((resolve) => {
       const timer = platform.setTimeout(resolve, waitMs).unref();
       const end = (credentials: TlsCredentials | Error): void => {
         platform.clearTimeout(timer);
         if (number === this.#loadCount) {
-          this.#isSecondTry = isSecondTry;
+          this.#isRetryAfterReload = isRetryAfterReload;
           this.#take(credentials);
         }
         resolve();

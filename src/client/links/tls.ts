@@ -5,9 +5,9 @@
 import type { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, connect, type TLSSocket } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
-import { identityOfUri, identityScheme } from '../../certificates/identity.js';
-import { chainFaultOf, verifyCertificate, certificateRejection } from '../../certificates/verify.js';
-import { subjectNamesOf } from '../../certificates/x509.js';
+import { parseIdentityUri, identityScheme } from '../../certificates/identity.js';
+import { describeChainError, verifyCertificate, certificateRejection } from '../../certificates/verify.js';
+import { parseSubjectNames } from '../../certificates/x509.js';
 import type { CredentialSource, TlsCredentials } from './tls-credentials.js';
 
 export interface Target {
@@ -22,22 +22,22 @@ const namesCharactersMax = 200;
 /** One attempt to connect to a node. */
 export class TlsDial {
   readonly #source: CredentialSource;
-  readonly #holdsProcess: boolean;
+  readonly #keepsProcessAlive: boolean;
   #socket: TLSSocket | undefined;
-  #used: TlsCredentials | undefined;
+  #usedCredentials: TlsCredentials | undefined;
   /** TCP is connected, so a later failure is a failed handshake or a rejection by the node. */
   #isConnected = false;
   #isOver = false;
-  #endsAtNode = false;
+  #isPeerKvorumNode = false;
 
-  constructor(source: CredentialSource, holdsProcess: boolean) {
+  constructor(source: CredentialSource, keepsProcessAlive: boolean) {
     this.#source = source;
-    this.#holdsProcess = holdsProcess;
+    this.#keepsProcessAlive = keepsProcessAlive;
   }
 
   /** Whether the verified certificate is a node's own, and not possibly that of a TLS-terminating proxy. */
-  get endsAtNode(): boolean {
-    return this.#endsAtNode;
+  get isPeerKvorumNode(): boolean {
+    return this.#isPeerKvorumNode;
   }
 
   /**
@@ -58,12 +58,12 @@ export class TlsDial {
     this.#isOver = true;
     this.#socket?.destroy();
     if (isOpen) this.#source.lost();
-    if (isOpen || !this.#isConnected || this.#used === undefined) return false;
-    return this.#source.failed(this.#used);
+    if (isOpen || !this.#isConnected || this.#usedCredentials === undefined) return false;
+    return this.#source.failed(this.#usedCredentials);
   }
 
   #begin(credentials: TlsCredentials, { host, port }: Target, callback: SocketCallback): void {
-    this.#used = credentials;
+    this.#usedCredentials = credentials;
     const expected = credentials.servername ?? host;
     let peerCertificate: X509Certificate | undefined;
     // Cache the certificate, because Node returns the leaf only once: each later call returns the next
@@ -86,14 +86,14 @@ export class TlsDial {
       checkServerIdentity: () => verifyNodeIdentity(certificate(), credentials.cluster, expected),
     });
     this.#socket = socket;
-    if (!this.#holdsProcess) socket.unref();
+    if (!this.#keepsProcessAlive) socket.unref();
     socket.once('connect', () => (this.#isConnected = true));
     // Read the certificate in the `secure` event, so that an error can describe it. Node emits that event
     // before it verifies the chain and destroys a rejected socket. Bun emits it afterwards.
     socket.prependListener('secure', certificate);
     socket.once('secureConnect', () => {
       if (!socket.isSessionReused()) {
-        this.#endsAtNode = peerCertificate !== undefined && identityUriOf(peerCertificate) !== undefined;
+        this.#isPeerKvorumNode = peerCertificate !== undefined && findIdentityUri(peerCertificate) !== undefined;
         return settle(null, socket);
       }
       socket.destroy(
@@ -111,8 +111,8 @@ function isAddress(host: string): boolean {
   return /^[\d.]+$|:/.test(host);
 }
 
-function identityUriOf(certificate: X509Certificate): string | undefined {
-  return subjectNamesOf(certificate).uris.find((uri) => uri.toLowerCase().startsWith(identityScheme));
+function findIdentityUri(certificate: X509Certificate): string | undefined {
+  return parseSubjectNames(certificate).uris.find((uri) => uri.toLowerCase().startsWith(identityScheme));
 }
 
 /**
@@ -127,10 +127,10 @@ function verifyNodeIdentity(
   if (peerCertificate === undefined)
     return certificateRejection(peerCertificate, 'a node must present a certificate');
   try {
-    const uri = identityUriOf(peerCertificate);
+    const uri = findIdentityUri(peerCertificate);
     if (uri !== undefined) {
       // A client whose certificate names no cluster accepts a node of any cluster, if the host name matches.
-      const wanted = cluster ?? identityOfUri(uri)?.cluster ?? '';
+      const wanted = cluster ?? parseIdentityUri(uri)?.cluster ?? '';
       const { kind } = verifyCertificate(peerCertificate, {
         cluster: wanted,
         names: new Map(),
@@ -164,7 +164,7 @@ function handshakeError(
   if (KvorumError.is(error) || !socket.authorizationError) return error;
   // Node has no code for some of OpenSSL's errors, such as a violated name constraint.
   const { code = 'UNSPECIFIED', message } = error as NodeJS.ErrnoException;
-  const fault = code === 'UNSPECIFIED' ? message : chainFaultOf(code);
+  const fault = code === 'UNSPECIFIED' ? message : describeChainError(code);
   // Bun does not expose a certificate that it has rejected.
   if (peerCertificate === undefined)
     return new KvorumError('IDENTITY', `the node's certificate was rejected: ${fault}`);
@@ -172,7 +172,7 @@ function handshakeError(
 }
 
 /** Describes a TLS error; `undefined` for other errors. Alerts may arrive after the handshake. */
-export function tlsFaultOf({ message }: Error): string | undefined {
+export function describeTlsError({ message }: Error): string | undefined {
   if (message.startsWith('Client network socket disconnected')) {
     return 'closed the connection during the TLS handshake: either the node runs without TLS, or it is not a kvorum node';
   }

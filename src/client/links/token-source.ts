@@ -1,21 +1,21 @@
 // Supplies the bearer token for each new connection. No error repeats the token.
 
 import { KvorumError } from '../../base/errors.js';
-import { tokenIdOf } from '../../certificates/tokens.js';
+import { parseTokenId } from '../../certificates/tokens.js';
 import * as check from '../arguments.js';
 import { platform } from './platform.js';
 
-const tokenForm = 'a kvorum token ("kvt_", 16 hexadecimal digits, "_" and 64 more)';
+const tokenFormatHint = 'a kvorum token ("kvt_", 16 hexadecimal digits, "_" and 64 more)';
 
 /** Resolves with the token, or rejects with `CONFIG`. */
 export type TokenSource = () => Promise<string>;
 
 /** Validates the option `token`. Throws `INVALID_ARGUMENT`. */
-export function tokenSourceOf(given: unknown): TokenSource | undefined {
+export function checkTokenOption(given: unknown): TokenSource | undefined {
   if (given === undefined) return undefined;
   if (typeof given === 'function') return sharedCalls(given as () => unknown);
-  const token = tokenOf(given);
-  if (token === undefined) throw check.invalid(`token must be ${tokenForm}, or a function that returns one`);
+  const token = parseToken(given);
+  if (token === undefined) throw check.invalid(`token must be ${tokenFormatHint}, or a function that returns one`);
   return () => Promise.resolve(token);
 }
 
@@ -23,16 +23,16 @@ export function tokenSourceOf(given: unknown): TokenSource | undefined {
  * Returns the token without surrounding whitespace, or `undefined` if it is malformed. A token that was read
  * from a file usually ends with a line feed.
  */
-function tokenOf(given: unknown): string | undefined {
+function parseToken(given: unknown): string | undefined {
   const text = typeof given === 'string' ? given.trim() : '';
-  return tokenIdOf(text) === undefined ? undefined : text;
+  return parseTokenId(text) === undefined ? undefined : text;
 }
 
 /**
  * How long connections share one pending call of the `token` function. The limit lets a later connection try
  * again if that call hangs.
  */
-const sharedMsMax = 5_000;
+const sharedCallMsMax = 5_000;
 
 /**
  * Wraps the user's `token` function, so that connections that open together share one call. Each call may be
@@ -42,7 +42,7 @@ function sharedCalls(read: () => unknown): TokenSource {
   let pending: { readonly token: Promise<string>; readonly startedMs: number } | undefined;
   return () => {
     const nowMs = platform.nowMs();
-    if (pending !== undefined && nowMs - pending.startedMs < sharedMsMax) return pending.token;
+    if (pending !== undefined && nowMs - pending.startedMs < sharedCallMsMax) return pending.token;
     const call = { token: readToken(read), startedMs: nowMs };
     const forget = (): void => {
       if (pending === call) pending = undefined;
@@ -61,7 +61,7 @@ async function readToken(read: () => unknown): Promise<string> {
     const reason = cause instanceof Error ? cause.message : 'it threw a value that is not an Error';
     throw new KvorumError('CONFIG', `token: the function failed: ${reason}`, { cause });
   }
-  const token = tokenOf(given);
-  if (token === undefined) throw new KvorumError('CONFIG', `token: the function must return ${tokenForm}`);
+  const token = parseToken(given);
+  if (token === undefined) throw new KvorumError('CONFIG', `token: the function must return ${tokenFormatHint}`);
   return token;
 }

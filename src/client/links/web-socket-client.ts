@@ -11,7 +11,7 @@ import { wireLimits } from '../../wire/limits.js';
 import { connectionHeader, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
 import { platform } from './platform.js';
-import { TlsDial, tlsFaultOf } from './tls.js';
+import { TlsDial, describeTlsError } from './tls.js';
 import type { CredentialSource } from './tls-credentials.js';
 import type { TokenSource } from './token-source.js';
 
@@ -19,7 +19,7 @@ export interface WebSocketClientOptions {
   /** Bytes in a socket's buffer above which `send` takes no more. */
   readonly bufferedBytesMax: number;
   /** Whether an open socket keeps the process alive. */
-  readonly holdsProcess: boolean;
+  readonly keepsProcessAlive: boolean;
   /** TLS credentials for all nodes; `undefined` disables TLS. */
   readonly credentials?: CredentialSource | undefined;
   /** Supplies the bearer token of each connection. */
@@ -63,8 +63,8 @@ export class WebSocketClient implements ClientNetwork {
 
   open(address: string): LinkId {
     const link = ++this.lastLink;
-    const { credentials, holdsProcess, token } = this.options;
-    const dial = credentials === undefined ? undefined : new TlsDial(credentials, holdsProcess);
+    const { credentials, keepsProcessAlive, token } = this.options;
+    const dial = credentials === undefined ? undefined : new TlsDial(credentials, keepsProcessAlive);
     const masks = new FrameMasks(randomFillSync);
     let socket: WebSocket;
     try {
@@ -73,7 +73,7 @@ export class WebSocketClient implements ClientNetwork {
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,
         generateMask: masks.generate,
-        finishRequest: (request: UpgradeRequest) => endUpgrade(request, holdsProcess, token),
+        finishRequest: (request: UpgradeRequest) => endUpgrade(request, keepsProcessAlive, token),
         // This bypasses the agent and its TLS session cache. The types of ws declare a different signature.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
       } as WebSocket.ClientOptions);
@@ -83,7 +83,7 @@ export class WebSocketClient implements ClientNetwork {
     }
     socket.once('upgrade', (response) => {
       const isDirect = isDirectLoopback(response.socket, response.headers[connectionHeader]);
-      if (isDirect || dial?.endsAtNode === true) masks.disable();
+      if (isDirect || dial?.isPeerKvorumNode === true) masks.disable();
     });
     this.sockets.set(link, socket);
     this.liveSockets.add(socket);
@@ -151,7 +151,7 @@ export class WebSocketClient implements ClientNetwork {
     });
     socket.on('error', (error: NodeJS.ErrnoException) => {
       isDistrusted ||= KvorumError.is(error, 'IDENTITY');
-      fault ??= isOpen ? describeError(error) : dialFaultOf(error, dial !== undefined);
+      fault ??= isOpen ? describeError(error) : describeDialError(error, dial !== undefined);
     });
     socket.on('close', (code, reason) => {
       const mayRenew = dial?.end(isOpen) === true;
@@ -174,8 +174,8 @@ type UpgradeRequest = Parameters<NonNullable<WebSocket.ClientOptions['finishRequ
  * Sends the request for the upgrade. The token is fetched only once the node has accepted the connection, so
  * dialing a node that is down costs no login. With TLS, the node has also been verified by then.
  */
-function endUpgrade(request: UpgradeRequest, holdsProcess: boolean, token: TokenSource | undefined): void {
-  if (!holdsProcess) request.once('socket', (socket) => socket.unref());
+function endUpgrade(request: UpgradeRequest, keepsProcessAlive: boolean, token: TokenSource | undefined): void {
+  if (!keepsProcessAlive) request.once('socket', (socket) => socket.unref());
   if (token === undefined) return void request.end();
   const authorize = (): void => {
     token().then(
@@ -215,11 +215,11 @@ function readRejection(
 
 function describeError(error: NodeJS.ErrnoException): string {
   const { message, code } = error;
-  return tlsFaultOf(error) ?? (message === '' ? (code ?? 'connection failed') : message);
+  return describeTlsError(error) ?? (message === '' ? (code ?? 'connection failed') : message);
 }
 
 /** Describes why a dial failed. Servers that are not kvorum nodes fail in many different ways. */
-function dialFaultOf(error: NodeJS.ErrnoException, isSecure: boolean): string {
+function describeDialError(error: NodeJS.ErrnoException, isSecure: boolean): string {
   const description = describeError(error);
   const isHandshake = error.code?.startsWith('HPE_') === true || /Sec-WebSocket|[Uu]pgrade/.test(description);
   if (isHandshake) return `not a kvorum node: it did not complete a WebSocket handshake (${description})`;

@@ -5,7 +5,7 @@ import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
 import { timeLeftMs } from '../wait-scope.js';
-import { idNamed, replacedIdNamed } from './names.js';
+import { resolveMemberId, resolveReplacedId } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 
 /** Each function sends one request and returns its response. */
@@ -27,31 +27,31 @@ export class MembersClient implements Members {
   }
 
   async list(options: CallOptions = check.noOptions): Promise<readonly ClusterMember[]> {
-    const given = check.optionsOf(options, 'members');
+    const given = check.checkOptions(options, 'members');
     const { members } = await this.#calls.list(given);
     return members.map(({ nodeId: id, ...rest }) => ({ id, ...rest }));
   }
 
   async promote(id: string, options: CallOptions = check.noOptions): Promise<void> {
-    await this.#change({ change: 'promote', nodeId: check.nodeIdOf(id) }, options);
+    await this.#change({ change: 'promote', nodeId: check.checkNodeId(id) }, options);
   }
 
   async remove(id: string, options: CallOptions = check.noOptions): Promise<void> {
-    await this.#change({ change: 'remove', nodeId: check.nodeIdOf(id) }, options);
+    await this.#change({ change: 'remove', nodeId: check.checkNodeId(id) }, options);
   }
 
   async replace(id: string, by: string, options: CallOptions = check.noOptions): Promise<void> {
-    const change = { change: 'replace', nodeId: check.nodeIdOf(id), by: check.nodeIdOf(by) } as const;
+    const change = { change: 'replace', nodeId: check.checkNodeId(id), by: check.checkNodeId(by) } as const;
     await this.#change(change, options);
   }
 
   async move(id: string, address: string, options: CallOptions = check.noOptions): Promise<void> {
-    const change = { change: 'move', nodeId: check.nodeIdOf(id), address: check.addressOf(address) } as const;
+    const change = { change: 'move', nodeId: check.checkNodeId(id), address: check.checkAddress(address) } as const;
     await this.#change(change, options);
   }
 
   async transfer(id: string, options: CallOptions = check.noOptions): Promise<void> {
-    await this.#change({ change: 'transfer', nodeId: check.nodeIdOf(id) }, options);
+    await this.#change({ change: 'transfer', nodeId: check.checkNodeId(id) }, options);
   }
 
   /**
@@ -66,14 +66,14 @@ export class MembersClient implements Members {
     change: Pick<EngineChangeMember, 'change' | 'nodeId'> & Partial<EngineChangeMember>,
     options: CallOptions,
   ): Promise<void> {
-    const given = check.optionsOf(options, 'members');
-    const deadlineMs = this.#calls.nowMs() + check.timeoutOf(given.timeoutMs, this.#calls.timeoutMs);
+    const given = check.checkOptions(options, 'members');
+    const deadlineMs = this.#calls.nowMs() + check.checkTimeout(given.timeoutMs, this.#calls.timeoutMs);
     // Resolve names to ids once, on the client. If the leader resolved them, retrying a removal that had
     // already succeeded would remove the next node with the same name.
     const members = await this.list(given);
-    const by = change.by === undefined ? undefined : idNamed(members, change.by);
+    const by = change.by === undefined ? undefined : resolveMemberId(members, change.by);
     const nodeId =
-      by === undefined ? idNamed(members, change.nodeId) : replacedIdNamed(members, change.nodeId, by);
+      by === undefined ? resolveMemberId(members, change.nodeId) : resolveReplacedId(members, change.nodeId, by);
     const request = { address: undefined, ...change, nodeId, by, kind: 'changeMember' } as const;
     const timeoutMs = timeLeftMs(deadlineMs, this.#calls.nowMs());
     await this.#calls.change(request, { ...given, timeoutMs });

@@ -9,10 +9,10 @@ import type { LeaseState, WatchPosition } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
-import { contendersOf, readWaitQueue, type WaitQueueState } from './wait-queue.js';
+import { parseContenders, readWaitQueue, type WaitQueueState } from './wait-queue.js';
 import { commit, noTimeout } from './retry-txn.js';
 
-export interface Party {
+export interface BarrierParticipant {
   readonly kv: Pick<Kvorum, 'txn' | 'range' | 'watch' | 'changesSince'>;
   readonly engine: ClientEngine;
   readonly name: string;
@@ -25,22 +25,22 @@ export interface Party {
 }
 
 /** Resolves when `parties` parties have arrived, including this one. */
-export async function awaitParties(party: Party): Promise<void> {
+export async function awaitParties(party: BarrierParticipant): Promise<void> {
   const { kv, name, parties, lease, waitScope: scope } = party;
   const prefix = `${name}/`;
   const { contenders, revision } = await scope.race(arrive(kv, prefix, lease));
-  const there = new Set(contenders.map(({ key }) => key));
-  if (there.size >= parties) return;
+  const present = new Set(contenders.map(({ key }) => key));
+  if (present.size >= parties) return;
   if (party.once) {
     throw new KvorumError(
       'TIMEOUT',
-      `barrier ${name}: ${there.size} of ${parties} parties have arrived, and waitMs is 0`,
+      `barrier ${name}: ${present.size} of ${parties} parties have arrived, and waitMs is 0`,
     );
   }
   for await (const { keyText, entry } of changesAfter(party, prefix, { revision })) {
-    if (entry === undefined) there.delete(keyText);
-    else if (contendersOf(prefix, [entry]).length > 0) there.add(keyText);
-    if (there.size >= parties) return;
+    if (entry === undefined) present.delete(keyText);
+    else if (parseContenders(prefix, [entry]).length > 0) present.add(keyText);
+    if (present.size >= parties) return;
   }
 }
 
@@ -49,7 +49,7 @@ export async function awaitParties(party: Party): Promise<void> {
  * generator ends only by throwing.
  */
 async function* changesAfter(
-  { kv, engine, waitScope: scope }: Party,
+  { kv, engine, waitScope: scope }: BarrierParticipant,
   prefix: string,
   start: WatchPosition,
 ): AsyncGenerator<WatchEvent> {
@@ -75,11 +75,11 @@ async function* changesAfter(
 }
 
 /** Writes this party's key and returns the parties present at that revision. */
-async function arrive(kv: Party['kv'], prefix: string, lease: LeaseState): Promise<WaitQueueState> {
+async function arrive(kv: BarrierParticipant['kv'], prefix: string, lease: LeaseState): Promise<WaitQueueState> {
   const put = { put: `${prefix}${lease.id.toString(16)}`, value: '', lease };
   try {
     const { results, revision } = await kv.txn({ success: [put, { range: { prefix } }] });
-    return { contenders: contendersOf(prefix, results[1]?.entries ?? []), revision };
+    return { contenders: parseContenders(prefix, results[1]?.entries ?? []), revision };
   } catch (error) {
     if (KvorumError.is(error, 'RESULT_GONE')) return readWaitQueue(kv, prefix, { keysOnly: true });
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;

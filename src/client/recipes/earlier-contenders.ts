@@ -1,7 +1,7 @@
 // Finds the contenders (holders and waiters) of a lock that arrived before a given fencing token, without
 // reading the lock's whole wait queue. A contender's token is the revision that created its key. A range read
-// cannot select by token, because the keys sort by lease id and not by arrival. `arrivedBetween` reads
-// history, and `olderThan` searches the keys. Both may return contenders that have left since, but never omit
+// cannot select by token, because the keys sort by lease id and not by arrival. `contendersBetween` reads
+// history, and `contendersBelow` searches the keys. Both may return contenders that have left since, but never omit
 // one that is still queued.
 
 import { KvorumError } from '../../base/errors.js';
@@ -9,7 +9,7 @@ import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { WatchPosition } from '../options.js';
 import type { Step } from '../transactions/types.js';
-import { contendersOf, readWaitQueue, type Contender, type WaitQueueCalls } from './wait-queue.js';
+import { parseContenders, readWaitQueue, type Contender, type WaitQueueCalls } from './wait-queue.js';
 import { noTimeout } from './retry-txn.js';
 
 const hexDigits = [...'0123456789abcdef'];
@@ -22,7 +22,7 @@ const searchRequestsMax = 24;
  * Returns the contenders with a token from `from` to `below - 1`, by reading the history of those revisions.
  * Returns `undefined` if that history is compacted or has more than `changesMax` changes under the prefix.
  */
-export async function arrivedBetween(
+export async function contendersBetween(
   kv: WaitQueueCalls,
   prefix: string,
   { from, below }: { readonly from: Revision; readonly below: Revision },
@@ -42,7 +42,7 @@ export async function arrivedBetween(
     }
     ({ position } = page);
     if (page.more && position.revision < below) continue;
-    return contendersOf(prefix, [...entries.values()]).filter(({ token }) => token >= from && token < below);
+    return parseContenders(prefix, [...entries.values()]).filter(({ token }) => token >= from && token < below);
   }
   return undefined;
 }
@@ -52,7 +52,7 @@ export async function arrivedBetween(
  * their lease ids and reads only the partitions that contain an older key. It therefore finds a few old
  * holders in a long wait queue with a few requests.
  */
-export async function olderThan(
+export async function contendersBelow(
   kv: WaitQueueCalls,
   prefix: string,
   below: Revision,
@@ -61,7 +61,7 @@ export async function olderThan(
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   });
   const found = entries
-    ? contendersOf(prefix, entries)
+    ? parseContenders(prefix, entries)
     : (await readWaitQueue(kv, prefix, noTimeout)).contenders;
   return found.filter(({ token }) => token < below);
 }

@@ -3,15 +3,15 @@
 // the current leader.
 
 import { KvorumError } from '../../base/errors.js';
-import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
+import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../api.js';
-import type { Holders } from '../leases/holders.js';
+import type { RunningHolders } from '../leases/holders.js';
 import type { BytesLike, WatchPosition } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
-import { contendersOf, readWaitQueue, type Contender } from './wait-queue.js';
+import { parseContenders, readWaitQueue, type Contender } from './wait-queue.js';
 import type { Locks } from './locks.js';
 import { noTimeout } from './retry-txn.js';
 import type { Leader, LeadFunction } from './types.js';
@@ -29,12 +29,12 @@ export interface Candidacy {
  */
 export async function lead<T>(
   locks: Locks,
-  holders: Holders,
+  holders: RunningHolders,
   candidacy: Candidacy,
   fn: LeadFunction<T>,
 ): Promise<T> {
   const { name, ttlMs, signal } = candidacy;
-  const value = bytesOf(candidacy.value);
+  const value = checkLeaderValue(candidacy.value);
   const request = {
     name,
     ttlMs,
@@ -46,11 +46,11 @@ export async function lead<T>(
   } as const;
   const aborted = (cause: unknown): KvorumError =>
     new KvorumError('ABORTED', `the candidacy for ${name} was aborted`, { cause });
-  for (let isAgain = false; ; isAgain = true) {
-    const term = await locks.acquire(request, isAgain);
+  for (let isRetry = false; ; isRetry = true) {
+    const term = await locks.acquire(request, isRetry);
     // An abort only signals `fn` to stop. The candidate's key stays, and its lease is renewed, until `fn` has
     // returned.
-    const stop = { cancel: (cause: unknown): void => term.lose(aborted(cause)) };
+    const stop = { cancel: (cause: unknown): void => term.markLost(aborted(cause)) };
     if (signal !== undefined) listenTo(signal, stop);
     try {
       // Check again, because other tasks have run since the election, and `stop` is not called for an abort
@@ -67,11 +67,11 @@ export async function lead<T>(
       if (signal !== undefined) stopListening(signal, stop);
       await term[Symbol.asyncDispose]();
     }
-    if (isAborted(signal)) throw aborted(reasonOf(signal));
+    if (isAborted(signal)) throw aborted(abortReason(signal));
   }
 }
 
-function bytesOf(value: BytesLike): string | Uint8Array {
+function checkLeaderValue(value: BytesLike): string | Uint8Array {
   if (typeof value === 'string') return value;
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
@@ -86,7 +86,7 @@ interface Observer {
 /** Yields the current leader and each later one, or `undefined` while there is none. */
 export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, void, undefined> {
   const returned = new WaitScope();
-  const generator = changesOfLeader(observer, returned);
+  const generator = leaderChanges(observer, returned);
   const finish = generator.return.bind(generator);
   // A generator queues `return` after a pending `next`, and that `next` would wait for a new leader. Stopping
   // the scope ends the pending `next`.
@@ -97,14 +97,14 @@ export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, 
   return generator;
 }
 
-async function* changesOfLeader(
+async function* leaderChanges(
   observer: Observer,
   scope: WaitScope,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   /** The token of the last reported leader; 0 for none. */
   let token: number | undefined;
   try {
-    for await (const [first] of statesOf(observer, scope)) {
+    for await (const [first] of watchCandidates(observer, scope)) {
       if ((first?.token ?? 0) === token) continue;
       token = first?.token ?? 0;
       yield first && { token: first.token, leaseId: first.entry.leaseId, entry: first.entry };
@@ -116,7 +116,7 @@ async function* changesOfLeader(
 }
 
 /** Yields the list of candidates after each change. It uses a watch, and polls while the watch is stalled. */
-async function* statesOf(observer: Observer, scope: WaitScope): AsyncGenerator<readonly Contender[]> {
+async function* watchCandidates(observer: Observer, scope: WaitScope): AsyncGenerator<readonly Contender[]> {
   const { kv, engine, name, signal } = observer;
   const candidates = new Candidates(`${name}/`);
   for (;;) {
@@ -130,7 +130,7 @@ async function* statesOf(observer: Observer, scope: WaitScope): AsyncGenerator<r
         if (batch.kind === 'resync' && batch.isFirst) candidates.clear();
         for (const event of batch.events) candidates.apply(event);
         if (batch.kind === 'changes' || !batch.more) candidates.position = batch.position;
-        if (!batch.more) yield candidates.inOrder();
+        if (!batch.more) yield candidates.sorted();
       }
     } finally {
       watch.close();
@@ -155,13 +155,13 @@ async function* poll(
     while (candidates.position !== undefined) {
       const page = await scope.race(kv.changesSince(candidates.position, { prefix, ...options }));
       for (const event of page.events) {
-        if (revision !== undefined && event.revision > revision) yield candidates.inOrder();
+        if (revision !== undefined && event.revision > revision) yield candidates.sorted();
         candidates.apply(event);
         ({ revision } = event);
       }
       candidates.position = page.position;
       if (page.more) continue;
-      yield candidates.inOrder();
+      yield candidates.sorted();
       return;
     }
   } catch (error) {
@@ -195,7 +195,7 @@ class Candidates {
     this.position = undefined;
   }
 
-  inOrder(): readonly Contender[] {
-    return contendersOf(this.prefix, [...this.#entries.values()]);
+  sorted(): readonly Contender[] {
+    return parseContenders(this.prefix, [...this.#entries.values()]);
   }
 }

@@ -48,7 +48,7 @@ export interface LocksCalls {
  * A contender that joins the wait queue also reads some of its keys: the number of permits plus this many.
  * One request then covers a short wait queue.
  */
-const sampleExtra = 3;
+const extraSampleKeys = 3;
 
 export class Locks {
   readonly #engine: ClientEngine;
@@ -87,7 +87,7 @@ export class Locks {
   /** Marks a lock of this client as lost after the cluster rejected a write guarded by it. */
   guardFailed({ key, token }: Guard, error: KvorumError): void {
     const lock = this.#held.get(key);
-    if (lock?.token === token) lock.lose(error);
+    if (lock?.token === token) lock.markLost(error);
   }
 
   /** `isRetry`: the caller has contended before, so it keeps retrying through an outage. */
@@ -155,9 +155,9 @@ export class Locks {
       }
       const awaited = this.#acquireSerialized(waitQueue, request, scope);
       const token = await waiting.race(awaited, () => scope.stop(waiting.end ?? lost(undefined)));
-      const left = (): void => this.#mutex.leave(waitQueue.key);
+      const releaseLocalMutex = (): void => this.#mutex.leave(waitQueue.key);
       const ended = (): void => void this.#held.delete(waitQueue.key);
-      const lock = new OpenLock(this.#engine, waitQueue, { name, token, lease, own, left, ended });
+      const lock = new OpenLock(this.#engine, waitQueue, { name, token, lease, own, releaseLocalMutex, ended });
       if (lock.isHeld) this.#held.set(waitQueue.key, lock);
       return lock;
     } finally {
@@ -214,7 +214,7 @@ export class Locks {
     // If earlier calls of this client already want all permits, this call will sleep first. It reads no keys
     // on entry, because they would be outdated when it wakes.
     const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= permitsOf(mode);
-    const sampleSize = isBehind ? 0 : permitsOf(mode) + sampleExtra;
+    const sampleSize = isBehind ? 0 : permitsOf(mode) + extraSampleKeys;
     this.#local.set(name, local);
     local.calls++;
     try {
@@ -225,7 +225,7 @@ export class Locks {
   }
 }
 
-const warned = new WeakSet<HeldLock>();
+const warnedLocks = new WeakSet<HeldLock>();
 
 /**
  * Warns if a lock is requested inside the function that holds it. This is not an error, because there is no
@@ -233,8 +233,8 @@ const warned = new WeakSet<HeldLock>();
  */
 function warnIfNested(name: string): void {
   const outer = enclosingLocks().find((lock) => lock.name === name && lock.isHeld);
-  if (outer === undefined || warned.has(outer)) return;
-  warned.add(outer);
+  if (outer === undefined || warnedLocks.has(outer)) return;
+  warnedLocks.add(outer);
   platform.warn(
     `lock ${name} is requested inside the function that holds it; locks are not reentrant, so awaiting it there is a deadlock`,
   );

@@ -26,7 +26,7 @@ export function conflicts(mode: Mode, other: string): boolean {
 }
 
 /** The contenders that conflict with `mode`. Throws as `checkMode` does. */
-export function conflicting(
+export function findConflicting(
   name: string,
   mode: Mode,
   contenders: readonly Contender[],

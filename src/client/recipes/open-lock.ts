@@ -25,7 +25,7 @@ export class OpenLock implements Lock {
   /** The lease that was granted for this lock alone, or `undefined` if the caller supplied the lease. */
   readonly #own: OpenLease | undefined;
   /** Releases the local mutex, so that this client's next call for the same lock and lease can start. */
-  readonly #left: () => void;
+  readonly #releaseLocalMutex: () => void;
   /** Called when the lock is no longer held. */
   readonly #ended: () => void;
   readonly #lost = { cancel: (cause: unknown): void => this.#finish(cause) };
@@ -45,7 +45,7 @@ export class OpenLock implements Lock {
       readonly token: Revision;
       readonly lease: LeaseState;
       readonly own: OpenLease | undefined;
-      readonly left: () => void;
+      readonly releaseLocalMutex: () => void;
       readonly ended: () => void;
     },
   ) {
@@ -55,7 +55,7 @@ export class OpenLock implements Lock {
     this.token = held.token;
     this.lease = held.lease;
     this.#own = held.own;
-    this.#left = held.left;
+    this.#releaseLocalMutex = held.releaseLocalMutex;
     this.#ended = held.ended;
     listenTo(this.lease.signal, this.#lost);
     if (this.lease.signal.aborted) this.#finish(this.lease.signal.reason);
@@ -84,7 +84,7 @@ export class OpenLock implements Lock {
     if (this.isHeld) this.#finish(released);
     const time = { timeoutMs: options.timeoutMs, signal: options.signal };
     this.#release ??= this.#deleteKey(time);
-    if (isFirst) this.#release.then(this.#left, this.#left);
+    if (isFirst) this.#release.then(this.#releaseLocalMutex, this.#releaseLocalMutex);
     const scope = new WaitScope();
     const { timeoutMs = defaultReleaseMs, signal } = options;
     try {
@@ -107,7 +107,7 @@ export class OpenLock implements Lock {
    * The reason why the lock was lost before its release, or `undefined` if it was not lost. The value is
    * final once the release has completed.
    */
-  get loss(): unknown {
+  get lossReason(): unknown {
     if (this.#wasDeleted && this.#end === released) {
       return new KvorumError('GUARD_FAILED', 'its key was deleted, or its lease was revoked');
     }
@@ -118,7 +118,7 @@ export class OpenLock implements Lock {
    * Aborts the signal. The lease, the local mutex and, if it still exists, the key are kept until the
    * release.
    */
-  lose(cause: KvorumError): void {
+  markLost(cause: KvorumError): void {
     // `isHeld` checks the clock first, so an expired lease takes precedence as the reason.
     if (this.isHeld) this.#finish(cause);
   }

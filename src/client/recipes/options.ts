@@ -11,26 +11,26 @@ import type { LockRequest } from './locks.js';
  */
 export const defaultTtlMs = 15_000;
 
-export function lockRequestOf(name: unknown, options: LockOptions): LockRequest {
+export function parseLockRequest(name: unknown, options: LockOptions): LockRequest {
   const { lease, ttlMs, waitMs, signal } = options;
   if (lease !== undefined && ttlMs !== undefined) {
     throw check.invalid('lease and ttlMs exclude each other; give one of them');
   }
   return {
-    name: check.lockNameOf(name),
-    ttlMs: ttlMs === undefined ? defaultTtlMs : check.ttlOf(ttlMs),
-    lease: lease === undefined ? undefined : check.ownLeaseOf(lease),
-    waitMs: check.waitOf(waitMs),
-    mode: check.lockModeOf(options),
-    signal: check.signalOf(signal),
+    name: check.checkLockName(name),
+    ttlMs: ttlMs === undefined ? defaultTtlMs : check.checkTtl(ttlMs),
+    lease: lease === undefined ? undefined : check.checkOwnLease(lease),
+    waitMs: check.checkWaitMs(waitMs),
+    mode: check.checkLockMode(options),
+    signal: check.checkSignal(signal),
   };
 }
 
-export function candidacyOf(name: unknown, { ttlMs, value, signal }: LeadOptions): Candidacy {
+export function parseCandidacy(name: unknown, { ttlMs, value, signal }: LeadOptions): Candidacy {
   return {
-    name: check.lockNameOf(name),
-    ttlMs: ttlMs === undefined ? defaultTtlMs : check.ttlOf(ttlMs),
-    value: value === undefined ? '' : check.valueOf(value),
-    signal: check.signalOf(signal),
+    name: check.checkLockName(name),
+    ttlMs: ttlMs === undefined ? defaultTtlMs : check.checkTtl(ttlMs),
+    value: value === undefined ? '' : check.checkValue(value),
+    signal: check.checkSignal(signal),
   };
 }

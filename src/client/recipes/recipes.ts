@@ -25,12 +25,12 @@ import { awaitParties } from './barriers.js';
 import { lead, leaders } from './elections.js';
 import { guardError } from './wait-queue.js';
 import { Locks, type LockRequest } from './locks.js';
-import { waitScopeOf, type WaitScope } from '../wait-scope.js';
-import { Dispatcher } from './queue/dispatcher.js';
+import { createWaitScope, type WaitScope } from '../wait-scope.js';
+import { JobDispatcher } from './queue/dispatcher.js';
 import { QueueKeys } from './queue/keys.js';
 import { OpenQueue } from './queue/queue.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './types.js';
-import { candidacyOf, defaultTtlMs, lockRequestOf } from './options.js';
+import { parseCandidacy, defaultTtlMs, parseLockRequest } from './options.js';
 
 const decoder = new TextDecoder();
 
@@ -43,7 +43,7 @@ export class Recipes {
   /**
    * The queue dispatchers, by TTL and queue name. A dispatcher is kept while it has calls, jobs or a lease.
    */
-  readonly #dispatchers = new Map<string, Dispatcher>();
+  readonly #dispatchers = new Map<string, JobDispatcher>();
 
   /** `timeoutMs` is the client's default call timeout. */
   constructor(kv: Kvorum, engine: ClientEngine, leases: Leases, timeoutMs: number) {
@@ -54,30 +54,30 @@ export class Recipes {
     this.#locks = new Locks(engine, {
       kv,
       timeoutMs,
-      begin: (ttlMs) => leases.begin(ttlMs, grantOptionsOf(ttlMs)),
+      begin: (ttlMs) => leases.begin(ttlMs, grantOptions(ttlMs)),
     });
   }
 
   async lock(name: string, options: LockOptions): Promise<Lock> {
-    return this.#locks.take(this.#lockRequestOf(name, check.optionsOf(options, 'lock')));
+    return this.#locks.take(this.#lockRequest(name, check.checkOptions(options, 'lock')));
   }
 
   async tryLock(name: string, options: TryLockOptions): Promise<Lock | undefined> {
-    return this.#locks.takeIfFree(this.#lockRequestOf(name, check.optionsOf(options, 'tryLock')));
+    return this.#locks.takeIfFree(this.#lockRequest(name, check.checkOptions(options, 'tryLock')));
   }
 
   async withLock<T>(name: string, fn: LockedFunction<T>, options: LockOptions): Promise<T> {
-    const request = this.#lockRequestOf(name, check.optionsOf(options, 'lock'));
-    check.functionOf(fn, 'withLock');
+    const request = this.#lockRequest(name, check.checkOptions(options, 'lock'));
+    check.checkFunction(fn, 'withLock');
     const lock = await this.#locks.take(request);
     let result: T;
     try {
-      if (!lock.isHeld) throw lock.loss;
+      if (!lock.isHeld) throw lock.lossReason;
       result = await this.#leases.holders.run(lock, () => fn(lock));
     } finally {
       await lock[Symbol.asyncDispose]();
     }
-    const cause = lock.loss;
+    const cause = lock.lossReason;
     if (cause === undefined) return result;
     const message = `lock ${name} was lost while its function ran, so another holder may have run at the same time`;
     const details = { operation: 'withLock', name, token: lock.token };
@@ -85,22 +85,22 @@ export class Recipes {
   }
 
   async lead<T>(name: string, fn: LeadFunction<T>, options: LeadOptions): Promise<T> {
-    const candidacy = candidacyOf(name, check.optionsOf(options, 'lead'));
-    check.functionOf(fn, 'lead');
+    const candidacy = parseCandidacy(name, check.checkOptions(options, 'lead'));
+    check.checkFunction(fn, 'lead');
     return lead(this.#locks, this.#leases.holders, candidacy, fn);
   }
 
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {
-    const signal = check.signalOf(check.optionsOf(options, 'leader').signal);
+    const signal = check.checkSignal(check.checkOptions(options, 'leader').signal);
     checkListenable(signal);
-    return leaders({ kv: this.#kv, engine: this.#engine, name: check.lockNameOf(name), signal });
+    return leaders({ kv: this.#kv, engine: this.#engine, name: check.checkLockName(name), signal });
   }
 
   async barrier(name: string, options: BarrierOptions): Promise<void> {
-    const given = check.optionsOf(options, 'barrier');
-    const [barrierName, parties] = [check.lockNameOf(name), check.partiesOf(given.parties)];
-    const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.ttlOf(given.ttlMs);
-    const scope = this.#waitScopeOf(`barrier ${name}`, given);
+    const given = check.checkOptions(options, 'barrier');
+    const [barrierName, parties] = [check.checkLockName(name), check.checkParties(given.parties)];
+    const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.checkTtl(given.ttlMs);
+    const scope = this.#openWaitScope(`barrier ${name}`, given);
     try {
       if (scope.end !== undefined) throw scope.end;
       const granting = this.#grant(ttlMs);
@@ -127,14 +127,14 @@ export class Recipes {
   }
 
   queue(name: string, options: QueueOptions): Queue {
-    const given = check.optionsOf(options, 'queue');
-    const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.ttlOf(given.ttlMs);
-    const keys = new QueueKeys(check.queueNameOf(name));
+    const given = check.checkOptions(options, 'queue');
+    const ttlMs = given.ttlMs === undefined ? defaultTtlMs : check.checkTtl(given.ttlMs);
+    const keys = new QueueKeys(check.checkQueueName(name));
     const calls = {
       kv: this.#kv,
       keys,
-      dispatcher: () => this.#dispatcherOf(keys, ttlMs),
-      scope: (wait: TakeOptions) => this.#waitScopeOf(`queue ${name}`, check.optionsOf(wait, 'take')),
+      dispatcher: () => this.#dispatcherFor(keys, ttlMs),
+      scope: (wait: TakeOptions) => this.#openWaitScope(`queue ${name}`, check.checkOptions(wait, 'take')),
     };
     return new OpenQueue(calls, name);
   }
@@ -146,27 +146,27 @@ export class Recipes {
     return guardError(this.#kv, key, error);
   }
 
-  #lockRequestOf(name: string, options: LockOptions): LockRequest {
-    const request = lockRequestOf(name, options);
+  #lockRequest(name: string, options: LockOptions): LockRequest {
+    const request = parseLockRequest(name, options);
     // Tasks that share a lease share one key, and can be serialized only within one client.
     if (request.lease === undefined || this.#leases.owns(request.lease)) return request;
     throw check.invalid('lease must come from kv.lease of this client, not from another client');
   }
 
-  #waitScopeOf(what: string, { waitMs, signal }: TakeOptions): WaitScope {
+  #openWaitScope(what: string, { waitMs, signal }: TakeOptions): WaitScope {
     const limits = {
-      waitMs: check.waitOf(waitMs),
+      waitMs: check.checkWaitMs(waitMs),
       timeoutMs: this.#timeoutMs,
-      signal: check.signalOf(signal),
+      signal: check.checkSignal(signal),
     };
-    return waitScopeOf(this.#engine, what, limits);
+    return createWaitScope(this.#engine, what, limits);
   }
 
-  #dispatcherOf(keys: QueueKeys, ttlMs: number): Dispatcher {
+  #dispatcherFor(keys: QueueKeys, ttlMs: number): JobDispatcher {
     const id = `${ttlMs} ${keys.prefix}`;
-    const dispatcher: Dispatcher =
+    const dispatcher: JobDispatcher =
       this.#dispatchers.get(id) ??
-      new Dispatcher({
+      new JobDispatcher({
         kv: this.#kv,
         engine: this.#engine,
         keys,
@@ -178,11 +178,11 @@ export class Recipes {
   }
 
   #grant(ttlMs: number): Promise<OpenLease> {
-    return this.#leases.grant(ttlMs, grantOptionsOf(ttlMs));
+    return this.#leases.grant(ttlMs, grantOptions(ttlMs));
   }
 }
 
 /** The timeout for granting a lease. */
-function grantOptionsOf(ttlMs: number): { timeoutMs: number } {
+function grantOptions(ttlMs: number): { timeoutMs: number } {
   return { timeoutMs: Math.min(Math.max(ttlMs, defaultCallTimeoutMs), timeoutMsMax) };
 }

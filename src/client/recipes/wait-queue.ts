@@ -44,7 +44,7 @@ export interface QueuePosition {
 }
 
 /** How a contender enters the wait queue and waits in it. */
-export interface EntryPlan {
+export interface EnqueuePlan {
   readonly value: BytesLike;
   /** How many keys under the lock's name to read when joining the wait queue. With 0, none are read. */
   readonly sampleSize: number;
@@ -53,8 +53,8 @@ export interface EntryPlan {
 }
 
 /** The contender did not enter, because its key already existed. */
-interface Occupied {
-  readonly earlier: Entry | undefined;
+interface KeyAlreadyExists {
+  readonly existing: Entry | undefined;
 }
 
 export class WaitQueue {
@@ -89,7 +89,7 @@ export class WaitQueue {
   }
 
   /** Resolves with the token once the lock is acquired. On failure the key is deleted, now or later. */
-  async wait(plan: EntryPlan, scope: WaitScope): Promise<Revision> {
+  async wait(plan: EnqueuePlan, scope: WaitScope): Promise<Revision> {
     const entering = this.#enter(plan);
     this.#entering = entering;
     try {
@@ -125,7 +125,7 @@ export class WaitQueue {
     return succeeded || mayHaveDeleted;
   }
 
-  async #enter({ value, sampleSize }: EntryPlan): Promise<QueuePosition> {
+  async #enter({ value, sampleSize }: EnqueuePlan): Promise<QueuePosition> {
     let readsNothing = sampleSize === 0;
     for (;;) {
       try {
@@ -134,7 +134,7 @@ export class WaitQueue {
           : this.#enterAndRead(value, sampleSize));
         if ('token' in found) return found;
         // The key is from an earlier attempt and is about to be deleted, so reusing it would lose the lock.
-        if (found.earlier !== undefined) await this.leave(found.earlier.createRevision);
+        if (found.existing !== undefined) await this.leave(found.existing.createRevision);
       } catch (error) {
         if (readsNothing || !KvorumError.is(error, 'TOO_LARGE')) throw error;
         // There are more keys under the name than a transaction may read.
@@ -147,7 +147,7 @@ export class WaitQueue {
    * Joins the wait queue and reads up to `limit` of its keys. Most locks are free, and the transaction then
    * skips the read, which halves its time.
    */
-  async #enterAndRead(value: BytesLike, limit: number): Promise<QueuePosition | Occupied> {
+  async #enterAndRead(value: BytesLike, limit: number): Promise<QueuePosition | KeyAlreadyExists> {
     const key = this.key;
     const prefix = this.#prefix;
     const put: PutStep = { put: key, value, lease: this.#lease };
@@ -167,12 +167,12 @@ export class WaitQueue {
     );
     if (isAlone) return { token: revision, sample: { contenders: [], isComplete: true } };
     const { succeeded, results } = defined(outer[0]?.transaction, 'the result of joining the wait queue');
-    if (!succeeded) return { earlier: results[0]?.entry };
+    if (!succeeded) return { existing: results[0]?.entry };
     const { entries = [], more = false } = results[1] ?? {};
-    return { token: revision, sample: { contenders: contendersOf(prefix, entries), isComplete: !more } };
+    return { token: revision, sample: { contenders: parseContenders(prefix, entries), isComplete: !more } };
   }
 
-  async #enterWithoutReading(value: BytesLike): Promise<QueuePosition | Occupied> {
+  async #enterWithoutReading(value: BytesLike): Promise<QueuePosition | KeyAlreadyExists> {
     const key = this.key;
     const put: PutStep = { put: key, value, lease: this.#lease };
     const { succeeded, results, revision } = await retryTxn(
@@ -180,12 +180,12 @@ export class WaitQueue {
       { compare: [{ key, exists: false }], success: [put], failure: [{ get: key }] },
       this.#lease,
     );
-    return succeeded ? { token: revision } : { earlier: results[0]?.entry };
+    return succeeded ? { token: revision } : { existing: results[0]?.entry };
   }
 }
 
 /** The entries that are contender keys, oldest first. */
-export function contendersOf(prefix: string, entries: readonly Entry[]): readonly Contender[] {
+export function parseContenders(prefix: string, entries: readonly Entry[]): readonly Contender[] {
   return entries
     .filter((entry) => isContenderKey(prefix, entry))
     .map((entry) => ({ key: entry.keyText, token: entry.createRevision, entry }))
@@ -205,7 +205,7 @@ export async function readWaitQueue(
   const range = kv.range({ prefix, ...options });
   const contenderEntries: Entry[] = [];
   for await (const entry of range) if (isContenderKey(prefix, entry)) contenderEntries.push(entry);
-  return { contenders: contendersOf(prefix, contenderEntries), revision: range.revision ?? 0 };
+  return { contenders: parseContenders(prefix, contenderEntries), revision: range.revision ?? 0 };
 }
 
 /** Adds the lock's current holder, if it can be read, to the error of a write whose guard failed. */

@@ -15,10 +15,10 @@ import type { ClientEngine } from '../engine/engine.js';
 import type { WaitScope } from '../wait-scope.js';
 import type { Step, TransactionOutcome } from '../transactions/types.js';
 import { nextOrStall } from '../watch/stalls.js';
-import { arrivedBetween, olderThan } from './earlier-contenders.js';
+import { contendersBetween, contendersBelow } from './earlier-contenders.js';
 import type { Contender, WaitQueueCalls, QueuePosition } from './wait-queue.js';
 import type { LocalWaiters } from './local-waiters.js';
-import { conflicting, permitsOf, type Mode } from './modes.js';
+import { findConflicting, permitsOf, type Mode } from './modes.js';
 import { noTimeout } from './retry-txn.js';
 
 export interface WaiterOptions {
@@ -63,7 +63,7 @@ export class Waiter {
     this.#floor = token;
     if (sample === undefined) return;
     const earlier = sample.contenders.filter((contender) => contender.token < token);
-    const blockers = conflicting(options.name, options.mode, earlier);
+    const blockers = findConflicting(options.name, options.mode, earlier);
     if (!sample.isComplete) return;
     [this.#blockers, this.#floor, this.#confirmedAt] = [blockers, 0, token];
   }
@@ -99,11 +99,11 @@ export class Waiter {
     // Record for this client's other waiters that no older contender is left. A shared waiter cannot, because
     // it has not tracked the shared holders before it.
     if (mode !== 'shared')
-      local.clearBelow = Math.max(local.clearBelow, this.#blockers[0]?.token ?? this.#token);
+      local.lowestTokenBound = Math.max(local.lowestTokenBound, this.#blockers[0]?.token ?? this.#token);
   }
 
   get #isComplete(): boolean {
-    return this.#floor <= this.#options.local.clearBelow;
+    return this.#floor <= this.#options.local.lowestTokenBound;
   }
 
   /** Finds further blockers below the floor. */
@@ -112,13 +112,13 @@ export class Waiter {
     const changesMax = 16 * this.#permits + 32;
     this.#confirmedAt = undefined;
     for (let size = 2 * this.#permits + 2; mayUseHistory && size <= windowRevisionsMax; size *= 4) {
-      const window = { from: Math.max(this.#floor - size, local.clearBelow, 1), below: this.#floor };
-      const arrived = await arrivedBetween(kv, this.#prefix, window, changesMax);
+      const window = { from: Math.max(this.#floor - size, local.lowestTokenBound, 1), below: this.#floor };
+      const arrived = await contendersBetween(kv, this.#prefix, window, changesMax);
       if (arrived === undefined) break;
       this.#prepend(arrived, window.from === 1 ? 0 : window.from);
       if (this.#isComplete || this.#blockers.length >= this.#permits) return;
     }
-    this.#prepend(await olderThan(kv, this.#prefix, this.#floor), 0);
+    this.#prepend(await contendersBelow(kv, this.#prefix, this.#floor), 0);
   }
 
   /**
@@ -127,7 +127,7 @@ export class Waiter {
    */
   #prepend(contenders: readonly Contender[], floor: Revision): void {
     const { name, mode } = this.#options;
-    const all = [...conflicting(name, mode, contenders), ...this.#blockers];
+    const all = [...findConflicting(name, mode, contenders), ...this.#blockers];
     this.#blockers = all.slice(-this.#permits);
     this.#floor = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
   }
@@ -139,7 +139,7 @@ export class Waiter {
   async #confirm(): Promise<boolean> {
     const needsRevisionBelow = !this.#isComplete && this.#blockers.length < this.#permits;
     try {
-      const below = await this.#read(needsRevisionBelow ? [this.#nothingBelowFloor()] : []);
+      const below = await this.#read(needsRevisionBelow ? [this.#noKeyBelowFloorStep()] : []);
       if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floor = 0;
     } catch (error) {
       // There are more keys under the name than a transaction may compare.
@@ -168,7 +168,7 @@ export class Waiter {
    * Builds a step that checks, without returning any keys, that no key was created below the floor. For a
    * shared waiter it is also enough that all keys are shared, because shared holders do not block each other.
    */
-  #nothingBelowFloor(): Step {
+  #noKeyBelowFloorStep(): Step {
     const prefix = this.#prefix;
     const allShared = { transaction: { compare: [{ prefix, value: 'shared' }] } };
     const failure = this.#options.mode === 'shared' ? [allShared] : [];

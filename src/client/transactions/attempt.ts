@@ -21,17 +21,17 @@ import { transactionTooLarge } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
-import { revisionReadSteps, namedKeysMax, revisionOf } from './changed-keys.js';
+import { revisionReadSteps, namedKeysMax, revisionReadAt } from './changed-keys.js';
 import { scopeControl, type DetachedCommit, type ScopeControl } from './control.js';
 import {
-  comparesOf,
-  integerOf,
-  outcomeOf,
-  rangeStepOf,
-  stampedPrefixOf,
-  transactionOf,
+  parseCompares,
+  encodeInteger,
+  buildOutcome,
+  parseRangeStep,
+  checkStampedPrefix,
+  toTransactionOperation,
 } from './operations.js';
-import { expiryOf } from './ttl-steps.js';
+import { parseExpiry } from './ttl-steps.js';
 import type {
   CompareOptions,
   LeasedStep,
@@ -87,12 +87,12 @@ interface Commit {
  */
 type State = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
 
-const noExtra: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
+const emptyTransaction: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
 
 export class Attempt implements TransactionScope {
   private readonly call: Call;
   /** The revision of all reads; set by the first response. */
-  private pinned: Revision | undefined;
+  private pinnedRevision: Revision | undefined;
   /** The modRevision of each key as it was read; 0: it did not exist. */
   private readonly keysRead = new Map<ByteString, Revision>();
   private readonly spansRead: KeySpan[] = [];
@@ -124,7 +124,7 @@ export class Attempt implements TransactionScope {
         expectations: buffer.expectations.length,
         reads: this.keysRead.size + this.spansRead.length,
       }),
-      hasWritten: (key) => buffer.writes.has(check.keyOf(key)),
+      hasWritten: (key) => buffer.writes.has(check.checkKey(key)),
       waitFor: (condition) => {
         condition.catch(() => undefined);
         this.conditions.push(condition);
@@ -182,8 +182,8 @@ export class Attempt implements TransactionScope {
    * `transact` already reports the mistake, and an unhandled rejection would end the process.
    */
   private async track<T>(read: () => Promise<T>): Promise<T> {
-    this.noteUse();
-    if (this.isUnawaited) return never();
+    this.recordScopeUse();
+    if (this.isUnawaited) return neverSettles();
     if (this.state === 'failed' && !this.hasLeftoverWork) throw this.call.waitScope.end ?? scopeClosedError();
     let failure: unknown;
     this.pendingReads++;
@@ -191,7 +191,7 @@ export class Attempt implements TransactionScope {
       return await read();
     } catch (error) {
       failure = error;
-      if (this.isUnawaited) return never();
+      if (this.isUnawaited) return neverSettles();
       throw error;
     } finally {
       this.pendingReads--;
@@ -204,16 +204,16 @@ export class Attempt implements TransactionScope {
   }
 
   private async getEntry(key: BytesLike): Promise<Entry | undefined> {
-    const keyBytes = check.keyOf(key);
+    const keyBytes = check.checkKey(key);
     const write = this.buffer.writes.get(keyBytes);
     const record = await this.read(keyBytes);
     if (write === undefined) return record === undefined ? undefined : new Entry(record);
     const value = valueAfter(keyBytes, write, record?.value);
-    return value === undefined ? undefined : pending(keyBytes, value, record);
+    return value === undefined ? undefined : pendingEntry(keyBytes, value, record);
   }
 
   private async getEntries(selection: RangeStep['range']): Promise<Entry[]> {
-    const { start, end, limit, reverse, keysOnly } = rangeStepOf(selection, 'the range');
+    const { start, end, limit, reverse, keysOnly } = parseRangeStep(selection, 'the range');
     const written = new Map(this.buffer.writes);
     const own = [...written].filter(([key]) => key >= start && (end === undefined || key < end));
     const deleted = own.filter(([, write]) => write.kind === 'delete');
@@ -224,42 +224,42 @@ export class Attempt implements TransactionScope {
       if (write.kind === 'delete') continue;
       const before = records.find((record) => record.key === key);
       const value = keysOnly ? undefined : valueAfter(key, write, before?.value);
-      entries.push(pending(key, value ?? new Uint8Array(), before));
+      entries.push(pendingEntry(key, value ?? new Uint8Array(), before));
     }
     if (own.length > 0) entries.sort((a, b) => (Buffer.compare(a.key, b.key) < 0 === reverse ? 1 : -1));
     return entries.slice(0, limit);
   }
 
   put(key: BytesLike, value: BytesLike, options: LeasedStep = check.noOptions): void {
-    this.noteUse();
-    const keyBytes = check.keyOf(key);
-    const expiry = expiryOf(check.optionsOf(options, 'scopePut'));
-    this.buffer.set(keyBytes, { kind: 'put', value: check.valueOf(value), expiry });
+    this.recordScopeUse();
+    const keyBytes = check.checkKey(key);
+    const expiry = parseExpiry(check.checkOptions(options, 'scopePut'));
+    this.buffer.set(keyBytes, { kind: 'put', value: check.checkValue(value), expiry });
   }
 
   delete(key: BytesLike): void {
-    this.noteUse();
-    this.buffer.set(check.keyOf(key), { kind: 'delete' });
+    this.recordScopeUse();
+    this.buffer.set(check.checkKey(key), { kind: 'delete' });
   }
 
   putStamped(prefix: BytesLike, value: BytesLike, options: LeasedStep = check.noOptions): void {
-    this.noteUse();
-    const step = { prefix: stampedPrefixOf(prefix, 'prefix'), value: check.valueOf(value) };
+    this.recordScopeUse();
+    const step = { prefix: checkStampedPrefix(prefix, 'prefix'), value: check.checkValue(value) };
     this.buffer.putStamped({
       kind: 'putStamped',
       ...step,
-      ...expiryOf(check.optionsOf(options, 'scopePut')),
+      ...parseExpiry(check.checkOptions(options, 'scopePut')),
     });
   }
 
   increment(key: BytesLike, by: number | bigint = 1): void {
-    this.noteUse();
-    this.buffer.increment(check.keyOf(key), BigInt(toByteString(integerOf(by, 'by'))));
+    this.recordScopeUse();
+    this.buffer.increment(check.checkKey(key), BigInt(toByteString(encodeInteger(by, 'by'))));
   }
 
   expect(compare: CompareOptions): void {
-    this.noteUse();
-    this.buffer.expectations.push(...comparesOf(compare, 'the compare of expect'));
+    this.recordScopeUse();
+    this.buffer.expectations.push(...parseCompares(compare, 'the compare of expect'));
   }
 
   /**
@@ -269,19 +269,19 @@ export class Attempt implements TransactionScope {
   async commit(isLast: boolean): Promise<Commit> {
     const timeLeftMs = this.timeLeftMs();
     // A read-only attempt saw one snapshot and needs no validation.
-    if (this.buffer.operations === 0 || this.isDetached) return { revision: this.pinned ?? 0 };
-    const plain = this.operationWith(noExtra);
+    if (this.buffer.operations === 0 || this.isDetached) return { revision: this.pinnedRevision ?? 0 };
+    const plain = this.buildCommit(emptyTransaction);
     const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
     const named = candidates.length > 0 && transactionTooLarge(withKeyReads) === undefined ? candidates : [];
     const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
-    const isUnmet = this.isUnmet(response);
-    if (response.path.charCodeAt(0) === 1 && !isUnmet) return { revision: response.revision };
+    const failedExpectation = this.failedExpectation(response);
+    if (response.path.charCodeAt(0) === 1 && !failedExpectation) return { revision: response.revision };
     this.state = 'failed';
-    if (isUnmet) throw unmetError();
+    if (failedExpectation) throw unmetError();
     const changed = named.flatMap(([key, readRevision], at) => {
-      const revision = revisionOf(response, at);
+      const revision = revisionReadAt(response, at);
       return revision === readRevision ? [] : [{ key: formatKey(key), readRevision, revision }];
     });
     return { changed };
@@ -291,20 +291,20 @@ export class Attempt implements TransactionScope {
    * Builds the commit. Expectations are the compares of a nested transaction, so that the response tells an
    * unmet expectation from a stale read.
    */
-  private operationWith(extra: TransactionOperation): TransactionOperation {
+  private buildCommit(extra: TransactionOperation): TransactionOperation {
     const compare: Compare[] = [...extra.compare];
     for (const [of, number] of this.keysRead)
       compare.push({ kind: 'modRevision', of, relation: '=', number });
-    const since = this.pinned ?? 0;
+    const since = this.pinnedRevision ?? 0;
     for (const of of this.spansRead) compare.push({ kind: 'unchanged', of, since });
     const { expectations } = this.buffer;
     const steps = this.buffer.steps().concat(extra.success);
     const success =
-      expectations.length === 0 ? steps : [{ ...noExtra, compare: expectations, success: steps }];
+      expectations.length === 0 ? steps : [{ ...emptyTransaction, compare: expectations, success: steps }];
     return { kind: 'transaction', compare, success, failure: extra.failure };
   }
 
-  private isUnmet({ path }: TransactionResponse): boolean {
+  private failedExpectation({ path }: TransactionResponse): boolean {
     return this.buffer.expectations.length > 0 && path.charCodeAt(0) === 1 && path.charCodeAt(1) !== 1;
   }
 
@@ -312,10 +312,10 @@ export class Attempt implements TransactionScope {
     this.isDetached = true;
     return async (given, timeoutMs) => {
       if (this.state !== 'finished') throw unawaitedError();
-      const extra = transactionOf(given);
-      const operation = this.operationWith(extra);
+      const extra = toTransactionOperation(given);
+      const operation = this.buildCommit(extra);
       const response = await this.call.calls.commitDetached(operation, timeoutMs);
-      const unmet = this.isUnmet(response);
+      const unmet = this.failedExpectation(response);
       const succeeded = response.path.charCodeAt(0) === 1 && !unmet;
       const isNested = this.buffer.expectations.length > 0;
       return {
@@ -323,7 +323,7 @@ export class Attempt implements TransactionScope {
         unmet,
         revision: response.revision,
         get results() {
-          const { results } = outcomeOf(operation, response);
+          const { results } = buildOutcome(operation, response);
           if (!succeeded) return unmet ? [] : results;
           const all = (isNested ? results[0]?.transaction?.results : undefined) ?? results;
           return all.slice(all.length - (given.success?.length ?? 0));
@@ -333,7 +333,7 @@ export class Attempt implements TransactionScope {
   }
 
   private async read(key: ByteString): Promise<KeyRecord | undefined> {
-    const response = await this.atPinned(
+    const response = await this.readAtPinnedRevision(
       (revision) => this.call.calls.get(key, revision, this.timeLeftMs()),
       ({ revision, record }, pinned) =>
         revision > pinned && record !== undefined && record.modRevision <= pinned,
@@ -348,7 +348,7 @@ export class Attempt implements TransactionScope {
     let { start, end } = query;
     for (;;) {
       const left = { ...query, start, end, limit: query.limit - records.length };
-      const page = await this.atPinned((revision) =>
+      const page = await this.readAtPinnedRevision((revision) =>
         this.call.calls.range(left, revision, this.timeLeftMs()),
       );
       for (const record of page?.records ?? []) records.push(record);
@@ -375,18 +375,18 @@ export class Attempt implements TransactionScope {
    * result would be the same at that revision. Returns `undefined` if the pinned revision is 0: the store was
    * empty, and the cluster would interpret 0 as the newest revision.
    */
-  private async atPinned<ReadResponse extends { readonly revision: Revision }>(
+  private async readAtPinnedRevision<ReadResponse extends { readonly revision: Revision }>(
     read: (revision: Revision) => Promise<ReadResponse>,
     isAsOf: (response: ReadResponse, revision: Revision) => boolean = () => false,
   ): Promise<ReadResponse | undefined> {
-    if (this.pinned === undefined) {
+    if (this.pinnedRevision === undefined) {
       const response = await read(0);
-      this.pinned ??= response.revision;
-      if (response.revision === this.pinned || isAsOf(response, this.pinned)) return response;
+      this.pinnedRevision ??= response.revision;
+      if (response.revision === this.pinnedRevision || isAsOf(response, this.pinnedRevision)) return response;
     }
-    if (this.pinned === 0) return undefined;
+    if (this.pinnedRevision === 0) return undefined;
     try {
-      return await read(this.pinned);
+      return await read(this.pinnedRevision);
     } catch (error) {
       this.isCompacted ||= KvorumError.is(error, 'COMPACTED');
       throw error;
@@ -409,7 +409,7 @@ export class Attempt implements TransactionScope {
    * Records a use of the scope. A use after the function has returned fails the attempt. If the attempt is
    * already `finished`, this method throws instead.
    */
-  private noteUse(): void {
+  private recordScopeUse(): void {
     if (this.state === 'returned') this.state = 'unawaited';
     if (this.state === 'finished') throw scopeClosedError();
   }
@@ -433,7 +433,7 @@ function nextTick(engine: ClientEngine): Promise<void> {
   return tick;
 }
 
-function never(): Promise<never> {
+function neverSettles(): Promise<never> {
   return new Promise(() => undefined);
 }
 
@@ -457,7 +457,7 @@ function scopeClosedError(): KvorumError {
 }
 
 /** An entry that the transaction will write: it has no revision yet. */
-function pending(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
+function pendingEntry(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
   const { createRevision = 0, version = 0 } = before ?? {};
   return new Entry({ key, value, createRevision, modRevision: 0, version: version + 1, leaseId: 0 });
 }

@@ -16,6 +16,6 @@ export function revisionReadSteps(keys: readonly ByteString[]): RangeStep[] {
 }
 
 /** The revision that the step at this index read; 0 if the key does not exist. */
-export function revisionOf({ results }: TransactionResponse, at: number): Revision {
+export function revisionReadAt({ results }: TransactionResponse, at: number): Revision {
   return results[at]?.records[0]?.modRevision ?? 0;
 }

@@ -40,7 +40,7 @@ export interface ScopeControl {
 export const scopeControl = Symbol('kvorum.scopeControl');
 
 /** Throws INVALID_ARGUMENT unless `scope` is the argument of a `transact` function. */
-export function controlOf(scope: TransactionScope): ScopeControl {
+export function requireScopeControl(scope: TransactionScope): ScopeControl {
   const control = (scope as { [scopeControl]?: ScopeControl })[scopeControl];
   if (control === undefined) throw check.invalid('expected the scope of a transact function');
   return control;

@@ -18,8 +18,8 @@ import type { TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { depthTooLarge } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
-import { namesOf, type BytesLike } from '../options.js';
-import { expiryOf } from './ttl-steps.js';
+import { fieldNames, type BytesLike } from '../options.js';
+import { parseExpiry } from './ttl-steps.js';
 import type {
   AppendStep,
   CompareOptions,
@@ -37,8 +37,8 @@ import type {
   TransactionStep,
 } from './types.js';
 
-const transactionNames = namesOf<Transaction>({ compare: true, success: true, failure: true });
-const compareNames = namesOf<CompareOptions>({
+const transactionNames = fieldNames<Transaction>({ compare: true, success: true, failure: true });
+const compareNames = fieldNames<CompareOptions>({
   key: true,
   prefix: true,
   start: true,
@@ -64,7 +64,7 @@ type AnyStep = Partial<
     TransactionStep & { readonly value: unknown }
 >;
 
-const stepNames = namesOf<AnyStep>({
+const stepNames = fieldNames<AnyStep>({
   put: true,
   value: true,
   previous: true,
@@ -101,8 +101,8 @@ const stepKindNames = Object.keys(stepKinds) as StepKind[];
  * The get steps that the client inserted to implement `previous`. Callers see the result of such a get as
  * part of the result of the following step.
  */
-const previousReads = new WeakSet<Operation>();
-const rangeNames = namesOf<RangeStep['range']>({
+const previousValueSteps = new WeakSet<Operation>();
+const rangeNames = fieldNames<RangeStep['range']>({
   prefix: true,
   start: true,
   end: true,
@@ -114,26 +114,26 @@ const relations: readonly Relation[] = ['=', '!=', '<', '>'];
 const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as const;
 
 /** `name` is the transaction's path, for error messages. */
-export function transactionOf(given: Transaction, name = 'the transaction', depth = 1): TransactionOperation {
+export function toTransactionOperation(given: Transaction, name = 'the transaction', depth = 1): TransactionOperation {
   // Check the depth before recursing, because a transaction object may contain itself.
   const tooDeep = depthTooLarge(depth);
   if (tooDeep !== undefined) throw tooDeep;
-  const { compare, success, failure } = fields(given, transactionNames, name);
+  const { compare, success, failure } = checkStepFields(given, transactionNames, name);
   const compares: Compare[] = [];
-  listOf(compare, `compare of ${name}`).forEach((one, at) => {
-    compares.push(...comparesOf(one as CompareOptions, `compare[${at}] of ${name}`));
+  checkList(compare, `compare of ${name}`).forEach((one, at) => {
+    compares.push(...parseCompares(one as CompareOptions, `compare[${at}] of ${name}`));
   });
   return {
     kind: 'transaction',
     compare: compares,
-    success: stepsOf(success, `success`, name, depth),
-    failure: stepsOf(failure, `failure`, name, depth),
+    success: parseSteps(success, `success`, name, depth),
+    failure: parseSteps(failure, `failure`, name, depth),
   };
 }
 
 /** Converts the steps of a batch to a transaction. Only write steps are allowed. */
-export function batchOf(given: unknown): TransactionOperation {
-  const success = stepsOf(given, 'steps', 'the batch', 1);
+export function parseBatch(given: unknown): TransactionOperation {
+  const success = parseSteps(given, 'steps', 'the batch', 1);
   if (success.length === 0) throw check.invalid('the batch must have a step');
   for (const step of success) {
     const isWrite = step.kind !== 'get' && step.kind !== 'range' && step.kind !== 'transaction';
@@ -144,7 +144,7 @@ export function batchOf(given: unknown): TransactionOperation {
 }
 
 /** The transaction that reads the keys of `getMany`. */
-export function getsOf(keys: unknown): TransactionOperation {
+export function buildGetMany(keys: unknown): TransactionOperation {
   if (!check.isArray(keys))
     throw check.invalid(`getMany takes an array of keys, not ${check.describeArgument(keys)}`);
   const [count, max] = [check.readSafely('keys', () => keys.length), kvLimits.commandKeysMax];
@@ -153,12 +153,12 @@ export function getsOf(keys: unknown): TransactionOperation {
     throw new KvorumError('TOO_LARGE', message, { details: { count, max } });
   }
   const given = check.readSafely('keys', () => Array.from(keys));
-  const success = given.map((key, at) => ({ kind: 'get', key: check.keyOf(key, `keys[${at}]`) }) as const);
+  const success = given.map((key, at) => ({ kind: 'get', key: check.checkKey(key, `keys[${at}]`) }) as const);
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
 /** The results of the steps that were executed. */
-export function outcomeOf(
+export function buildOutcome(
   operation: TransactionOperation,
   response: TransactionResponse,
 ): TransactionOutcome {
@@ -166,7 +166,7 @@ export function outcomeOf(
   let reached = 0;
   let resultIndex = 0;
   const nextResult = (): TransactionResponse['results'][number] =>
-    response.results[resultIndex++] ?? missing(response);
+    response.results[resultIndex++] ?? throwMissingResults(response);
   const resultOf = (step: Operation): StepResult => {
     switch (step.kind) {
       case 'put':
@@ -195,7 +195,7 @@ export function outcomeOf(
     let before: StepResult | undefined;
     for (const step of succeeded ? success : failure) {
       const result = resultOf(step);
-      if (previousReads.has(step)) {
+      if (previousValueSteps.has(step)) {
         before = result;
         continue;
       }
@@ -208,7 +208,7 @@ export function outcomeOf(
 }
 
 /** Throws for a transaction that took effect but whose response lacks step results. */
-function missing({ results, revision, path }: TransactionResponse): never {
+function throwMissingResults({ results, revision, path }: TransactionResponse): never {
   if (results.length > 0)
     throw new KvorumError('PROTOCOL', 'the response has fewer results than executed steps');
   const succeeded = path.charCodeAt(0) === 1;
@@ -220,51 +220,51 @@ function missing({ results, revision, path }: TransactionResponse): never {
 }
 
 /** Whether any branch writes; otherwise the transaction is a read. */
-export function writes({ success, failure }: TransactionOperation): boolean {
+export function hasWrites({ success, failure }: TransactionOperation): boolean {
   return success.some(isWriting) || failure.some(isWriting);
 }
 
 function isWriting(step: Operation): boolean {
-  return step.kind === 'transaction' ? writes(step) : step.kind !== 'get' && step.kind !== 'range';
+  return step.kind === 'transaction' ? hasWrites(step) : step.kind !== 'get' && step.kind !== 'range';
 }
 
-function stepsOf(given: unknown, branch: string, name: string, depth: number): Operation[] {
+function parseSteps(given: unknown, branch: string, name: string, depth: number): Operation[] {
   // `flatMap` is avoided here, because it costs as much time as validating a step.
   const steps: Operation[] = [];
-  listOf(given, `${branch} of ${name}`).forEach((step, at) => {
-    steps.push(...stepOf(step, `${branch}[${at}] of ${name}`, depth));
+  checkList(given, `${branch} of ${name}`).forEach((step, at) => {
+    steps.push(...parseStep(step, `${branch}[${at}] of ${name}`, depth));
   });
   return steps;
 }
 
-function stepOf(given: unknown, name: string, depth: number): Operation[] {
-  const step = fields(given as AnyStep, stepNames, name);
+function parseStep(given: unknown, name: string, depth: number): Operation[] {
+  const step = checkStepFields(given as AnyStep, stepNames, name);
   const kinds = stepKindNames.filter((kind) => step[kind] !== undefined);
   const [kind] = kinds;
   if (kind === undefined || kinds.length > 1) {
     throw check.invalid(`${name} must have one of ${stepKindNames.join(', ')}`);
   }
   for (const field of ['value', 'previous', 'by', 'lease', 'ttlMs'] as const) {
-    const mayHave = (stepKinds[kind] as readonly string[]).includes(field);
-    if (step[field] !== undefined && !mayHave)
+    const isAllowed = (stepKinds[kind] as readonly string[]).includes(field);
+    if (step[field] !== undefined && !isAllowed)
       throw check.invalid(`${name} has a ${field}, which a ${kind} step does not accept`);
   }
-  const operation = operationOf(step, kind, name, depth);
-  if (!check.flagOf(step.previous, `previous in ${name}`)) return [operation];
+  const operation = stepToOperation(step, kind, name, depth);
+  if (!check.checkFlag(step.previous, `previous in ${name}`)) return [operation];
   if (operation.kind !== 'put' && operation.kind !== 'delete' && operation.kind !== 'mutate') {
     throw check.invalid(`${name} has previous, which is for a single key`);
   }
   const before: Operation = { kind: 'get', key: operation.key };
-  previousReads.add(before);
+  previousValueSteps.add(before);
   return [before, operation];
 }
 
-function operationOf(step: AnyStep, kind: StepKind, name: string, depth: number): Operation {
-  const keyOf = (): ByteString => check.keyOf(step[kind], `${kind} in ${name}`);
+function stepToOperation(step: AnyStep, kind: StepKind, name: string, depth: number): Operation {
+  const keyOf = (): ByteString => check.checkKey(step[kind], `${kind} in ${name}`);
   switch (kind) {
     case 'put': {
-      const put = { kind, key: keyOf(), value: check.valueOf(step.value, `value in ${name}`) };
-      const expiry = expiryOf(step, name);
+      const put = { kind, key: keyOf(), value: check.checkValue(step.value, `value in ${name}`) };
+      const expiry = parseExpiry(step, name);
       return expiry === undefined ? put : { ...put, ...expiry };
     }
     case 'get':
@@ -274,37 +274,37 @@ function operationOf(step: AnyStep, kind: StepKind, name: string, depth: number)
         kind: 'mutate',
         key: keyOf(),
         how: kind,
-        operand: integerOf(step.by === undefined ? 1 : step.by, `by in ${name}`),
+        operand: encodeInteger(step.by === undefined ? 1 : step.by, `by in ${name}`),
       };
     case 'min':
     case 'max':
-      return { kind: 'mutate', key: keyOf(), how: kind, operand: integerOf(step.value, `value in ${name}`) };
+      return { kind: 'mutate', key: keyOf(), how: kind, operand: encodeInteger(step.value, `value in ${name}`) };
     case 'append':
       return {
         kind: 'mutate',
         key: keyOf(),
         how: kind,
-        operand: check.valueOf(step.value, `value in ${name}`),
+        operand: check.checkValue(step.value, `value in ${name}`),
       };
     case 'putStamped': {
-      const prefix = stampedPrefixOf(step.putStamped, `${kind} in ${name}`);
-      const value = check.valueOf(step.value, `value in ${name}`);
-      return { kind, prefix, value, ...expiryOf(step, name) };
+      const prefix = checkStampedPrefix(step.putStamped, `${kind} in ${name}`);
+      const value = check.checkValue(step.value, `value in ${name}`);
+      return { kind, prefix, value, ...parseExpiry(step, name) };
     }
     case 'delete':
       if (check.isKey(step.delete)) return { kind, key: keyOf() };
-      return { kind: 'deleteRange', ...check.deletionOf(step.delete as RangeStep['range']) };
+      return { kind: 'deleteRange', ...check.checkDeleteRange(step.delete as RangeStep['range']) };
     case 'range':
-      return { kind, ...rangeStepOf(step.range as RangeStep['range'], `range in ${name}`) };
+      return { kind, ...parseRangeStep(step.range as RangeStep['range'], `range in ${name}`) };
     case 'transaction':
-      return transactionOf(step.transaction as Transaction, `transaction in ${name}`, depth + 1);
+      return toTransactionOperation(step.transaction as Transaction, `transaction in ${name}`, depth + 1);
     default:
       return assertNever(kind);
   }
 }
 
-export function stampedPrefixOf(given: unknown, name: string): ByteString {
-  const prefix = check.boundOf(given, name);
+export function checkStampedPrefix(given: unknown, name: string): ByteString {
+  const prefix = check.checkBound(given, name);
   const bytesMax = kvLimits.keyBytesMax - kvLimits.stampBytes;
   if (prefix.length <= bytesMax) return prefix;
   throw new KvorumError('TOO_LARGE', `${name} has ${prefix.length} bytes, its limit is ${bytesMax}`, {
@@ -313,7 +313,7 @@ export function stampedPrefixOf(given: unknown, name: string): ByteString {
 }
 
 /** Encodes an integer as the store does, as decimal text. */
-export function integerOf(given: unknown, name: string): Uint8Array {
+export function encodeInteger(given: unknown, name: string): Uint8Array {
   const isInteger = typeof given === 'bigint' || Number.isSafeInteger(given);
   const text = isInteger ? String(given) : '';
   if (isInteger && text.replace('-', '').length <= 18) return toBytes(text === '-0' ? '0' : text);
@@ -324,50 +324,50 @@ export function integerOf(given: unknown, name: string): Uint8Array {
 }
 
 /** Validates the range of a range step, or of `scope.range` in a `transact` function. */
-export function rangeStepOf(given: RangeStep['range'], name: string): Omit<RangeOperation, 'kind'> {
-  const range = fields(given, rangeNames, name);
-  const reverse = check.flagOf(range.reverse, 'reverse');
-  const keysOnly = check.flagOf(range.keysOnly, 'keysOnly');
-  return { ...check.rangeOf(range), limit: check.limitOf(range.limit), reverse, keysOnly };
+export function parseRangeStep(given: RangeStep['range'], name: string): Omit<RangeOperation, 'kind'> {
+  const range = checkStepFields(given, rangeNames, name);
+  const reverse = check.checkFlag(range.reverse, 'reverse');
+  const keysOnly = check.checkFlag(range.keysOnly, 'keysOnly');
+  return { ...check.checkRange(range), limit: check.checkLimit(range.limit), reverse, keysOnly };
 }
 
-export function comparesOf(given: CompareOptions, name: string): Compare[] {
-  const wanted = fields(given, compareNames, name);
-  const of = comparedOf(wanted, name);
+export function parseCompares(given: CompareOptions, name: string): Compare[] {
+  const wanted = checkStepFields(given, compareNames, name);
+  const of = parseCompareTarget(wanted, name);
   const compares: Compare[] = [];
   const { exists, value } = wanted;
   if (exists !== undefined) {
-    const relation = check.flagOf(exists, `exists in ${name}`) ? '>' : '=';
+    const relation = check.checkFlag(exists, `exists in ${name}`) ? '>' : '=';
     compares.push({ kind: 'createRevision', of, relation, number: 0 });
   }
   if (value !== undefined) {
-    const [relation, wantedValue] = relationOf<BytesLike>(value, check.isKey, `value in ${name}`);
-    compares.push({ kind: 'value', of, relation, value: check.valueOf(wantedValue, `value in ${name}`) });
+    const [relation, wantedValue] = parseRelation<BytesLike>(value, check.isKey, `value in ${name}`);
+    compares.push({ kind: 'value', of, relation, value: check.checkValue(wantedValue, `value in ${name}`) });
   }
   for (const kind of numberFields) {
     const field = wanted[kind];
     if (field === undefined) continue;
     const isNumber = (one: unknown): one is number => typeof one === 'number';
-    const [relation, number] = relationOf<number>(field, isNumber, `${kind} in ${name}`);
+    const [relation, number] = parseRelation<number>(field, isNumber, `${kind} in ${name}`);
     compares.push({
       kind,
       of,
       relation,
-      number: check.revisionOf(number, `${kind} in ${name}`, 0),
+      number: check.checkRevision(number, `${kind} in ${name}`, 0),
     } satisfies CompareNumber);
   }
   if (compares.length > 0) return compares;
   throw check.invalid(`${name} has no condition: give exists, value, ${numberFields.join(', ')}`);
 }
 
-function comparedOf({ key, prefix, start, end }: CompareOptions, name: string): ByteString | KeySpan {
+function parseCompareTarget({ key, prefix, start, end }: CompareOptions, name: string): ByteString | KeySpan {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
   if ((key !== undefined) === isRange) throw check.invalid(`${name} must have either a key or a range`);
-  return isRange ? check.rangeOf({ prefix, start, end }) : check.keyOf(key, `key in ${name}`);
+  return isRange ? check.checkRange({ prefix, start, end }) : check.checkKey(key, `key in ${name}`);
 }
 
 /** A bare value means equality. */
-function relationOf<T>(given: unknown, isValue: (one: unknown) => one is T, name: string): [Relation, T] {
+function parseRelation<T>(given: unknown, isValue: (one: unknown) => one is T, name: string): [Relation, T] {
   if (isValue(given)) return ['=', given];
   const entries = typeof given === 'object' && given !== null ? Object.entries(given) : [];
   const [entry] = entries;
@@ -385,22 +385,22 @@ function relationOf<T>(given: unknown, isValue: (one: unknown) => one is T, name
   );
 }
 
-function listOf(given: unknown, name: string): readonly unknown[] {
+function checkList(given: unknown, name: string): readonly unknown[] {
   if (given === undefined) return [];
   // `Array.from` turns holes into `undefined`, so that they are rejected.
   if (check.isArray(given)) return Array.from(given);
   throw check.invalid(`${name} must be an array, not ${check.describeArgument(given)}`);
 }
 
-function fields<Fields extends object>(
+function checkStepFields<Fields extends object>(
   given: Fields,
-  known: Parameters<typeof check.fieldsOf>[1],
+  known: Parameters<typeof check.checkFields>[1],
   name: string,
 ): Fields {
   if (given === null || typeof given !== 'object' || check.isArray(given) || ArrayBuffer.isView(given)) {
     throw check.invalid(`${name} must be an object, not ${check.describeArgument(given)}`);
   }
-  return check.fieldsOf(given, known, name, (field) =>
+  return check.checkFields(given, known, name, (field) =>
     check.invalid(`${field} is not a field of ${name}; its fields are ${known.join(', ')}`),
   );
 }

@@ -22,12 +22,12 @@ export async function transact<T>(
 ): Promise<TransactResult<T>> {
   const deadlineMs = engine.nowMs() + timeoutMs;
   const waitScope = new WaitScope();
-  waitScope.endWith(signal, (cause) => uncommitted('ABORTED', 'the call was aborted', cause));
-  const timedOut = (): KvorumError => uncommitted('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
+  waitScope.endWith(signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
+  const timedOut = (): KvorumError => uncommittedError('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
   const call = { engine, calls, waitScope, deadlineMs, timedOut };
   let attempt = new Attempt(call);
   const cancelDeadline = engine.deadline(deadlineMs, (isClosed) => {
-    if (isClosed) waitScope.stop(uncommitted('CLOSED', 'the client was closed'));
+    if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
     // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
     // did not respond.
     else if (!attempt.isReading) waitScope.stop(timedOut());
@@ -41,8 +41,8 @@ export async function transact<T>(
       // commit may have taken effect.
       const { revision, changed = [] } = done === undefined ? {} : await attempt.commit(isLast);
       if (done !== undefined && revision !== undefined) return { result: done.result, revision };
-      if (isLast) throw conflict(attemptsMax, changed);
-      await waitScope.race(pauseFor(engine, Math.min(2 ** attempts, 200)));
+      if (isLast) throw tooManyConflicts(attemptsMax, changed);
+      await waitScope.race(randomPause(engine, Math.min(2 ** attempts, 200)));
       attempt = new Attempt(call);
     }
   } finally {
@@ -51,13 +51,13 @@ export async function transact<T>(
   }
 }
 
-function uncommitted(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string, cause?: unknown): KvorumError {
+function uncommittedError(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string, cause?: unknown): KvorumError {
   const details = { operation: 'transact' };
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
 }
 
 /** Resolves after a random time of up to `msMax`. */
-function pauseFor(engine: ClientEngine, msMax: number): Promise<void> {
+function randomPause(engine: ClientEngine, msMax: number): Promise<void> {
   return new Promise((resolve) => {
     engine.beginWait();
     engine.pause(0, msMax, () => {
@@ -67,7 +67,7 @@ function pauseFor(engine: ClientEngine, msMax: number): Promise<void> {
   });
 }
 
-function conflict(attempts: number, changed: readonly Changed[]): KvorumError {
+function tooManyConflicts(attempts: number, changed: readonly Changed[]): KvorumError {
   const names = changed.map(
     ({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`,
   );

@@ -9,20 +9,20 @@ import type { LeasedStep } from './types.js';
 export type Expiry = { readonly leaseId: LeaseId } | { readonly ttlMs: number };
 
 /** Validates the `lease` and `ttlMs` of a step. `step` is the step's path, for error messages. */
-export function expiryOf({ lease, ttlMs }: LeasedStep, step?: string): Expiry | undefined {
+export function parseExpiry({ lease, ttlMs }: LeasedStep, step?: string): Expiry | undefined {
   if (lease === undefined && ttlMs === undefined) return undefined;
   const where = step === undefined ? '' : ` in ${step}`;
-  const leaseId = check.leaseIdOf(lease, `lease${where}`);
-  if (leaseId === undefined) return { ttlMs: check.ttlOf(ttlMs, `ttlMs${where}`) };
+  const leaseId = check.checkLeaseId(lease, `lease${where}`);
+  if (leaseId === undefined) return { ttlMs: check.checkTtl(ttlMs, `ttlMs${where}`) };
   if (ttlMs === undefined) return { leaseId };
   throw check.invalid(`lease and ttlMs${where} exclude each other; give one of them`);
 }
 
 /** The TTL of each step that has one, in both branches and in nested transactions. */
-export function ttlsOf({ success, failure }: TransactionOperation, found: number[] = []): number[] {
+export function collectTtls({ success, failure }: TransactionOperation, found: number[] = []): number[] {
   for (const steps of [success, failure]) {
     for (const step of steps) {
-      if (step.kind === 'transaction') ttlsOf(step, found);
+      if (step.kind === 'transaction') collectTtls(step, found);
       else if (hasTtl(step)) found.push(step.ttlMs);
     }
   }

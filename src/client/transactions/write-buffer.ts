@@ -32,7 +32,7 @@ export class WriteBuffer {
   set(key: ByteString, write: BufferedWrite): void {
     const before = this.writes.get(key);
     this.journal?.push([key, before]);
-    this.bytes += sizeOf(key, write) - sizeOf(key, before);
+    this.bytes += writeSize(key, write) - writeSize(key, before);
     this.writes.set(key, write);
   }
 
@@ -40,11 +40,11 @@ export class WriteBuffer {
   increment(key: ByteString, by: bigint): void {
     const before = this.writes.get(key) ?? { kind: 'increment', by: 0n };
     if (before.kind === 'increment') {
-      this.set(key, { kind: 'increment', by: checked(key, before.by + by) });
+      this.set(key, { kind: 'increment', by: checkIntegerRange(key, before.by + by) });
       return;
     }
     const { value, expiry } = before.kind === 'put' ? before : { value: undefined, expiry: undefined };
-    this.set(key, { kind: 'put', value: incremented(key, value, by), expiry });
+    this.set(key, { kind: 'put', value: applyIncrement(key, value, by), expiry });
   }
 
   putStamped(step: StampedPut): void {
@@ -85,21 +85,21 @@ export function valueAfter(
   stored: Uint8Array | undefined,
 ): Uint8Array | undefined {
   if (write.kind === 'delete') return undefined;
-  return write.kind === 'put' ? write.value : incremented(key, stored, write.by);
+  return write.kind === 'put' ? write.value : applyIncrement(key, stored, write.by);
 }
 
-function incremented(key: ByteString, value: Uint8Array | undefined, by: bigint): Uint8Array {
+function applyIncrement(key: ByteString, value: Uint8Array | undefined, by: bigint): Uint8Array {
   const text = value === undefined ? '0' : toByteString(value.subarray(0, 20));
-  if (integerPattern.test(text)) return toBytes(String(checked(key, BigInt(text) + by)));
+  if (integerPattern.test(text)) return toBytes(String(checkIntegerRange(key, BigInt(text) + by)));
   throw check.invalid(`cannot increment ${formatKey(key)}: its value is not an integer of up to 18 digits`);
 }
 
-function checked(key: ByteString, sum: bigint): bigint {
+function checkIntegerRange(key: ByteString, sum: bigint): bigint {
   if (integerPattern.test(String(sum))) return sum;
   throw check.invalid(`cannot increment ${formatKey(key)}: ${sum} has more than 18 digits`);
 }
 
-function sizeOf(key: ByteString, write: BufferedWrite | undefined): number {
+function writeSize(key: ByteString, write: BufferedWrite | undefined): number {
   if (write === undefined) return 0;
   return key.length + (write.kind === 'put' ? write.value.length : 0);
 }

@@ -6,7 +6,7 @@ import { encodeWatchRequest } from '../../wire/clients/watches.js';
 import { subMax, wireLimits } from '../../wire/limits.js';
 import * as check from '../arguments.js';
 import {
-  namesOf,
+  fieldNames,
   selectionNames,
   type WatchOptions,
   type WatchPosition,
@@ -14,31 +14,31 @@ import {
 } from '../options.js';
 import type { WatchQuery } from './subscription.js';
 
-export function queryOf(options: WatchOptions): WatchQuery {
+export function parseWatchQuery(options: WatchOptions): WatchQuery {
   const { startRevision, startAfter, filter } = options;
-  const current = check.flagOf(options.current, 'current');
+  const current = check.checkFlag(options.current, 'current');
   const starts = [startRevision !== undefined, startAfter !== undefined, current].filter(Boolean).length;
   if (starts > 1) {
     throw check.invalid('startRevision, startAfter and current exclude each other; give one of them');
   }
   let position: WatchPosition = { revision: 0 };
   if (startRevision !== undefined) {
-    position = { revision: check.revisionOf(startRevision, 'startRevision', 1) - 1 };
+    position = { revision: check.checkRevision(startRevision, 'startRevision', 1) - 1 };
   } else if (startAfter !== undefined) {
-    position = positionOf(startAfter, 'startAfter');
+    position = checkPosition(startAfter, 'startAfter');
   }
   if (filter !== undefined && filter !== 'puts' && filter !== 'deletes') {
     throw check.invalid(`filter must be 'puts' or 'deletes', not ${check.describeArgument(filter)}`);
   }
   const query: WatchQuery = {
-    ranges: rangesOf(options),
+    ranges: parseRanges(options),
     from: current ? 'current' : starts === 0 ? 'now' : 'place',
     position,
     only: filter ?? 'all',
-    keysOnly: check.flagOf(options.keysOnly, 'keysOnly'),
-    previous: check.flagOf(options.previous, 'previous'),
-    resync: options.resync === undefined || check.flagOf(options.resync, 'resync'),
-    readFrom: options.readFrom === undefined ? 'nearest' : check.readFromOf(options.readFrom),
+    keysOnly: check.checkFlag(options.keysOnly, 'keysOnly'),
+    previous: check.checkFlag(options.previous, 'previous'),
+    resync: options.resync === undefined || check.checkFlag(options.resync, 'resync'),
+    readFrom: options.readFrom === undefined ? 'nearest' : check.checkReadFrom(options.readFrom),
   };
   checkSize(query);
   return query;
@@ -54,52 +54,52 @@ function checkSize(query: WatchQuery): void {
   throw new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax } });
 }
 
-const positionNames = namesOf<WatchPosition>({ revision: true, sub: true });
+const positionNames = fieldNames<WatchPosition>({ revision: true, sub: true });
 
-function isPlain(given: unknown): given is object {
+function isPlainObject(given: unknown): given is object {
   return typeof given === 'object' && given !== null && !check.isArray(given) && !ArrayBuffer.isView(given);
 }
 
-export function positionOf(given: unknown, name: string): WatchPosition {
-  if (typeof given === 'number') return { revision: check.revisionOf(given, name, 0) };
-  if (!isPlain(given)) {
+export function checkPosition(given: unknown, name: string): WatchPosition {
+  if (typeof given === 'number') return { revision: check.checkRevision(given, name, 0) };
+  if (!isPlainObject(given)) {
     throw check.invalid(
       `${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`,
     );
   }
-  const { revision, sub } = check.fieldsOf<Partial<WatchPosition>>(given, positionNames, name, (field) =>
+  const { revision, sub } = check.checkFields<Partial<WatchPosition>>(given, positionNames, name, (field) =>
     check.invalid(`${field} is not a field of a position; its fields are revision and sub`),
   );
-  const known = { revision: check.revisionOf(revision, `${name}.revision`, 0) };
+  const known = { revision: check.checkRevision(revision, `${name}.revision`, 0) };
   if (sub === undefined) return known;
-  if (check.revisionOf(sub, `${name}.sub`, 0) <= subMax) return { ...known, sub };
+  if (check.checkRevision(sub, `${name}.sub`, 0) <= subMax) return { ...known, sub };
   throw check.invalid(
     `${name}.sub must be at most ${subMax}, not ${sub}; pass the position of a batch unchanged`,
   );
 }
 
-export function rangesOf({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {
+export function parseRanges({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
   if ([key !== undefined, ranges !== undefined, isRange].filter(Boolean).length > 1) {
     throw check.invalid('key, ranges, and prefix or start and end exclude each other; give one of them');
   }
   if (key !== undefined) {
-    const bytes = check.keyOf(key);
+    const bytes = check.checkKey(key);
     return [{ start: bytes, end: `${bytes}\x00` }];
   }
-  if (ranges === undefined) return [check.rangeOf({ prefix, start, end })];
+  if (ranges === undefined) return [check.checkRange({ prefix, start, end })];
   const { watchRangesMax } = wireLimits;
   if (!check.isArray(ranges) || ranges.length === 0 || ranges.length > watchRangesMax) {
     const given = check.isArray(ranges) ? `${ranges.length}` : check.describeArgument(ranges);
     throw check.invalid(`ranges must be an array of 1 .. ${watchRangesMax} ranges, not ${given}`);
   }
   return Array.from(ranges, (range, at) => {
-    if (!isPlain(range)) {
+    if (!isPlainObject(range)) {
       throw check.invalid(`ranges[${at}] must be an object with a prefix, or start and end`);
     }
-    const fields = check.fieldsOf(range, selectionNames, `ranges[${at}]`, (name) =>
+    const fields = check.checkFields(range, selectionNames, `ranges[${at}]`, (name) =>
       check.invalid(`${name} is not a field of a range; its fields are ${selectionNames.join(', ')}`),
     );
-    return check.rangeOf(fields);
+    return check.checkRange(fields);
   });
 }

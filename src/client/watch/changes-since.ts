@@ -6,7 +6,7 @@ import * as check from '../arguments.js';
 import type { EngineRead } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { ChangesSinceOptions } from '../options.js';
-import { positionOf, rangesOf } from './arguments.js';
+import { checkPosition, parseRanges } from './arguments.js';
 import { WatchEvent, type ChangesPage } from './types.js';
 
 const limitDefault = 1_000;
@@ -18,13 +18,13 @@ export function changesAfter(
   position: unknown,
   options: ChangesSinceOptions,
 ): Pick<EngineRead<'changes'>, 'start' | 'end' | 'afterRevision' | 'afterSub' | 'limit'> {
-  const { revision, sub = subMax } = positionOf(position, 'position');
-  const [span = { start: '', end: undefined }] = rangesOf(options);
-  const limit = check.changesLimitOf(options.limit, limitDefault);
+  const { revision, sub = subMax } = checkPosition(position, 'position');
+  const [span = { start: '', end: undefined }] = parseRanges(options);
+  const limit = check.checkChangesLimit(options.limit, limitDefault);
   return { ...span, afterRevision: revision, afterSub: sub, limit };
 }
 
-export function changesPageOf({ revision, changes, more }: ChangesResponse): ChangesPage {
+export function toChangesPage({ revision, changes, more }: ChangesResponse): ChangesPage {
   const events = changes.map((record) => {
     const entry = record.deleted ? undefined : new Entry(record);
     return new WatchEvent(record.key, record.modRevision, entry);

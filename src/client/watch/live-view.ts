@@ -6,17 +6,17 @@
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
-import { keyOf, noOptions, optionsOf, revisionOf, signalOf, timeoutOf } from '../arguments.js';
+import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
+import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions } from '../options.js';
-import { Subscription, type Arrived, type WatchQuery } from './subscription.js';
+import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import { WatchEvent, type LiveChanges, type LiveView, type WatchBatch, type WatchStatus } from './types.js';
 import { showFields } from '../printable.js';
 
-type Before = ReadonlyMap<ByteString, Entry | undefined>;
+type PreviousEntries = ReadonlyMap<ByteString, Entry | undefined>;
 
 /** A caller that waits for a revision or for the view to end. */
 interface Waiter {
@@ -35,9 +35,9 @@ export class OpenLiveView implements LiveView {
   #sorted: readonly Entry[] | undefined;
   #revision: Revision = 0;
   /** The initial snapshot has arrived. */
-  #isFilled = false;
+  #hasSnapshot = false;
   /** Events of the revision or snapshot that is still incomplete. */
-  #arriving: WatchEvent[] = [];
+  #incompleteEvents: WatchEvent[] = [];
   #error: KvorumError | undefined;
   #isExcluded: ((entry: Entry) => boolean) | undefined;
 
@@ -67,11 +67,11 @@ export class OpenLiveView implements LiveView {
   }
 
   get(key: BytesLike): Entry | undefined {
-    return this.#entries.get(keyOf(key));
+    return this.#entries.get(checkKey(key));
   }
 
   has(key: BytesLike): boolean {
-    return this.#entries.has(keyOf(key));
+    return this.#entries.has(checkKey(key));
   }
 
   [Symbol.iterator](): IterableIterator<Entry> {
@@ -80,10 +80,10 @@ export class OpenLiveView implements LiveView {
   }
 
   async reached(revision: Revision, options: CallOptions = noOptions): Promise<void> {
-    const given = optionsOf(options, 'reached');
-    const timeoutMs = timeoutOf(given.timeoutMs, this.#timeoutMs);
-    const signal = signalOf(given.signal);
-    await this.#until(revisionOf(revision, 'revision', 0), timeoutMs, signal, () => {
+    const given = checkOptions(options, 'reached');
+    const timeoutMs = checkTimeout(given.timeoutMs, this.#timeoutMs);
+    const signal = checkSignal(given.signal);
+    await this.#until(checkRevision(revision, 'revision', 0), timeoutMs, signal, () => {
       const message = `the view is at revision ${this.#revision} and did not reach ${revision} within ${timeoutMs} ms`;
       return new KvorumError('TIMEOUT', message);
     });
@@ -110,8 +110,8 @@ export class OpenLiveView implements LiveView {
     timeoutError: () => KvorumError,
   ): Promise<void> {
     if (this.#error !== undefined) return Promise.reject(this.#error);
-    if (this.#isFilled && this.#revision >= revision) return Promise.resolve();
-    if (isAborted(signal)) return Promise.reject(abortedError(reasonOf(signal)));
+    if (this.#hasSnapshot && this.#revision >= revision) return Promise.resolve();
+    if (isAborted(signal)) return Promise.reject(abortedError(abortReason(signal)));
     return new Promise((resolve, reject) => {
       const alarm = this.#engine.alarm(() => waiter.done(timeoutError()));
       const abort = { cancel: (cause: unknown): void => waiter.done(abortedError(cause)) };
@@ -154,10 +154,10 @@ export class OpenLiveView implements LiveView {
     return Promise.resolve();
   }
 
-  #take({ batch, bytes, from }: Arrived): void {
+  #take({ batch, bytes, from }: ReceivedBatch): void {
     from.consumed(bytes);
-    if (batch.isFirst) this.#arriving = [];
-    for (const event of batch.events) this.#arriving.push(event);
+    if (batch.isFirst) this.#incompleteEvents = [];
+    for (const event of batch.events) this.#incompleteEvents.push(event);
     if (!batch.more) this.#apply(batch);
   }
 
@@ -165,16 +165,16 @@ export class OpenLiveView implements LiveView {
     const before = new Map<ByteString, Entry | undefined>();
     if (kind === 'resync') for (const [key, entry] of this.#entries) before.set(key, entry);
     const entries = kind === 'resync' ? new Map<ByteString, Entry>() : this.#entries;
-    for (const { key: bytes, entry } of this.#arriving) {
+    for (const { key: bytes, entry } of this.#incompleteEvents) {
       const key = toByteString(bytes);
       before.set(key, this.#entries.get(key));
       if (entry === undefined || this.#isExcluded?.(entry) === true) entries.delete(key);
       else entries.set(key, entry);
     }
-    this.#arriving = [];
+    this.#incompleteEvents = [];
     this.#entries = entries;
     this.#sorted = undefined;
-    this.#isFilled = true;
+    this.#hasSnapshot = true;
     this.#moveTo(revision);
     for (const feed of this.#feeds) feed.note(before, entries);
   }
@@ -185,7 +185,7 @@ export class OpenLiveView implements LiveView {
   }
 
   /** The events for the keys that differ from `before`. */
-  #changesSince(before: Before): LiveChanges | undefined {
+  #changesSince(before: PreviousEntries): LiveChanges | undefined {
     const revision = this.#revision;
     const events: WatchEvent[] = [];
     for (const [key, previous] of before) {
@@ -214,13 +214,13 @@ export class OpenLiveView implements LiveView {
  */
 class Feed implements AsyncIterableIterator<LiveChanges> {
   readonly #pendingReads: PendingReads<LiveChanges>;
-  readonly #changesSince: (before: Before) => LiveChanges | undefined;
+  readonly #changesSince: (before: PreviousEntries) => LiveChanges | undefined;
   readonly #closed: () => void;
   #before = new Map<ByteString, Entry | undefined>();
 
   constructor(
     engine: ClientEngine,
-    changesSince: (before: Before) => LiveChanges | undefined,
+    changesSince: (before: PreviousEntries) => LiveChanges | undefined,
     closed: () => void,
   ) {
     this.#pendingReads = new PendingReads(engine);
@@ -229,14 +229,14 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
   }
 
   /** `now` holds the current entries. A key that is back in the state its reader last saw is dropped. */
-  note(before: Before, now: ReadonlyMap<ByteString, Entry>): void {
+  note(before: PreviousEntries, now: ReadonlyMap<ByteString, Entry>): void {
     for (const [key, entry] of before) {
       const known = this.#before.has(key) ? this.#before.get(key) : entry;
       if (known?.modRevision === now.get(key)?.modRevision) this.#before.delete(key);
       else this.#before.set(key, known);
     }
     const changes = this.#pendingReads.isWaiting ? this.#take() : undefined;
-    if (changes !== undefined) this.#pendingReads.give(changes);
+    if (changes !== undefined) this.#pendingReads.deliver(changes);
   }
 
   next(): Promise<IteratorResult<LiveChanges>> {

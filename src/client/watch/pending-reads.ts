@@ -38,7 +38,7 @@ export class PendingReads<T> {
   }
 
   /** Returns false if no caller is waiting. */
-  give(value: T): boolean {
+  deliver(value: T): boolean {
     const pending = this.#waiting.shift();
     if (pending === undefined) return false;
     this.#engine.endWait();

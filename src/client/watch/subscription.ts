@@ -29,14 +29,14 @@ export type WatchQuery = Omit<WatchRequest, 'revision' | 'sub'> & {
 };
 
 /** A received batch. Call `from.consumed(bytes)` once it has been read. */
-export interface Arrived {
+export interface ReceivedBatch {
   readonly batch: WatchBatch;
   readonly bytes: number;
   readonly from: Pick<StreamHandle, 'consumed'>;
 }
 
 export interface SubscriptionSink {
-  arrived(arrived: Arrived): void;
+  arrived(arrived: ReceivedBatch): void;
   /** All changes after this revision will follow. */
   began(revision: Revision): void;
   /** Everything through the revision has arrived, though it may have changed no key of the watch. */
@@ -53,7 +53,7 @@ export const watchWindowBytes = 262_144;
 const silenceMsMax = 5_000;
 /** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
 const reopenMsMax = 1_000;
-const moveMsMax = 1_000;
+const switchDelayMsMax = 1_000;
 /**
  * How many UNSUPPORTED responses a watch gets before it fails. It retries because other nodes may run a newer
  * version.
@@ -64,13 +64,13 @@ const unsupportedMax = 8;
  * more (kv/backup/writer.ts), and a watch sees that jump minus the writes made after the backup. The node
  * cannot report the restore, because to the node it looks like any other compaction.
  */
-const restoredLeapMin = 2 ** 31;
+const restoreJumpMin = 2 ** 31;
 
 /**
  * The resume position during an incomplete snapshot. Resuming here gives a new snapshot or, if history was
  * never compacted, all changes.
  */
-const beginning: WatchPosition = { revision: 0 };
+const startOfHistory: WatchPosition = { revision: 0 };
 
 type Changes = Extract<WatchFrame, { kind: 'changes' }>;
 type Entries = Extract<WatchFrame, { kind: 'entries' }>;
@@ -98,7 +98,7 @@ export class Subscription {
   private state: WatchStatus['state'] = 'catchingUp';
   private stream: StreamHandle | undefined;
   /** Nodes that were abandoned since the watch was last live. */
-  private readonly avoid = new Set<string>();
+  private readonly avoidedNodes = new Set<string>();
   /** The snapshot that is arriving. */
   private snapshot: { readonly revision: Revision; isFirst: boolean } | undefined;
   /** Set from the start of a snapshot until one is complete. Meanwhile the earlier position is invalid. */
@@ -119,7 +119,7 @@ export class Subscription {
   }
 
   get status(): WatchStatus {
-    const { revision, sub } = this.position ?? beginning;
+    const { revision, sub } = this.position ?? startOfHistory;
     return { state: this.state, revision: sub === undefined ? revision : revision - 1 };
   }
 
@@ -128,7 +128,7 @@ export class Subscription {
    * known.
    */
   get position(): WatchPosition | undefined {
-    return this.snapshotReason === undefined ? this.cursor : beginning;
+    return this.snapshotReason === undefined ? this.cursor : startOfHistory;
   }
 
   close(): void {
@@ -150,7 +150,7 @@ export class Subscription {
 
   private open(): void {
     if (this.isClosed) return;
-    const { revision, sub = subMax } = this.cursor ?? beginning;
+    const { revision, sub = subMax } = this.cursor ?? startOfHistory;
     const from =
       this.snapshotReason !== undefined ? 'current' : this.cursor === undefined ? this.query.from : 'place';
     const argument = encodeWatchRequest({ ...this.query, from, revision, sub });
@@ -158,7 +158,7 @@ export class Subscription {
     const { readFrom } = this.query;
     const wanted = { topic: watchTopic, argument, creditBytes: watchWindowBytes, readFrom } as const;
     const stream = this.engine.openStream(
-      { ...wanted, sparesLeader: true, avoid: this.avoid },
+      { ...wanted, prefersFollower: true, avoidedNodes: this.avoidedNodes },
       {
         data: (payload) => {
           if (this.stream === stream) this.receive(payload, stream);
@@ -193,13 +193,13 @@ export class Subscription {
     this.state = 'stalled';
     stream?.close();
     // Jitter, so that a node's many watchers do not all reach the next node at once.
-    this.engine.pause(0, moveMsMax, () => this.open());
+    this.engine.pause(0, switchDelayMsMax, () => this.open());
   }
 
   private leave(nodeId: string | undefined): void {
     // Once all nodes have been tried, all are eligible again.
-    if (this.avoid.size + 1 >= this.engine.nodes().length) this.avoid.clear();
-    if (nodeId !== undefined) this.avoid.add(nodeId);
+    if (this.avoidedNodes.size + 1 >= this.engine.nodes().length) this.avoidedNodes.clear();
+    if (nodeId !== undefined) this.avoidedNodes.add(nodeId);
     this.stream = undefined;
     this.silence.clear();
   }
@@ -243,7 +243,7 @@ export class Subscription {
         return undefined;
       case 'mark':
         this.state = frame.state;
-        if (frame.state === 'live') this.avoid.clear();
+        if (frame.state === 'live') this.avoidedNodes.clear();
         if (this.snapshot === undefined && frame.revision > this.status.revision) {
           this.cursor = { revision: frame.revision };
           this.sink.reached(frame.revision);
@@ -282,7 +282,7 @@ export class Subscription {
     }
     const position = more ? { revision, sub: changes.at(-1)?.sub } : { revision };
     this.cursor = position;
-    const events = changes.map((change) => eventOf(change, revision));
+    const events = changes.map((change) => toWatchEvent(change, revision));
     return { kind: 'changes', revision, events, more, isFirst, reason: undefined, position };
   }
 
@@ -297,13 +297,13 @@ export class Subscription {
       this.snapshotReason = undefined;
       this.cursor = { revision };
     }
-    const position = more ? beginning : { revision };
+    const position = more ? startOfHistory : { revision };
     const events = records.map((record) => new WatchEvent(record.key, record.modRevision, new Entry(record)));
     return { kind: 'resync', revision, events, more, isFirst, reason, position };
   }
 }
 
-function eventOf(change: WatchedChange, modRevision: Revision): WatchEvent {
+function toWatchEvent(change: WatchedChange, modRevision: Revision): WatchEvent {
   const { key, value, createRevision, version, leaseId, previous } = change;
   // No spread: this runs for every change of every watch.
   const entry =
@@ -316,5 +316,5 @@ function eventOf(change: WatchedChange, modRevision: Revision): WatchEvent {
  * which has seen nothing that a restore could undo.
  */
 function isRestoredSince(cursor: WatchPosition | undefined, revision: Revision): boolean {
-  return cursor !== undefined && cursor.revision > 0 && revision - cursor.revision >= restoredLeapMin;
+  return cursor !== undefined && cursor.revision > 0 && revision - cursor.revision >= restoreJumpMin;
 }

@@ -3,10 +3,10 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { isAborted, listenTo, reasonOf, stopListening } from '../abort-signals.js';
+import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
-import { Subscription, type Arrived, type WatchQuery } from './subscription.js';
+import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import type { Watch, WatchBatch, WatchStatus } from './types.js';
 import { showFields } from '../printable.js';
@@ -23,19 +23,19 @@ export class OpenWatch implements Watch {
     },
   };
   /** Batches before `#next` have been read. */
-  #batches: Arrived[] = [];
+  #batches: ReceivedBatch[] = [];
   #next = 0;
   /** The position after the last batch read; `undefined` until the start position is known. */
-  #taken: WatchPosition | undefined;
+  #readPosition: WatchPosition | undefined;
   /**
    * True if unread batches were dropped. `position` must then report the last batch read, not the last one
    * received.
    */
-  #isCut = false;
+  #hasDroppedBatches = false;
   #isOver = false;
   #endedWith: KvorumError | undefined;
   /** The start revision; `undefined` until a node reports it. */
-  #begun: Revision | undefined;
+  #startRevision: Revision | undefined;
   #started: Promise<Revision> | undefined;
   #settleStarted: (() => void) | undefined;
 
@@ -44,20 +44,20 @@ export class OpenWatch implements Watch {
     this.#engine = engine;
     this.#pendingReads = new PendingReads(engine);
     this.#signal = signal;
-    this.#taken = { now: undefined, place: query.position, current: { revision: 0 } }[query.from];
+    this.#readPosition = { now: undefined, place: query.position, current: { revision: 0 } }[query.from];
     if (signal !== undefined) listenTo(signal, this.#abort);
     this.#subscription = new Subscription(engine, query, {
-      arrived: (arrived) => this.#give(arrived),
+      arrived: (arrived) => this.#deliver(arrived),
       began: (revision) => {
-        this.#begun ??= revision;
-        this.#taken ??= { revision };
+        this.#startRevision ??= revision;
+        this.#readPosition ??= { revision };
         this.#settleStarted?.();
       },
       reached: () => undefined,
       ended: (error) => this.#end(error),
       hasUnread: () => this.#hasUnread,
     });
-    if (isAborted(signal)) this.#end(abortedError(reasonOf(signal)));
+    if (isAborted(signal)) this.#end(abortedError(abortReason(signal)));
   }
 
   get started(): Promise<Revision> {
@@ -72,7 +72,7 @@ export class OpenWatch implements Watch {
   get position(): WatchPosition | undefined {
     // If no batch is unread, use the subscription's position, which also advances with progress
     // notifications.
-    return this.#isCut || this.#hasUnread ? this.#taken : this.#subscription.position;
+    return this.#hasDroppedBatches || this.#hasUnread ? this.#readPosition : this.#subscription.position;
   }
 
   next(): Promise<IteratorResult<WatchBatch, undefined>> {
@@ -81,7 +81,7 @@ export class OpenWatch implements Watch {
     this.#next++;
     // Drop the batches that were read once they are half of the buffer. Waiting until it is empty would leak,
     // because a slow reader never drains it.
-    if (2 * this.#next >= this.#batches.length) this.#forgetTaken();
+    if (2 * this.#next >= this.#batches.length) this.#releaseReadBatch();
     this.#take(waiting);
     return Promise.resolve({ done: false, value: waiting.batch });
   }
@@ -108,20 +108,20 @@ export class OpenWatch implements Watch {
     return this.#next < this.#batches.length;
   }
 
-  #forgetTaken(): void {
+  #releaseReadBatch(): void {
     this.#batches = this.#batches.slice(this.#next);
     this.#next = 0;
   }
 
   #dropUnread(): void {
     // Keep the flag once it is set: `await using` calls this a second time, when nothing is unread any more.
-    this.#isCut ||= this.#hasUnread;
+    this.#hasDroppedBatches ||= this.#hasUnread;
     this.#batches = [];
     this.#next = 0;
   }
 
-  #take({ batch, bytes, from }: Arrived): void {
-    this.#taken = batch.position;
+  #take({ batch, bytes, from }: ReceivedBatch): void {
+    this.#readPosition = batch.position;
     from.consumed(bytes);
   }
 
@@ -129,10 +129,10 @@ export class OpenWatch implements Watch {
     const promise = new Promise<Revision>((resolve, reject) => {
       const settle = (): void => {
         this.#settleStarted = undefined;
-        if (this.#begun !== undefined) resolve(this.#begun);
+        if (this.#startRevision !== undefined) resolve(this.#startRevision);
         else reject(this.#endedWith ?? new KvorumError('CLOSED', 'the watch was closed before it began'));
       };
-      if (this.#begun !== undefined || this.#isOver) return settle();
+      if (this.#startRevision !== undefined || this.#isOver) return settle();
       this.#engine.beginWait();
       this.#settleStarted = () => {
         this.#engine.endWait();
@@ -144,10 +144,10 @@ export class OpenWatch implements Watch {
     return promise;
   }
 
-  #give(arrived: Arrived): void {
+  #deliver(arrived: ReceivedBatch): void {
     if (this.#pendingReads.isWaiting) {
       this.#take(arrived);
-      this.#pendingReads.give(arrived.batch);
+      this.#pendingReads.deliver(arrived.batch);
     } else {
       this.#batches.push(arrived);
     }

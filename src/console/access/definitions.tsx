@@ -5,7 +5,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { encode, fieldOf, showKey } from '../text/bytes.js';
+import { encode, readBytesField, showKey } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { propose } from '../ui/action.js';
 import { Badge, Card, Empty, Notice, Result, Table, WriteButton } from '../ui/parts.js';
@@ -27,12 +27,12 @@ const draft = signal<{ readonly text: string; readonly version: number } | undef
 
 addEventListener('beforeunload', (event) => draft.value !== undefined && event.preventDefault());
 
-function documentOf({ users, roles }: AccessTable): string {
+function formatDocument({ users, roles }: AccessTable): string {
   return JSON.stringify({ users: users.map(({ hasPassword: _, ...user }) => user), roles }, null, 2);
 }
 
 function describeGrant(grant: Grant): string {
-  const [key, prefix, start, end] = ['key', 'prefix', 'start', 'end'].map((name) => fieldOf(grant, name));
+  const [key, prefix, start, end] = ['key', 'prefix', 'start', 'end'].map((name) => readBytesField(grant, name));
   if (key !== undefined) return showKey(key);
   return prefix === undefined ? `${showKey(start ?? '')} … ${showKey(end ?? '')}` : `${showKey(prefix)}*`;
 }
@@ -41,7 +41,7 @@ export function Definitions(): VNode {
   const loaded = useLoad((stop) => getJson<AccessTable>('/v1/access', {}, stop), [], { everyMs: 5_000 });
   const table = loaded.data;
   const edit = table && !draft.value && (
-    <WriteButton onClick={() => (draft.value = { text: documentOf(table), version: table.version })}>
+    <WriteButton onClick={() => (draft.value = { text: formatDocument(table), version: table.version })}>
       Edit users and roles
     </WriteButton>
   );
@@ -110,7 +110,7 @@ function DocumentEditor({
     const call = jsonCall('PUT', '/v1/access', {});
     propose({
       title: 'Save users and roles',
-      details: <DiffView before={encode(documentOf(table))} after={encode(text)} />,
+      details: <DiffView before={encode(formatDocument(table))} after={encode(text)} />,
       call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encode(text) },
       verb: 'Save',
       done: 'The users and roles were saved.',

@@ -68,7 +68,7 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
           <div class="timeline">
             <Lanes state={state} hasButtons={!hasNodeCards} />
             <ol aria-label="Events" tabIndex={0}>
-              {eventsOf(state).map(({ atMs, text }) => (
+              {timelineEvents(state).map(({ atMs, text }) => (
                 <li>
                   <time>{`${new Date(atMs).toLocaleTimeString('sv-SE')}.${Math.floor((atMs % 1_000) / 100)}`}</time>
                   {text}
@@ -123,7 +123,7 @@ function Lanes({ state, hasButtons }: { readonly state: DevState; readonly hasBu
 }
 
 /** Newest first. */
-function eventsOf({ timeline }: DevState): { atMs: number; text: string }[] {
+function timelineEvents({ timeline }: DevState): { atMs: number; text: string }[] {
   const latest = new Map<string, DevSample>();
   const events = timeline.flatMap((sample) => {
     const text = describeChange(latest.get(sample.node), sample);

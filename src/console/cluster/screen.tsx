@@ -18,14 +18,14 @@ export function HealthBadge(): VNode | null {
     return <Badge tone="bad">{error.status === 401 ? 'Signed out' : 'Not connected'}</Badge>;
   if (data === undefined) return null;
   if (!isServing(data)) return <Badge tone="bad">No quorum</Badge>;
-  return warningsOf(data).length > 0 ? (
+  return collectWarnings(data).length > 0 ? (
     <Badge tone="warn">Degraded</Badge>
   ) : (
     <Badge tone="good">Healthy</Badge>
   );
 }
 
-function warningsOf(cluster: Status): (readonly [Tone, string])[] {
+function collectWarnings(cluster: Status): (readonly [Tone, string])[] {
   const warnings = new Map<string, Tone>();
   if (!isServing(cluster))
     warnings.set(
@@ -92,7 +92,7 @@ export function ClusterScreen(): VNode {
               <NodeCard key={node.id} cluster={cluster} node={node} />
             ))}
           </div>
-          {warningsOf(cluster).map(([tone, text]) => (
+          {collectWarnings(cluster).map(([tone, text]) => (
             <Notice tone={tone}>{text}</Notice>
           ))}
         </>

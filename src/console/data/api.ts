@@ -1,7 +1,7 @@
 // Sends requests to the HTTP API. Every failure becomes an `ApiError`, and a write is never retried.
 
-import { arrayOf } from '../text/bytes.js';
-import { curlOf, queryText, type ApiCall, type Query } from '../text/curl.js';
+import { toUint8Array } from '../text/bytes.js';
+import { formatCurl, queryText, type ApiCall, type Query } from '../text/curl.js';
 import { apiBase, config, consoleSession, isSignInOpen, rejection, token } from './session.js';
 
 /** Longer than the 10 s after which a node gives up. */
@@ -51,7 +51,7 @@ export async function send(call: ApiCall, options: SendOptions = {}): Promise<Re
   const response = await fetch(base + call.path + queryText(call.query), {
     method: call.method ?? 'GET',
     headers,
-    body: call.body === undefined ? null : arrayOf(call.body),
+    body: call.body === undefined ? null : toUint8Array(call.body),
     signal: AbortSignal.any(signals),
     cache: 'no-store',
   }).catch(() => {
@@ -94,5 +94,5 @@ export function getJson<T>(path: string, query: Query = {}, signal?: AbortSignal
 export function curlCommand(call: ApiCall): string {
   const origin = config.value.nodeOrigin ?? apiBase.value;
   const hasToken = token.value !== '' || config.value.lendsToken === true;
-  return curlOf(call, { origin, hasToken, isSecure: origin.startsWith('https:') });
+  return formatCurl(call, { origin, hasToken, isSecure: origin.startsWith('https:') });
 }

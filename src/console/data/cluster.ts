@@ -1,10 +1,10 @@
 // Polls what every screen needs: the caller's rights, the cluster's status and, under `kvorum dev`, its faults.
 
 import { signal } from '@preact/signals';
-import { fieldOf } from '../text/bytes.js';
+import { readBytesField } from '../text/bytes.js';
 import { fetchJson, getJson } from './api.js';
-import { keepLoaded, type Loaded } from './load.js';
-import { apiBase, config, ownBase, self, type Self } from './session.js';
+import { pollWhileVisible, type Loaded } from './load.js';
+import { apiBase, config, ownBaseUrl, self, type Self } from './session.js';
 
 /** A node that is not reachable has only the first four fields. */
 export interface NodeReport {
@@ -74,22 +74,22 @@ export function lagOf({ nodes }: Status, { appliedIndex }: NodeReport): number |
 }
 
 export function startPolling(): void {
-  keepLoaded(readSelf, ({ data }) => (self.value = data), { everyMs: 5_000 });
+  pollWhileVisible(readSelf, ({ data }) => (self.value = data), { everyMs: 5_000 });
   const readStatus = (stop: AbortSignal): Promise<Status> =>
     getJson('/v1/status', { timeoutMs: 1_000 }, stop);
-  keepLoaded(readStatus, showStatus, { everyMs: 1_000 });
+  pollWhileVisible(readStatus, showStatus, { everyMs: 1_000 });
   const { devOrigin } = config.value;
   if (devOrigin === undefined) return;
   const readDev = (stop: AbortSignal): Promise<DevState> =>
     fetchJson({ path: '/console/dev' }, { base: devOrigin, signal: stop, token: '' });
-  keepLoaded(readDev, showDev, { everyMs: 400 });
+  pollWhileVisible(readDev, showDev, { everyMs: 400 });
 }
 
 async function readSelf(stop: AbortSignal): Promise<Self> {
   const found = await getJson<Self>('/v1/access/self', {}, stop);
   const readable = found.readable.map((span) => ({
-    start: fieldOf(span, 'start') ?? '',
-    end: fieldOf(span, 'end'),
+    start: readBytesField(span, 'start') ?? '',
+    end: readBytesField(span, 'end'),
   }));
   return { ...found, readable };
 }
@@ -110,9 +110,9 @@ function showStatus(result: Loaded<Status>): void {
 /** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */
 function showDev(result: Loaded<DevState>): void {
   dev.value = result;
-  const { nodeId, devOrigin = ownBase } = config.value;
+  const { nodeId, devOrigin = ownBaseUrl } = config.value;
   const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);
   const isLost =
     own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');
-  apiBase.value = isLost ? devOrigin : ownBase;
+  apiBase.value = isLost ? devOrigin : ownBaseUrl;
 }

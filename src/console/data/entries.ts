@@ -1,6 +1,6 @@
 // Reads keys, and builds the conditional writes that change them.
 
-import { bytesOf, fieldOf, type Bytes } from '../text/bytes.js';
+import { fromUint8Array, readBytesField, type Bytes } from '../text/bytes.js';
 import type { ApiCall, Query } from '../text/curl.js';
 import { ApiError, getJson, send } from './api.js';
 
@@ -23,8 +23,8 @@ export interface TreeChild {
   readonly previewBase64?: string;
 }
 
-export function entryOf(json: object): Entry {
-  return { ...(json as Entry), key: fieldOf(json, 'key') ?? '', value: fieldOf(json, 'value') ?? '' };
+export function parseEntry(json: object): Entry {
+  return { ...(json as Entry), key: readBytesField(json, 'key') ?? '', value: readBytesField(json, 'value') ?? '' };
 }
 
 /** `null` if the key does not exist. */
@@ -34,7 +34,7 @@ export async function readEntry(key: Bytes, signal: AbortSignal): Promise<Entry 
     const numberOf = (name: string): number => Number(/\d+/.exec(response.headers.get(name) ?? '')?.[0] ?? 0);
     return {
       key,
-      value: bytesOf(new Uint8Array(await response.arrayBuffer())),
+      value: fromUint8Array(new Uint8Array(await response.arrayBuffer())),
       createRevision: numberOf('kvorum-create-revision'),
       modRevision: numberOf('etag'),
       version: numberOf('kvorum-version'),
@@ -55,7 +55,7 @@ export async function readLevel(
     query,
     signal,
   );
-  return { children: children.map((child) => ({ ...child, key: fieldOf(child, 'key') ?? '' })), more };
+  return { children: children.map((child) => ({ ...child, key: readBytesField(child, 'key') ?? '' })), more };
 }
 
 /** Writes the value only if the key is still as in `base`. The key keeps its lease. */

@@ -36,7 +36,7 @@ export function notifyChanged(keys: readonly Bytes[]): void {
 }
 
 /** Loads while the tab is visible and signed in, until the returned function is called. */
-export function keepLoaded<T>(
+export function pollWhileVisible<T>(
   load: (signal: AbortSignal) => Promise<T>,
   show: (result: Loaded<T>) => void,
   { everyMs, dependsOn }: LoadOptions = {},
@@ -91,6 +91,6 @@ export function useLoad<T>(
 ): Loaded<T> {
   const id = JSON.stringify(inputs);
   const [state, setState] = useState<Loaded<T> & { readonly id?: string }>({});
-  useEffect(() => keepLoaded(load, (result) => setState({ ...result, id }), options), [id]);
+  useEffect(() => pollWhileVisible(load, (result) => setState({ ...result, id }), options), [id]);
   return state.id === id || options.keepsPrevious ? state : {};
 }

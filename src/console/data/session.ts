@@ -38,11 +38,11 @@ export function stored(storage: 'sessionStorage' | 'localStorage', name: string)
 }
 
 /** The URL that `/v1` is appended to. It has a path behind a proxy that adds one. */
-export const ownBase = new URL('..', location.href).href.slice(0, -1);
+export const ownBaseUrl = new URL('..', location.href).href.slice(0, -1);
 
 export const config = signal<PageConfig>({});
-/** Where requests go. It differs from `ownBase` while `kvorum dev` has stopped or cut off the page's node. */
-export const apiBase = signal(ownBase);
+/** Where requests go. It differs from `ownBaseUrl` while `kvorum dev` has stopped or cut off the page's node. */
+export const apiBase = signal(ownBaseUrl);
 export const token = stored('sessionStorage', 'kvorum-token');
 /** The session of `kvorum console`. */
 export const consoleSession = stored('sessionStorage', 'kvorum-session');

@@ -2,7 +2,7 @@
 // loaded again once a stream has started, so no change falls between two streams.
 
 import { useEffect, useState } from 'preact/hooks';
-import { fieldOf } from '../text/bytes.js';
+import { readBytesField } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { send } from './api.js';
 import { notifyChanged, reloadAll } from './load.js';
@@ -54,5 +54,5 @@ async function readStream(span: Span, stopped: AbortSignal, onStart: () => void)
 
 function changedKeys(event: string): string[] {
   const [, data = ''] = /\ndata: ([^\n]*)/.exec(event) ?? [];
-  return (JSON.parse(data) as { events: object[] }).events.map((change) => fieldOf(change, 'key') ?? '');
+  return (JSON.parse(data) as { events: object[] }).events.map((change) => readBytesField(change, 'key') ?? '');
 }

@@ -49,6 +49,6 @@ export function startNewKey(name: Bytes): void {
 }
 
 /** `undefined` if the text is not valid hex. */
-export function valueOf({ text, format }: Draft): Bytes | undefined {
+export function parseDraft({ text, format }: Draft): Bytes | undefined {
   return format === 'Hex' ? parseHex(text) : encode(text);
 }

@@ -10,7 +10,7 @@ import { formatCount } from '../text/format.js';
 import { propose } from '../ui/action.js';
 import { Notice, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
-import { dropSavedDraft, newKeyId, setDraft, valueOf, type Draft } from './drafts.js';
+import { dropSavedDraft, newKeyId, setDraft, parseDraft, type Draft } from './drafts.js';
 
 interface EditorProps {
   readonly id: Bytes;
@@ -82,7 +82,7 @@ export function Editor({ id, draft, current = draft.base }: EditorProps): VNode 
 function Conflict({ draft, current }: { readonly draft: Draft; readonly current: Entry | null }): VNode {
   if (current === null)
     return <Notice tone="warn">This key was deleted while you were editing. Saving creates it again.</Notice>;
-  if (current.value === valueOf(draft)) return <Notice tone="good">The key already has your value.</Notice>;
+  if (current.value === parseDraft(draft)) return <Notice tone="good">The key already has your value.</Notice>;
   return (
     <Notice tone="warn">
       This key was changed at revision {formatCount(current.modRevision)} while you were editing. Compare the
@@ -102,7 +102,7 @@ export function LeaseWarning(props: {
 
 /** Returns the reason if the text cannot be converted. */
 function convert(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
-  const value = valueOf(draft);
+  const value = parseDraft(draft);
   if (value === undefined) return notHex;
   const text = format === 'Hex' ? toHex(value) : editableText(value);
   if (text === undefined)
@@ -113,7 +113,7 @@ function convert(id: Bytes, draft: Draft, format: Draft['format']): string | und
 
 /** Returns the reason if the draft cannot be saved. */
 function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | undefined {
-  const [key, value] = [id === newKeyId ? parseKey(draft.name) : id, valueOf(draft)];
+  const [key, value] = [id === newKeyId ? parseKey(draft.name) : id, parseDraft(draft)];
   if (key === '') return 'The key must not be empty.';
   if (value === undefined) return notHex;
   if (value.length > valueBytesMax)

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
-import { deleteCall, entryOf, putCall, readEntry, type Entry } from '../data/entries.js';
+import { deleteCall, parseEntry, putCall, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { showKey, type Bytes } from '../text/bytes.js';
@@ -108,7 +108,7 @@ async function readHistory(key: Bytes, revision: number | undefined, stop: Abort
     stop,
   );
   return {
-    changes: changes.map((change) => ({ ...change, entry: change.entry && entryOf(change.entry) })),
+    changes: changes.map((change) => ({ ...change, entry: change.entry && parseEntry(change.entry) })),
     more,
   };
 }

@@ -3,7 +3,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { asApiError, getJson } from '../data/api.js';
-import { entryOf, type Entry } from '../data/entries.js';
+import { parseEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { self } from '../data/session.js';
@@ -46,7 +46,7 @@ async function compare(span: Span, revision: number, stop: AbortSignal): Promise
     if (at === 0) return { entries: new Map(), last: undefined };
     const query = { ...span, revision: at, limit: keysMax };
     const page = await getJson<{ entries: object[]; next: string | null }>('/v1/range', query, stop);
-    const entries = page.entries.map(entryOf);
+    const entries = page.entries.map(parseEntry);
     const last = page.next === null ? undefined : entries.at(-1)?.key;
     return { entries: new Map(entries.map((entry) => [entry.key, entry])), last };
   };

@@ -178,7 +178,7 @@ async function proposeDeletion(prefix: Bytes): Promise<void> {
     verb: 'Delete',
     done: 'The prefix was deleted.',
     isDangerous: true,
-    mustType: showKey(prefix),
+    confirmationText: showKey(prefix),
     onDone: () => setParameters(nothingSelected),
   });
 }

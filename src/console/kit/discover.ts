@@ -17,7 +17,7 @@ const requestsMax = 150;
 /** How many subdirectories of one directory are visited. A directory with more probably holds records. */
 const subdirectoriesMax = 20;
 
-function kindOf(prefix: Bytes, children: readonly TreeChild[]): KitKind | undefined {
+function detectKitKind(prefix: Bytes, children: readonly TreeChild[]): KitKind | undefined {
   const names = children.map(({ key }) => key.slice(prefix.length));
   const has = (...wanted: string[]): boolean => wanted.some((name) => names.includes(name));
   if (['e/', 'c/', 's/', 'about'].filter((name) => has(name)).length >= 2) return 'log';
@@ -37,7 +37,7 @@ export async function discover(readable: readonly Span[], stop: AbortSignal): Pr
   ) {
     const { prefix, span } = next;
     const { children } = await readLevel({ prefix, ...span }, stop);
-    const kind = kindOf(prefix, children);
+    const kind = detectKitKind(prefix, children);
     if (kind !== undefined) found.push({ kind, prefix });
     // The consumers of an event log can have task queues below it.
     const directories = children

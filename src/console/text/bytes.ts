@@ -9,27 +9,27 @@ const nonAscii = /[^\0-\x7f]/;
 /** Controls, and the characters that are invisible or change the direction of text. */
 const hidden = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
-export function bytesOf(array: Uint8Array): Bytes {
+export function fromUint8Array(array: Uint8Array): Bytes {
   let bytes = '';
   for (let at = 0; at < array.length; at += 8_192)
     bytes += String.fromCharCode(...array.subarray(at, at + 8_192));
   return bytes;
 }
 
-export function arrayOf(bytes: Bytes): Uint8Array<ArrayBuffer> {
+export function toUint8Array(bytes: Bytes): Uint8Array<ArrayBuffer> {
   const array = new Uint8Array(bytes.length);
   for (let at = 0; at < bytes.length; at++) array[at] = bytes.charCodeAt(at);
   return array;
 }
 
 export function encode(text: string): Bytes {
-  return nonAscii.test(text) ? bytesOf(new TextEncoder().encode(text)) : text;
+  return nonAscii.test(text) ? fromUint8Array(new TextEncoder().encode(text)) : text;
 }
 
 /** `undefined` if the bytes are not UTF-8. */
 export function decode(bytes: Bytes): string | undefined {
   try {
-    return nonAscii.test(bytes) ? strictUtf8.decode(arrayOf(bytes)) : bytes;
+    return nonAscii.test(bytes) ? strictUtf8.decode(toUint8Array(bytes)) : bytes;
   } catch {
     return undefined;
   }
@@ -41,8 +41,8 @@ export function editableText(bytes: Bytes): string | undefined {
   return text !== undefined && visibleLines(text) === text ? text : undefined;
 }
 
-const hexOf = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
-const escaped = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\\x${hexOf(byte)}`);
+const byteToHex = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
+const escaped = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\\x${byteToHex(byte)}`);
 
 /** Replaces hidden characters with `\xNN`, except line feeds and tabs. */
 export function visibleLines(text: string): string {
@@ -69,7 +69,7 @@ export function parseKey(text: string): Bytes {
 
 /** 16 bytes to a line. */
 export function toHex(bytes: Bytes): string {
-  return bytes.replace(/[^]/g, (byte, at: number) => hexOf(byte) + (at % 16 === 15 ? '\n' : ' ')).trimEnd();
+  return bytes.replace(/[^]/g, (byte, at: number) => byteToHex(byte) + (at % 16 === 15 ? '\n' : ' ')).trimEnd();
 }
 
 /** `undefined` unless the text is pairs of hex digits, with any white space between them. */
@@ -91,7 +91,7 @@ export function hexDump(bytes: Bytes): string {
 }
 
 export function percentEncode(bytes: Bytes): string {
-  return bytes.replace(/[^\w.~/-]/g, (byte) => `%${hexOf(byte).toUpperCase()}`);
+  return bytes.replace(/[^\w.~/-]/g, (byte) => `%${byteToHex(byte).toUpperCase()}`);
 }
 
 export function percentDecode(text: string): Bytes {
@@ -101,7 +101,7 @@ export function percentDecode(text: string): Bytes {
 }
 
 /** Reads the field `name` or `nameBase64` of the API's JSON. */
-export function fieldOf(json: object, name: string): Bytes | undefined {
+export function readBytesField(json: object, name: string): Bytes | undefined {
   const { [name]: text, [`${name}Base64`]: base64 } = json as Record<string, unknown>;
   if (typeof base64 === 'string') return atob(base64);
   return typeof text === 'string' ? encode(text) : undefined;

@@ -47,7 +47,7 @@ const tlsOptions = Object.entries({ cacert: 'KVORUM_CA', cert: 'KVORUM_CERT', ke
 );
 
 /** Credentials appear only as the environment variables of the command line. */
-export function curlOf({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
+export function formatCurl({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
   const text = body === undefined ? undefined : editableText(body);
   // A pipe has no limit on its length, and curl would take a leading @ for a file name.
   const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : quoted(text);

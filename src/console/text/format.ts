@@ -1,9 +1,9 @@
 // Formats numbers, sizes, durations, times and JSON.
 
-const grouped = new Intl.NumberFormat('en-US');
+const groupedDigits = new Intl.NumberFormat('en-US');
 
 export function formatCount(count: number | undefined): string {
-  return count === undefined ? '–' : grouped.format(count);
+  return count === undefined ? '–' : groupedDigits.format(count);
 }
 
 export function plural(count: number, noun: string): string {

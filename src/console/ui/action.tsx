@@ -23,7 +23,7 @@ export interface Action {
   readonly conflict?: string | undefined;
   readonly isDangerous?: boolean;
   /** The user must type this text to confirm. */
-  readonly mustType?: string;
+  readonly confirmationText?: string;
   readonly onDone?: (response: Record<string, unknown>) => void;
 }
 
@@ -74,8 +74,8 @@ export function CurlButton({ call }: { readonly call: ApiCall }): VNode {
   );
 }
 
-const usualConflict = 'another write came first, so nothing was changed. Close this to compare the versions.';
-const conflictOfRetry =
+const defaultConflictMessage = 'another write came first, so nothing was changed. Close this to compare the versions.';
+const retryConflictMessage =
   'the data has changed, possibly by your earlier attempt. Close this to see what is stored.';
 
 function Confirmation({ action }: { readonly action: Action }): VNode {
@@ -100,22 +100,22 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
       reloadAll();
     }
   };
-  const isBlocked = state === 'sending' || state === 'conflict' || typed !== (action.mustType ?? '');
+  const isBlocked = state === 'sending' || state === 'conflict' || typed !== (action.confirmationText ?? '');
   return (
     <Dialog title={action.title} onClose={close}>
       <Form onSubmit={() => void confirm()}>
         {action.details}
-        {action.mustType !== undefined && (
+        {action.confirmationText !== undefined && (
           <label>
             <span>
-              Type <code>{action.mustType}</code> to confirm
+              Type <code>{action.confirmationText}</code> to confirm
             </span>
             <input value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
           </label>
         )}
         {state === 'conflict' && (
           <Notice tone="bad">
-            Conflict: {wasUncertain ? conflictOfRetry : (action.conflict ?? usualConflict)}
+            Conflict: {wasUncertain ? retryConflictMessage : (action.conflict ?? defaultConflictMessage)}
           </Notice>
         )}
         {typeof state === 'object' && <Notice tone="bad">{describeFailure(state)}</Notice>}

@@ -9,7 +9,7 @@ import type { ApiRequest } from '../../base/http.js';
 import { ApiMounts } from '../../transport/api-mounts.js';
 import { defaultTransportLimits } from '../../transport/limits.js';
 import { BrowserRules, preflightHeaders } from '../http/browser.js';
-import { headerOf } from '../http/headers.js';
+import { readHeader } from '../http/headers.js';
 import { errorReply, HttpError, invalid } from '../http/problem.js';
 import { jsonReply, type Json, type Reply } from '../http/reply.js';
 import { servePage } from './pages.js';
@@ -96,7 +96,7 @@ class LocalRoutes {
   }
 
   async handle(request: ApiRequest): Promise<Reply> {
-    const serve = this.handlerOf(request.path);
+    const serve = this.findHandler(request.path);
     if (serve === undefined) return this.page(request);
     let cors: Record<string, string> | undefined;
     let reply: Reply;
@@ -113,19 +113,19 @@ class LocalRoutes {
   }
 
   /** `undefined` for the path of a page. */
-  private handlerOf(path: string): Handler | undefined {
+  private findHandler(path: string): Handler | undefined {
     const { sessions, upstream } = this;
     const { controls } = this.options;
     const guarded =
       (serve: Handler): Handler =>
       (request) => {
-        sessions?.check(headerOf(request.headers, 'kvorum-console-session'));
+        sessions?.check(readHeader(request.headers, 'kvorum-console-session'));
         return serve(request);
       };
     if (path.startsWith('/v1/') || path === '/metrics')
       return guarded((request) => upstream.forward(request));
     if (path === '/console/dev' && controls !== undefined)
-      return guarded((request) => control(controls, request));
+      return guarded((request) => handleControl(controls, request));
     if (path !== '/console/session' || sessions === undefined) return undefined;
     return async (request) => {
       const session = sessions.open(String((await postedJson(request))['secret']));
@@ -145,7 +145,7 @@ class LocalRoutes {
   }
 }
 
-async function control(controls: FaultControls, request: ApiRequest): Promise<Reply> {
+async function handleControl(controls: FaultControls, request: ApiRequest): Promise<Reply> {
   if (request.method !== 'GET') {
     const given = await postedJson(request);
     const fault = faults.find((one) => one === given['fault']);
@@ -162,7 +162,7 @@ async function postedJson(request: ApiRequest): Promise<Json> {
   if (method !== 'POST')
     throw new HttpError(405, 'INVALID_ARGUMENT', `${path} does not support ${method}`, { allow: 'POST' });
   // A page can send a POST of any other type to another site without asking that site first.
-  if (!/^application\/json[ \t]*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? ''))
+  if (!/^application\/json[ \t]*(?:;|$)/i.test(readHeader(headers, 'content-type') ?? ''))
     throw new HttpError(
       415,
       'INVALID_ARGUMENT',

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { ApiRequest } from '../../base/http.js';
 import type { BrowserRules } from '../http/browser.js';
-import { headerOf } from '../http/headers.js';
+import { readHeader } from '../http/headers.js';
 import { errorReply, HttpError } from '../http/problem.js';
 import { jsonReply, type Reply } from '../http/reply.js';
 
@@ -53,14 +53,14 @@ export async function servePage(
   try {
     rules.checkHost(request);
     rules.checkOrigin(request, true);
-    return await replyTo(request, config);
+    return await pageReply(request, config);
   } catch (error) {
     if (error instanceof HttpError) return errorReply(error);
     throw error;
   }
 }
 
-async function replyTo({ method, path, headers: given }: ApiRequest, config: PageConfig): Promise<Reply> {
+async function pageReply({ method, path, headers: given }: ApiRequest, config: PageConfig): Promise<Reply> {
   const name = /^\/console\/?$/.test(path) ? 'index.html' : path.replace(/^\/console\//, '');
   const mediaType = mediaTypes.get(name);
   if (mediaType === undefined && name !== 'config.json')
@@ -72,7 +72,7 @@ async function replyTo({ method, path, headers: given }: ApiRequest, config: Pag
   // The address is relative, so that it also works behind a proxy that adds a path.
   if (path === '/console') return { status: 308, headers: { location: 'console/' } };
   if (mediaType === undefined) return jsonReply(config);
-  const { plain, gzipped, tag } = await fileOf(name);
+  const { plain, gzipped, tag } = await loadPageFile(name);
   const { devOrigin, nodeId } = config;
   const controls = devOrigin === undefined || nodeId === undefined ? '' : `; connect-src 'self' ${devOrigin}`;
   const headers = {
@@ -85,13 +85,13 @@ async function replyTo({ method, path, headers: given }: ApiRequest, config: Pag
     etag: tag,
   };
   if (given['if-none-match'] === tag) return { status: 304, headers };
-  if (!acceptsGzip.test(headerOf(given, 'accept-encoding') ?? ''))
+  if (!acceptsGzip.test(readHeader(given, 'accept-encoding') ?? ''))
     return { status: 200, headers, body: plain };
   return { status: 200, headers: { ...headers, 'content-encoding': 'gzip' }, body: gzipped };
 }
 
-async function fileOf(name: string): Promise<PageFile> {
-  const file = files.get(name) ?? load(name);
+async function loadPageFile(name: string): Promise<PageFile> {
+  const file = files.get(name) ?? readPageFile(name);
   files.set(name, file);
   try {
     return await file;
@@ -102,7 +102,7 @@ async function fileOf(name: string): Promise<PageFile> {
   }
 }
 
-async function load(name: string): Promise<PageFile> {
+async function readPageFile(name: string): Promise<PageFile> {
   const plain = await readFile(new URL(name, directory));
   const tag = `W/"${createHash('sha256').update(plain).digest('base64url').slice(0, 22)}"`;
   return { plain, gzipped: await promisify(gzip)(plain, { level: 9 }), tag };

@@ -10,7 +10,7 @@ const sessionsMax = 64;
 
 const randomText = (): string => randomBytes(24).toString('base64url');
 /** Comparing digests does not reveal the secret through timing. */
-const digestOf = (text: string): string => createHash('sha256').update(text).digest('base64url');
+const sha256 = (text: string): string => createHash('sha256').update(text).digest('base64url');
 
 export class ConsoleSessions {
   /** The secret that opens the next session. */
@@ -19,18 +19,18 @@ export class ConsoleSessions {
 
   /** Returns a new session, and replaces the secret. */
   open(secret: string): string {
-    if (digestOf(secret) !== digestOf(this.secret)) {
+    if (sha256(secret) !== sha256(this.secret)) {
       const message = 'this link is not valid or was already used; open the newest link in the terminal';
       throw new HttpError(403, 'DENIED', message);
     }
     this.secret = randomText();
     const session = randomText();
-    this.digests = [...this.digests, digestOf(session)].slice(-sessionsMax);
+    this.digests = [...this.digests, sha256(session)].slice(-sessionsMax);
     return session;
   }
 
   check(session: string | undefined): void {
-    if (session !== undefined && this.digests.includes(digestOf(session))) return;
+    if (session !== undefined && this.digests.includes(sha256(session))) return;
     throw new HttpError(
       403,
       'DENIED',

@@ -10,11 +10,11 @@ import {
   CredentialSource,
   readCredentials,
   TlsDial,
-  type GivenPem,
+  type PemInput,
   type TlsCredentials,
 } from '../../client/internal.js';
 import { splitAddress } from '../../server/config/address.js';
-import { headerDescriptions, headerOf } from '../http/headers.js';
+import { headerDescriptions, readHeader } from '../http/headers.js';
 import type { Reply } from '../http/reply.js';
 
 export interface UpstreamOptions {
@@ -56,7 +56,7 @@ export class Upstream {
   static async open(options: UpstreamOptions): Promise<Upstream> {
     const { tls } = options;
     if (tls === undefined) return new Upstream(options, undefined);
-    const [ca, cert, key] = (['ca', 'cert', 'key'] as const).map((name) => pemOf(`--${name}`, tls[name]));
+    const [ca, cert, key] = (['ca', 'cert', 'key'] as const).map((name) => toPemOption(`--${name}`, tls[name]));
     const load = (): Promise<TlsCredentials> =>
       readCredentials({ ca, cert, key, passphrase: tls.passphrase, servername: undefined });
     return new Upstream(options, new CredentialSource(await load(), load));
@@ -64,14 +64,14 @@ export class Upstream {
 
   /** The origin of the node that the next request goes to. */
   get origin(): string {
-    return `${this.credentials === undefined ? 'http' : 'https'}://${this.inOrder()[0] ?? ''}`;
+    return `${this.credentials === undefined ? 'http' : 'https'}://${this.addressesToTry()[0] ?? ''}`;
   }
 
   /** Rejects with a `KvorumError` whose outcome is `unknown` if a write may have reached a node. */
   async forward(request: ApiRequest): Promise<Reply> {
     const body = await request.body(bodyBytesMax);
     const reasons: string[] = [];
-    for (const address of this.inOrder()) {
+    for (const address of this.addressesToTry()) {
       const socket = await this.dial(address).catch((error: Error) => {
         this.avoid(address);
         reasons.push(`${address}: ${error.message}`);
@@ -92,7 +92,7 @@ export class Upstream {
     throw new KvorumError('UNAVAILABLE', `no node is reachable (${reasons.join('; ') || 'none is running'})`);
   }
 
-  private inOrder(): string[] {
+  private addressesToTry(): string[] {
     return [...this.options.addresses()].sort((a, b) => this.failed.indexOf(a) - this.failed.indexOf(b));
   }
 
@@ -132,7 +132,7 @@ export class Upstream {
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
     if (body.length > 0) headers['content-length'] = String(body.length);
     for (const name of requestHeaders) {
-      const value = headerOf(request.headers, name);
+      const value = readHeader(request.headers, name);
       if (value !== undefined) headers[name] = value;
     }
     const path = request.query === '' ? request.path : `${request.path}?${request.query}`;
@@ -147,16 +147,16 @@ export class Upstream {
       headers: Object.fromEntries(passed.map(([name, value]) => [name, String(value)])),
     };
     if (reply.headers['content-type'] === 'text/event-stream')
-      return { ...reply, stream: untilBroken(response) };
+      return { ...reply, stream: readUntilError(response) };
     return { ...reply, body: Buffer.concat((await response.toArray()) as Buffer[]) };
   }
 }
 
-function pemOf(option: string, text: string | undefined): GivenPem | undefined {
+function toPemOption(option: string, text: string | undefined): PemInput | undefined {
   return text === undefined ? undefined : { option, text, isPath: !text.includes('-----BEGIN') };
 }
 
-async function* untilBroken(response: IncomingMessage): AsyncGenerator<Uint8Array> {
+async function* readUntilError(response: IncomingMessage): AsyncGenerator<Uint8Array> {
   try {
     yield* response as AsyncIterable<Uint8Array>;
   } catch {

@@ -10,7 +10,7 @@ import type { EtcdCall, Handlers } from './service.js';
 const notLearner = serverError('FAILED_PRECONDITION', 'can only promote a learner member');
 
 export function clusterService(context: EtcdContext): Handlers {
-  const listing = () => ({ header: context.header(), members: membersOf(context) });
+  const listing = () => ({ header: context.header(), members: listMembers(context) });
   const change = async (kind: 'remove' | 'promote', nodeId: string, call: EtcdCall) => {
     await changeMember(context, call, kind, nodeId);
     // A node that was removed stops, so it cannot wait for the change to arrive.
@@ -25,30 +25,30 @@ export function clusterService(context: EtcdContext): Handlers {
       if (linearizable) await context.backend.readIndex(context.step(call));
       return listing();
     },
-    'Cluster.MemberRemove': async ({ ID }, call) => change('remove', await nodeIdOf(context, call, ID), call),
+    'Cluster.MemberRemove': async ({ ID }, call) => change('remove', await findNodeId(context, call, ID), call),
     'Cluster.MemberPromote': async ({ ID }, call) => {
-      const nodeId = await nodeIdOf(context, call, ID);
+      const nodeId = await findNodeId(context, call, ID);
       if (!isLearner(context, nodeId)) throw notLearner;
       return change('promote', nodeId, call);
     },
     'Cluster.MemberAdd': () => {
-      throw useInstead('MemberAdd', 'kvorum member token and kvorum start --join');
+      throw useCommandError('MemberAdd', 'kvorum member token and kvorum start --join');
     },
     'Cluster.MemberUpdate': () => {
-      throw useInstead('MemberUpdate', 'kvorum member move');
+      throw useCommandError('MemberUpdate', 'kvorum member move');
     },
   };
 }
 
 /** The error for a call that only a kvorum command can replace. */
-export function useInstead(call: string, command: string): EtcdError {
+export function useCommandError(call: string, command: string): EtcdError {
   return new EtcdError(grpcCodes.UNIMPLEMENTED, `kvorum: ${call} is not supported; use ${command}`);
 }
 
 /** The node with etcd's member id, among the current members. */
-export async function nodeIdOf(context: EtcdContext, call: EtcdCall, id: bigint): Promise<string> {
+export async function findNodeId(context: EtcdContext, call: EtcdCall, id: bigint): Promise<string> {
   await context.backend.readIndex(context.step(call));
-  const member = context.cluster().members.find(({ nodeId }) => context.memberIdOf(nodeId) === id);
+  const member = context.cluster().members.find(({ nodeId }) => context.etcdMemberId(nodeId) === id);
   if (member === undefined) throw etcdErrors.memberNotFound;
   return member.nodeId;
 }
@@ -78,13 +78,13 @@ function hasNoVote(role: MemberRole | undefined): boolean {
   return role === 'learner' || role === 'newcomer';
 }
 
-function membersOf(context: EtcdContext): MessageInit<'Member'>[] {
+function listMembers(context: EtcdContext): MessageInit<'Member'>[] {
   const scheme = context.settings.isSecure ? 'https' : 'http';
   const roles = new Map(context.backend.status().health?.members.map(({ nodeId, role }) => [nodeId, role]));
   return context.cluster().members.map(({ nodeId, address }) => {
     // Clients such as Patroni replace their endpoints with these URLs.
     const urls = [`${scheme}://${address}`];
-    const ID = context.memberIdOf(nodeId);
+    const ID = context.etcdMemberId(nodeId);
     return { ID, name: nodeId, peerURLs: urls, clientURLs: urls, isLearner: hasNoVote(roles.get(nodeId)) };
   });
 }

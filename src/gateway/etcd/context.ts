@@ -60,15 +60,15 @@ export class EtcdContext {
   }
 
   /** etcd's id of a member. */
-  memberIdOf(nodeId: string): bigint {
-    return idOf(`${this.cluster().clusterId}/${nodeId}`);
+  etcdMemberId(nodeId: string): bigint {
+    return hashToId(`${this.cluster().clusterId}/${nodeId}`);
   }
 
   /** A response header. Default: at this node's applied revision. Never throws once a call has been admitted. */
   header(revision: Revision = this.backend.cluster()?.revision ?? this.reportedRevision): Header {
     const cluster = this.backend.cluster();
     if (cluster !== undefined) {
-      this.ids ??= { cluster: idOf(cluster.clusterId), member: this.memberIdOf(cluster.nodeId) };
+      this.ids ??= { cluster: hashToId(cluster.clusterId), member: this.etcdMemberId(cluster.nodeId) };
       // Patroni abandons a node whose term is lower than one it has seen.
       this.term = Math.max(this.term, cluster.term);
     }
@@ -112,6 +112,6 @@ export class EtcdContext {
 }
 
 /** 64 bits that identify `name`. Never 0, which etcd's clients read as "none". */
-function idOf(name: string): bigint {
+function hashToId(name: string): bigint {
   return createHash('sha256').update(name).digest().readBigUInt64BE() || 1n;
 }

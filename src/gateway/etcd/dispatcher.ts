@@ -7,10 +7,10 @@ import type { Principal } from '../backend.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
-import { grpcPathOf, methods, type MethodName, type RequestOf, type ResponseOf } from './proto/methods.js';
+import { grpcPath, methods, type MethodName, type RequestOf, type ResponseOf } from './proto/methods.js';
 import type { EtcdCall, EtcdServer, Handlers, ResponseStream, UnaryResult } from './service.js';
 
-export interface DispatcherOptions {
+export interface EtcdDispatcherOptions {
   readonly context: EtcdContext;
   readonly handlers: Handlers;
   /** Resolves the caller from its token and certificate, or throws. Default: the certificate's principal. */
@@ -23,13 +23,13 @@ type AnyHandler = (input: unknown, call: EtcdCall, out?: unknown) => unknown;
 
 const leaderPollMs = 10;
 
-export class Dispatcher implements EtcdServer {
-  private readonly options: DispatcherOptions;
+export class EtcdDispatcher implements EtcdServer {
+  private readonly options: EtcdDispatcherOptions;
   /** Fails each open stream. */
   private readonly streams = new Set<(error: EtcdError) => void>();
   private isClosed = false;
 
-  constructor(options: DispatcherOptions) {
+  constructor(options: EtcdDispatcherOptions) {
     this.options = options;
   }
 
@@ -40,11 +40,11 @@ export class Dispatcher implements EtcdServer {
   ): Promise<UnaryResult<Name>> {
     const slots = call.connection ?? new ConnectionSlots();
     try {
-      const handler = this.handlerOf(name);
+      const handler = this.findHandler(name);
       await this.admit(name, call, slots);
       return (await handler(request, call)) as UnaryResult<Name>;
     } catch (error) {
-      throw this.statusOf(name, error);
+      throw this.toGrpcStatus(name, error);
     } finally {
       this.options.context.release(call);
       if (call.connection === undefined) slots.close();
@@ -63,7 +63,7 @@ export class Dispatcher implements EtcdServer {
     try {
       await Promise.race([this.runStream(name, requests, call, slots, out), stopped]);
     } catch (error) {
-      throw this.statusOf(name, error);
+      throw this.toGrpcStatus(name, error);
     } finally {
       this.streams.delete(fail);
       if (call.connection === undefined) slots.close();
@@ -83,17 +83,17 @@ export class Dispatcher implements EtcdServer {
     slots: ConnectionSlots,
     out: unknown,
   ): Promise<unknown> {
-    const handler = this.handlerOf(name);
+    const handler = this.findHandler(name);
     await this.admit(name, call, slots);
     if (methods[name].kind === 'bidi') return handler(requests, call, out);
     for await (const request of requests) return handler(request, call, out);
-    throw new EtcdError(grpcCodes.INTERNAL, `grpc: ${grpcPathOf(name)} needs one request message`);
+    throw new EtcdError(grpcCodes.INTERNAL, `grpc: ${grpcPath(name)} needs one request message`);
   }
 
-  private handlerOf(name: MethodName): AnyHandler {
+  private findHandler(name: MethodName): AnyHandler {
     const handler = this.options.handlers[name];
     if (handler !== undefined) return handler as AnyHandler;
-    throw new EtcdError(grpcCodes.UNIMPLEMENTED, `kvorum: ${grpcPathOf(name)} is not supported`);
+    throw new EtcdError(grpcCodes.UNIMPLEMENTED, `kvorum: ${grpcPath(name)} is not supported`);
   }
 
   private async admit(name: MethodName, call: EtcdCall, slots: ConnectionSlots): Promise<void> {
@@ -143,7 +143,7 @@ export class Dispatcher implements EtcdServer {
     await context.backend.waitForRevision(revision, context.step(call));
   }
 
-  private statusOf(name: MethodName, error: unknown): EtcdError {
+  private toGrpcStatus(name: MethodName, error: unknown): EtcdError {
     const status = toEtcdError(error);
     if (status !== error && status.code === grpcCodes.INTERNAL) this.options.onInternalError(name, error);
     return status;

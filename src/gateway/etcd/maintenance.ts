@@ -1,10 +1,10 @@
 // etcd's Maintenance service: status, alarms, hashes and leadership transfer.
 
 import { ContentHash, hashRecord } from '../../kv/state-hash.js';
-import { changeMember, isLearner, nodeIdOf, useInstead } from './cluster.js';
+import { changeMember, isLearner, findNodeId, useCommandError } from './cluster.js';
 import { etcdVersion, type EtcdContext } from './context.js';
 import { etcdErrors } from './errors.js';
-import { readLatest, View } from './kv/view.js';
+import { readLatest, ReadView } from './kv/view.js';
 import type { ResponseOf } from './proto/methods.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall, Handlers } from './service.js';
@@ -13,11 +13,11 @@ const storageVersion = '3.5.0';
 
 export function maintenanceService(context: EtcdContext): Handlers {
   return {
-    'Maintenance.Status': () => statusOf(context),
+    'Maintenance.Status': () => buildStatus(context),
     'Maintenance.Alarm': ({ action }) => {
-      if (action === 'ACTIVATE') throw useInstead('raising an alarm', 'kvorum status to see why writes fail');
+      if (action === 'ACTIVATE') throw useCommandError('raising an alarm', 'kvorum status to see why writes fail');
       // The alarm ends by itself once there is space, so there is nothing to disarm.
-      return { header: context.header(), alarms: action === 'GET' ? alarmsOf(context) : [] };
+      return { header: context.header(), alarms: action === 'GET' ? listAlarms(context) : [] };
     },
     // LevelDB reclaims space in the background.
     'Maintenance.Defragment': () => ({ header: context.header() }),
@@ -27,7 +27,7 @@ export function maintenanceService(context: EtcdContext): Handlers {
     },
     'Maintenance.HashKV': ({ revision }, call) => hashAt(context, call, revision),
     'Maintenance.MoveLeader': async ({ targetID }, call) => {
-      const nodeId = await nodeIdOf(context, call, targetID).catch((error: unknown) => {
+      const nodeId = await findNodeId(context, call, targetID).catch((error: unknown) => {
         throw error === etcdErrors.memberNotFound ? etcdErrors.badLeaderTransferee : error;
       });
       if (isLearner(context, nodeId)) throw etcdErrors.badLeaderTransferee;
@@ -35,17 +35,17 @@ export function maintenanceService(context: EtcdContext): Handlers {
       return { header: context.header() };
     },
     // etcd's tools could not restore a snapshot of kvorum, so offering one would be false safety.
-    'Maintenance.Snapshot': () => Promise.reject(useInstead('Snapshot', 'kvorum backup save')),
+    'Maintenance.Snapshot': () => Promise.reject(useCommandError('Snapshot', 'kvorum backup save')),
     'Maintenance.Downgrade': () => {
-      throw useInstead('Downgrade', 'kvorum upgrade to see the format level, which cannot be lowered');
+      throw useCommandError('Downgrade', 'kvorum upgrade to see the format level, which cannot be lowered');
     },
   };
 }
 
-function statusOf(context: EtcdContext): ResponseOf<'Maintenance.Status'> {
+function buildStatus(context: EtcdContext): ResponseOf<'Maintenance.Status'> {
   const { status, health } = context.backend.status();
   const header = context.header();
-  const alarms = alarmsOf(context).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `);
+  const alarms = listAlarms(context).map(({ memberID, alarm }) => `memberID:${memberID} alarm:${alarm} `);
   return {
     header,
     version: etcdVersion,
@@ -54,7 +54,7 @@ function statusOf(context: EtcdContext): ResponseOf<'Maintenance.Status'> {
     dbSizeInUse: health?.quota?.dataBytes ?? status.dbBytes,
     // Without a store quota, the disk is the limit.
     dbSizeQuota: health?.quota?.quotaBytes ?? status.dbBytes + (health?.diskFreeBytes ?? 0),
-    leader: status.leaderId === undefined ? 0n : context.memberIdOf(status.leaderId),
+    leader: status.leaderId === undefined ? 0n : context.etcdMemberId(status.leaderId),
     raftIndex: status.commitIndex,
     raftTerm: header.raft_term,
     raftAppliedIndex: status.appliedIndex,
@@ -63,10 +63,10 @@ function statusOf(context: EtcdContext): ResponseOf<'Maintenance.Status'> {
   };
 }
 
-function alarmsOf(context: EtcdContext): MessageInit<'AlarmMember'>[] {
+function listAlarms(context: EtcdContext): MessageInit<'AlarmMember'>[] {
   const { status, health } = context.backend.status();
   if (health?.spaceShortage === undefined) return [];
-  return [{ memberID: context.memberIdOf(status.nodeId), alarm: 'NOSPACE' }];
+  return [{ memberID: context.etcdMemberId(status.nodeId), alarm: 'NOSPACE' }];
 }
 
 /** The content hash of the keys at a revision, or at the latest one for 0, folded to 32 bits. */
@@ -78,7 +78,7 @@ function hashAt(
   const isLocal = revision <= context.cluster().revision;
   return readLatest(context, call, isLocal, async (latest) => {
     if (revision > latest.revision) throw etcdErrors.futureRevision;
-    const view = revision > 0 ? new View(context, call, revision) : latest;
+    const view = revision > 0 ? new ReadView(context, call, revision) : latest;
     const sum = new ContentHash();
     const options = { reverse: false, keysOnly: false, limit: Infinity };
     for await (const records of view.scan({ start: '', end: undefined }, options)) {

@@ -1,7 +1,7 @@
 // Queues the requests of a streaming etcd call, between the transport that receives them and the handler that
 // reads them.
 
-/** Told to stop reading from the client while requests wait, which bounds the queue. */
+/** Stops reading from the client while requests wait, which bounds the queue. */
 export interface RequestSource {
   pause(): void;
   resume(): void;

@@ -22,8 +22,8 @@ export interface CallOptions {
   readonly requiresLeader?: boolean | undefined;
   /** The client's deadline on the backend's clock. Default: none. */
   readonly deadlineMs?: Millis | undefined;
-  /** Whether the transport can send a `PartedResponse`. */
-  readonly acceptsParts?: boolean | undefined;
+  /** Whether the transport can send a `ChunkedResponse`. */
+  readonly acceptsChunks?: boolean | undefined;
 }
 
 /** One call in progress. Its transport cancels it when the client is gone or the response has ended. */
@@ -35,7 +35,7 @@ export class EtcdCall {
   readonly connection: ConnectionSlots | undefined;
   readonly requiresLeader: boolean;
   readonly deadlineMs: Millis;
-  readonly acceptsParts: boolean;
+  readonly acceptsChunks: boolean;
   /** The memory that the handler holds for this call. It counts in `limits.bufferedBytesMax`. */
   heldBytes = 0;
   isCancelled = false;
@@ -48,7 +48,7 @@ export class EtcdCall {
     this.connection = options.connection;
     this.requiresLeader = options.requiresLeader ?? false;
     this.deadlineMs = options.deadlineMs ?? Infinity;
-    this.acceptsParts = options.acceptsParts ?? false;
+    this.acceptsChunks = options.acceptsChunks ?? false;
   }
 
   /** Aborted when the call is cancelled. It is created on first use, because most calls do not need it. */
@@ -81,7 +81,7 @@ export interface ResponseStream<Response> {
 }
 
 /** A response too large to build in memory. The encodings of its parts concatenate to `byteLength` bytes. */
-export class PartedResponse<Response> {
+export class ChunkedResponse<Response> {
   readonly byteLength: number;
   readonly parts: AsyncIterable<Response>;
 
@@ -91,7 +91,7 @@ export class PartedResponse<Response> {
   }
 }
 
-export type UnaryResult<Name extends MethodName> = ResponseOf<Name> | PartedResponse<ResponseOf<Name>>;
+export type UnaryResult<Name extends MethodName> = ResponseOf<Name> | ChunkedResponse<ResponseOf<Name>>;
 
 /**
  * The handler of a method. A call ends when its promise settles; a rejection goes through `toEtcdError`. The

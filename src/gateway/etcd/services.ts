@@ -7,7 +7,7 @@ import { clusterService } from './cluster.js';
 import { electionService } from './concurrency/election.js';
 import { lockService } from './concurrency/lock.js';
 import { EtcdContext, type EtcdSettings } from './context.js';
-import { Dispatcher, type DispatcherOptions } from './dispatcher.js';
+import { EtcdDispatcher, type EtcdDispatcherOptions } from './dispatcher.js';
 import { healthService } from './health.js';
 import { KvService } from './kv/service.js';
 import { LeaseService } from './lease/service.js';
@@ -18,8 +18,8 @@ import { watchService } from './watch/stream.js';
 export function createEtcdServer(
   backend: Backend,
   settings: EtcdSettings,
-  onInternalError: DispatcherOptions['onInternalError'],
-): Dispatcher {
+  onInternalError: EtcdDispatcherOptions['onInternalError'],
+): EtcdDispatcher {
   const context = new EtcdContext(backend, settings);
   const kv = new KvService(context);
   const leases = new LeaseService(context);
@@ -34,7 +34,7 @@ export function createEtcdServer(
     ...authService(context),
     ...healthService(context),
   };
-  return new Dispatcher({
+  return new EtcdDispatcher({
     context,
     handlers,
     authenticate: (name, call) => authenticate(context, name, call),

@@ -3,7 +3,7 @@
 
 import type { Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { addressOf, type ApiHandler, type ApiRequest } from '../../base/http.js';
+import { clientAddress, type ApiHandler, type ApiRequest } from '../../base/http.js';
 import { anonymous, type Principal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
@@ -11,7 +11,7 @@ import type { Backend } from '../backend.js';
 import { withAddress } from '../context.js';
 import { authenticate, hasCertificateOnly } from './authenticate.js';
 import { BrowserRules, preflightHeaders } from './browser.js';
-import { headerOf } from './headers.js';
+import { readHeader } from './headers.js';
 import { parseJsonBody } from './json-body.js';
 import { largeBodyBytes, ParseQueue } from './parse-queue.js';
 import { errorReply, HttpError, invalid } from './problem.js';
@@ -90,7 +90,7 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
       parses,
       request,
       match,
-      withAddress(backend, principal, addressOf(request.remote)),
+      withAddress(backend, principal, clientAddress(request.remote)),
     );
   } catch (error) {
     // If this node has only now learned that the credentials are not valid, the status is 401.
@@ -136,7 +136,7 @@ function checkHeaders({ route, rejectedHeaders }: Endpoint, { headers }: ApiRequ
     throw new HttpError(415, 'INVALID_ARGUMENT', 'Content-Encoding is not supported; send the body as it is');
   // A page can send a POST of any other type to another site without asking that site first.
   const needsJson = route.method === 'POST' || route.body.schema !== undefined;
-  if (needsJson && !/^application\/json[ \t]*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? '')) {
+  if (needsJson && !/^application\/json[ \t]*(?:;|$)/i.test(readHeader(headers, 'content-type') ?? '')) {
     const message = `${route.method} ${route.path} needs the header Content-Type: application/json`;
     throw new HttpError(415, 'INVALID_ARGUMENT', message);
   }

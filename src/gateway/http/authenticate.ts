@@ -2,10 +2,10 @@
 // the body is read and before the connection counts as a client.
 
 import { KvorumError } from '../../base/errors.js';
-import { addressOf, bearerTokenOf, type ApiRequest } from '../../base/http.js';
-import { identityOfUri } from '../../certificates/identity.js';
+import { clientAddress, parseBearerToken, type ApiRequest } from '../../base/http.js';
+import { parseIdentityUri } from '../../certificates/identity.js';
 import { userNameOf } from '../../kv/access/model.js';
-import { anonymous, principalOf, type Principal } from '../../server/api/caller.js';
+import { anonymous, toPrincipal, type Principal } from '../../server/api/caller.js';
 import type { Backend } from '../backend.js';
 import { HttpError } from './problem.js';
 
@@ -24,15 +24,15 @@ export function authenticate(
   operation: string,
 ): Principal | Promise<Principal> {
   const isOpen = request.headers['authorization'] === undefined && backend.isAccessEnabled() !== true;
-  return isOpen ? principalOf(request.identity) : identify(backend, request, operation);
+  return isOpen ? toPrincipal(request.identity) : identify(backend, request, operation);
 }
 
 async function identify(backend: Backend, request: Request, operation: string): Promise<Principal> {
-  const address = addressOf(request.remote);
-  const token = bearerTokenOf(request.headers);
+  const address = clientAddress(request.remote);
+  const token = parseBearerToken(request.headers);
   const principal =
     token === undefined
-      ? principalOf(request.identity)
+      ? toPrincipal(request.identity)
       : await backend.authenticate(token, address).catch(asUnauthenticated);
   if (backend.isAccessEnabled() !== true) return principal;
   const authorized = backend.authorize({ principal, address }, { operation, privilege: 'user', keys: [] });
@@ -51,7 +51,7 @@ export function asUnauthenticated(error: unknown): never {
 }
 
 /** A user's name, `anonymous`, or `node:<id>` for a node. It has no slash. */
-export function userOf({ name }: Principal): string {
-  const identity = identityOfUri(name);
+export function displayName({ name }: Principal): string {
+  const identity = parseIdentityUri(name);
   return identity?.kind === 'node' ? `node:${identity.name}` : (userNameOf(name) ?? name);
 }

@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import type { ApiRequest } from '../../base/http.js';
 import { formatKey } from '../../client/internal.js';
 import type { HttpConfig } from '../../server/config/http.js';
-import { headerDescriptions, headerOf } from './headers.js';
+import { headerDescriptions, readHeader } from './headers.js';
 import { HttpError } from './problem.js';
 
 type Request = Pick<ApiRequest, 'headers' | 'isSecure'>;
@@ -14,7 +14,7 @@ type Request = Pick<ApiRequest, 'headers' | 'isSecure'>;
 const hostPattern = /^(?:\[([0-9a-f:.]+)\]|([a-z0-9._-]+))(?::\d{1,5})?$/;
 
 /** The name or IP address in `host[:port]`; `undefined` if it is malformed. */
-function hostNameOf(host: string): string | undefined {
+function parseHostName(host: string): string | undefined {
   const [, address, name] = hostPattern.exec(host.toLowerCase()) ?? [];
   return address ?? name;
 }
@@ -47,15 +47,15 @@ export class BrowserRules {
 
   /** Prevents DNS rebinding. With TLS the browser does that, by verifying the node's certificate. */
   checkHost({ headers, isSecure }: Request): void {
-    const host = headerOf(headers, 'host') ?? '';
+    const host = readHeader(headers, 'host') ?? '';
     if (isSecure || host === this.acceptedHost) return;
-    const name = hostNameOf(host);
+    const name = parseHostName(host);
     if (name !== undefined) {
       if (isIP(name) !== 0 || this.hosts.has(name) || this.hosts.has(host.toLowerCase())) {
         this.acceptedHost = host;
         return;
       }
-      if (this.memberAddresses().some((address) => hostNameOf(address) === name)) return;
+      if (this.memberAddresses().some((address) => parseHostName(address) === name)) return;
     }
     const message = `the Host "${formatKey(host)}" is not a name of this cluster; use an IP address, or add it to http.hosts in the cluster file`;
     throw new HttpError(421, 'DENIED', message);
@@ -66,13 +66,13 @@ export class BrowserRules {
    * page's origin is listed. `isPage` is for pages, which a user may open by a link on any site.
    */
   checkOrigin({ headers, isSecure }: Request, isPage = false): Record<string, string> | undefined {
-    const origin = headerOf(headers, 'origin');
+    const origin = readHeader(headers, 'origin');
     if (origin === undefined) {
       const site = headers['sec-fetch-site'];
       if (isPage || (site !== 'cross-site' && site !== 'same-site')) return undefined;
       throw new HttpError(403, 'DENIED', `requests from other sites are refused (Sec-Fetch-Site is ${site})`);
     }
-    const own = `${isSecure ? 'https' : 'http'}://${headerOf(headers, 'host') ?? ''}`;
+    const own = `${isSecure ? 'https' : 'http'}://${readHeader(headers, 'host') ?? ''}`;
     if (origin.toLowerCase() === own.toLowerCase()) return undefined;
     if (!this.origins.has(origin.toLowerCase())) {
       const message = `requests from the origin "${formatKey(origin)}" are refused; to allow them, add it to http.origins in the cluster file`;

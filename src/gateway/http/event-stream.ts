@@ -7,7 +7,7 @@ import type { Clock } from '../../base/env.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { WatchEvent } from '../backend.js';
-import { problemOf } from './problem.js';
+import { toProblem } from './problem.js';
 import { eventToJson, recordToJson } from './reply.js';
 import { stalledError, type Delivery } from './watch-queue.js';
 
@@ -64,7 +64,7 @@ export class EventEncoder {
 
   /** Adds the last event of a stream. */
   addError(error: KvorumError): void {
-    this.addText(this.event('error', undefined, () => problemOf(error))());
+    this.addText(this.event('error', undefined, () => toProblem(error))());
   }
 
   private addText(text: string | undefined): void {

@@ -5,7 +5,7 @@ import type { ApiRequest } from '../../base/http.js';
 import { formatKey } from '../../client/internal.js';
 import { kvLimits, type Condition, type Guard, type Revision } from '../../kv/commands.js';
 import { invalid } from './problem.js';
-import { textOf } from './reply.js';
+import { decodeUtf8 } from './reply.js';
 import { percentDecode } from './target.js';
 
 type Headers = ApiRequest['headers'];
@@ -36,7 +36,7 @@ export function unsupportedHeaders(declared: readonly string[]): string[] {
   return writeHeaders.filter((name) => !declared.includes(name)).map((name) => name.toLowerCase());
 }
 
-export function headerOf(headers: Headers, name: string): string | undefined {
+export function readHeader(headers: Headers, name: string): string | undefined {
   const value = headers[name];
   return typeof value === 'object' ? value.join(', ') : value;
 }
@@ -48,20 +48,20 @@ export function entityTag(revision: Revision): string {
 /** A weak tag is accepted, because proxies that compress a response make its tag weak. */
 const tagPattern = /^[ \t]*(?:W\/)?"(0|[1-9]\d{0,15})"[ \t]*$/;
 
-function revisionOfTag(name: string, tag: string): Revision {
+function parseEntityTag(name: string, tag: string): Revision {
   const revision = Number(tagPattern.exec(tag)?.[1]);
   if (Number.isSafeInteger(revision)) return revision;
   throw invalid(`${name} must be an ETag, a revision in double quotes such as "42", not: ${formatKey(tag)}`);
 }
 
 /** The condition of a put or delete. */
-export function conditionOf(headers: Headers): Condition | undefined {
-  const match = headerOf(headers, 'if-match');
-  const noneMatch = headerOf(headers, 'if-none-match');
+export function parseCondition(headers: Headers): Condition | undefined {
+  const match = readHeader(headers, 'if-match');
+  const noneMatch = readHeader(headers, 'if-none-match');
   if (noneMatch === undefined) {
     return match === undefined
       ? undefined
-      : { kind: 'modRevision', revision: revisionOfTag('If-Match', match) };
+      : { kind: 'modRevision', revision: parseEntityTag('If-Match', match) };
   }
   if (match !== undefined) throw invalid('If-Match and If-None-Match exclude each other; give one of them');
   if (noneMatch === '*') return { kind: 'modRevision', revision: 0 };
@@ -69,25 +69,25 @@ export function conditionOf(headers: Headers): Condition | undefined {
 }
 
 /** The tags in a condition of a read, which may be a list. */
-export function tagsOf(name: string, value: string | undefined): '*' | Revision[] | undefined {
+export function parseEntityTags(name: string, value: string | undefined): '*' | Revision[] | undefined {
   if (value === undefined || value === '*') return value;
-  return value.split(',').map((tag) => revisionOfTag(name, tag));
+  return value.split(',').map((tag) => parseEntityTag(name, tag));
 }
 
-export function guardOf(headers: Headers): Guard | undefined {
-  const value = headerOf(headers, 'kvorum-guard');
+export function parseGuard(headers: Headers): Guard | undefined {
+  const value = readHeader(headers, 'kvorum-guard');
   if (value === undefined) return undefined;
   const [, token, encodedKey = ''] = /^([1-9]\d{0,15}) ([^ ]+)$/.exec(value) ?? [];
   const [createRevision, key] = [Number(token), percentDecode(encodedKey)];
-  if (Number.isSafeInteger(createRevision) && key.length <= kvLimits.keyBytesMax && textOf(key) !== undefined)
+  if (Number.isSafeInteger(createRevision) && key.length <= kvLimits.keyBytesMax && decodeUtf8(key) !== undefined)
     return { key, createRevision };
   throw invalid(
     `Kvorum-Guard must be a lock's token, a space and its percent-encoded key, such as "42 jobs/1f", not "${formatKey(value)}"`,
   );
 }
 
-export function idempotencyKeyOf(headers: Headers): string | undefined {
-  const value = headerOf(headers, 'idempotency-key');
+export function parseIdempotencyKey(headers: Headers): string | undefined {
+  const value = readHeader(headers, 'idempotency-key');
   if (value === undefined) return undefined;
   // The IETF draft quotes the key, and most clients do not.
   const key = /^"(.*)"$/.exec(value)?.[1] ?? value;
@@ -96,8 +96,8 @@ export function idempotencyKeyOf(headers: Headers): string | undefined {
 }
 
 /** An empty header means that the caller has seen no id yet. */
-export function lastEventIdOf(headers: Headers): Revision | undefined {
-  const value = headerOf(headers, 'last-event-id');
+export function parseLastEventId(headers: Headers): Revision | undefined {
+  const value = readHeader(headers, 'last-event-id');
   if (value === undefined || value === '') return undefined;
   if (/^\d{1,16}$/.test(value) && Number.isSafeInteger(Number(value))) return Number(value);
   throw invalid(`Last-Event-ID must be the id of an event, which is a revision, not "${formatKey(value)}"`);

@@ -12,15 +12,15 @@ import { KvorumError } from '../../base/errors.js';
 import type { Entry, Step, Transaction, TransactionResult } from '../../client/index.js';
 import { formatKey } from '../../client/internal.js';
 import type { Guard, Revision } from '../../kv/commands.js';
-import { userOf } from './authenticate.js';
-import { signalOfBody } from './parse-queue.js';
+import { displayName } from './authenticate.js';
+import { disconnectSignal } from './parse-queue.js';
 import { HttpError } from './problem.js';
 import type { Reply } from './reply.js';
 import type { Context } from './route.js';
 
 export const recordsPrefix = 'kvorum/requests/';
 
-export function hourOf(wallMs: number): number {
+export function epochHour(wallMs: number): number {
   return Math.floor(wallMs / 3_600_000);
 }
 
@@ -53,18 +53,18 @@ export async function writeOnce(context: Context, write: IdempotentWrite): Promi
   const { backend, call, bytes } = context;
   const { guard } = write;
   const request = sha256(JSON.stringify([write.identity, guard]), bytes);
-  const hour = hourOf(backend.env.clock.wallMs());
-  const [directory, name] = [`${recordsPrefix}${userOf(call.principal)}`, sha256(write.idempotencyKey)];
+  const hour = epochHour(backend.env.clock.wallMs());
+  const [directory, name] = [`${recordsPrefix}${displayName(call.principal)}`, sha256(write.idempotencyKey)];
   const keyAt = (at: number): string => `${directory}/${at}/${name}`;
   const keys = [hour - 1, hour, hour + 1].map(keyAt);
   // The guard is a compare, because a repeated request must get its result even if the lock is lost by then.
   const isHeld = guard && { key: fromByteString(guard.key), createRevision: guard.createRevision };
   const wrapped: Transaction = {
     compare: [...keys.map((key) => ({ key, exists: false })), ...(isHeld === undefined ? [] : [isHeld])],
-    success: [{ transaction: recording(write, keyAt(hour), request) }],
+    success: [{ transaction: withRecordStep(write, keyAt(hour), request) }],
     failure: keys.map((key) => ({ get: key })),
   };
-  const options = { timeoutMs: call.timeoutMs, signal: signalOfBody(context.request, bytes) };
+  const options = { timeoutMs: call.timeoutMs, signal: disconnectSignal(context.request, bytes) };
   const { succeeded, results, revision } = await backend
     .withClient(call.principal, (client) => client.txn(wrapped, options))
     .catch(asUnknownIfResultGone);
@@ -87,7 +87,7 @@ export function markIfReplayed(reply: Reply, { results }: IdempotentResult): Rep
 }
 
 /** The transaction with one more step in each branch, which stores the record. */
-function recording({ transaction, deletedKey }: IdempotentWrite, key: string, request: string): Transaction {
+function withRecordStep({ transaction, deletedKey }: IdempotentWrite, key: string, request: string): Transaction {
   const store = (outcome: Omit<RequestRecord, 'request'>): Step => ({
     put: key,
     value: JSON.stringify({ request, ...outcome }),
@@ -109,7 +109,7 @@ function recording({ transaction, deletedKey }: IdempotentWrite, key: string, re
 }
 
 function replay(entry: Entry, request: string): IdempotentResult {
-  const record = recordOf(entry);
+  const record = parseRecord(entry);
   if (record?.request !== request) {
     const message =
       'this Idempotency-Key was already used for a different request; use a new key for each request';
@@ -124,7 +124,7 @@ function replay(entry: Entry, request: string): IdempotentResult {
 }
 
 /** A record is an ordinary key, so its user may have overwritten it with anything. */
-function recordOf(entry: Entry): RequestRecord | null {
+function parseRecord(entry: Entry): RequestRecord | null {
   try {
     return entry.json<RequestRecord | null>();
   } catch {

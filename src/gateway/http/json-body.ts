@@ -11,7 +11,7 @@ import { invalid } from './problem.js';
 const limits = { valuesMax: 100_000, propertiesMax: 1_000 };
 
 /** A number that a double would change, such as `1.10` or an integer above 2^53. */
-export class WrittenNumber {
+export class NumberLiteral {
   readonly text: string;
 
   constructor(text: string) {
@@ -19,19 +19,19 @@ export class WrittenNumber {
   }
 }
 
-function numberOf(written: string): number | WrittenNumber {
+function parseNumber(written: string): number | NumberLiteral {
   const number = Number(written);
-  return Number.isSafeInteger(number) && String(number) === written ? number : new WrittenNumber(written);
+  return Number.isSafeInteger(number) && String(number) === written ? number : new NumberLiteral(written);
 }
 
 /** Lets a schema for an integer also accept one that is written as `5000.0` or `5e3`. */
-export function anyNotation(schema: z.ZodInt): z.ZodType<number> {
-  return z.preprocess((given) => (given instanceof WrittenNumber ? Number(given.text) : given), schema);
+export function allowAnyNotation(schema: z.ZodInt): z.ZodType<number> {
+  return z.preprocess((given) => (given instanceof NumberLiteral ? Number(given.text) : given), schema);
 }
 
 /** A syntax error quotes the text at its position, unless the body `isSecret`. */
 export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>, isSecret = false): T {
-  const parsed = schema.safeParse(bytes.length === 0 ? {} : jsonOf(bytes, isSecret), {
+  const parsed = schema.safeParse(bytes.length === 0 ? {} : parseJson(bytes, isSecret), {
     error: describeIssue,
   });
   if (parsed.success) return parsed.data;
@@ -40,7 +40,7 @@ export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>, isSecr
   throw invalid(`${field === '' ? 'the body' : field.slice(1)} ${message}`);
 }
 
-function jsonOf(bytes: Uint8Array, isSecret: boolean): unknown {
+function parseJson(bytes: Uint8Array, isSecret: boolean): unknown {
   if (!isUtf8(bytes))
     throw invalid('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
   try {
@@ -49,7 +49,7 @@ function jsonOf(bytes: Uint8Array, isSecret: boolean): unknown {
       asBuffer(bytes)
         .toString()
         .replace(/^\ufeff/, ''),
-      { ...limits, numberOf },
+      { ...limits, parseNumber },
     );
   } catch (error) {
     const { message } = error as Error;

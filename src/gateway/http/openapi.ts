@@ -5,10 +5,10 @@ import { defined } from '../../base/assert.js';
 import { packageVersion } from '../../server/version.js';
 import { headerDescriptions } from './headers.js';
 import type { Json } from './reply.js';
-import { pathParameterOf, type ResponseSpec, type Route } from './route.js';
+import { pathParameterName, type ResponseSpec, type Route } from './route.js';
 import { components, problemSchema, referenceTo } from './schemas.js';
 
-const conversion = {
+const conversionOptions = {
   io: 'input',
   // Without a format, generators for Java and Go choose 32 bits, which revisions and lease ids exceed.
   override: ({ jsonSchema }: { jsonSchema: Json }): void => {
@@ -51,8 +51,8 @@ const commonWriteErrors: Readonly<Record<number, string>> = {
 
 export function openApiDocument(routes: readonly Route[]): Json {
   const paths: Record<string, Json> = {};
-  for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
-  const { schemas } = z.toJSONSchema(components, { ...conversion, uri: referenceTo });
+  for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = describeOperation(route);
+  const { schemas } = z.toJSONSchema(components, { ...conversionOptions, uri: referenceTo });
   return {
     openapi: '3.1.0',
     info: {
@@ -73,21 +73,21 @@ export function openApiDocument(routes: readonly Route[]): Json {
           problemResponse(meaning),
         ]),
       ),
-      schemas: Object.fromEntries(Object.entries(schemas).map(([id, schema]) => [id, embedded(schema)])),
+      schemas: Object.fromEntries(Object.entries(schemas).map(([id, schema]) => [id, embedSchema(schema)])),
     },
   };
 }
 
 /** Removes the keywords that belong only at the root of a schema file. */
-function embedded(schema: object): Json {
+function embedSchema(schema: object): Json {
   return Object.fromEntries(Object.entries(schema).filter(([name]) => name !== '$schema' && name !== '$id'));
 }
 
-function operationOf(route: Route): Json {
+function describeOperation(route: Route): Json {
   const { operationId, summary, description, headers = [], body } = route;
   const parameters = Object.entries(route.parameters).map(([name, schema]) => {
-    const { description: meaning, ...type } = embedded(z.toJSONSchema(schema, conversion));
-    const location = name === pathParameterOf(route) ? 'path' : 'query';
+    const { description: meaning, ...type } = embedSchema(z.toJSONSchema(schema, conversionOptions));
+    const location = name === pathParameterName(route) ? 'path' : 'query';
     return {
       name,
       in: location,
@@ -105,7 +105,7 @@ function operationOf(route: Route): Json {
   }));
   const responses = Object.entries(route.responses).map(([status, spec]) => [
     status,
-    Number(status) >= 400 ? problemResponse(spec.description) : responseOf(route, spec),
+    Number(status) >= 400 ? problemResponse(spec.description) : describeResponse(route, spec),
   ]);
   const errors = Object.keys(route.method === 'GET' ? commonErrors : commonWriteErrors).map((status) => [
     status,
@@ -116,29 +116,29 @@ function operationOf(route: Route): Json {
     summary,
     description,
     parameters: [...parameters, ...headerParameters],
-    requestBody: body && { required: true, content: contentOf(body.schema, 'application/octet-stream') },
+    requestBody: body && { required: true, content: describeContent(body.schema, 'application/octet-stream') },
     responses: Object.fromEntries([...errors, ...responses]),
   };
 }
 
-function responseOf({ method, path }: Route, { description, schema, mediaType }: ResponseSpec): Json {
+function describeResponse({ method, path }: Route, { description, schema, mediaType }: ResponseSpec): Json {
   const hasTag = path.startsWith('/v1/kv') && method !== 'DELETE';
   const headers = { ...responseHeaders, ...(hasTag ? entityTagHeader : {}) };
-  return { description, headers, content: contentOf(schema, mediaType) };
+  return { description, headers, content: describeContent(schema, mediaType) };
 }
 
 function problemResponse(description: string): Json {
-  const content = { 'application/problem+json': { schema: reference(problemSchema) } };
+  const content = { 'application/problem+json': { schema: schemaReference(problemSchema) } };
   return { description, headers: responseHeaders, content };
 }
 
 /** JSON if there is a schema, otherwise bytes or text of `mediaType`. */
-function contentOf(schema: z.ZodType | undefined, mediaType: string | undefined): Json | undefined {
-  if (schema !== undefined) return { 'application/json': { schema: reference(schema) } };
+function describeContent(schema: z.ZodType | undefined, mediaType: string | undefined): Json | undefined {
+  if (schema !== undefined) return { 'application/json': { schema: schemaReference(schema) } };
   if (mediaType === undefined) return undefined;
   return { [mediaType]: { schema: mediaType.startsWith('text/') ? { type: 'string' } : binary } };
 }
 
-function reference(schema: z.ZodType): Json {
+function schemaReference(schema: z.ZodType): Json {
   return { $ref: referenceTo(defined(components.get(schema), 'the name of a schema').id) };
 }

@@ -4,7 +4,7 @@
 import { z } from 'zod';
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { formatKey, nextKey, rangeOf } from '../../client/internal.js';
+import { formatKey, nextKey, checkRange } from '../../client/internal.js';
 import { kvLimits, type KeySpan } from '../../kv/commands.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import { invalid } from './problem.js';
@@ -59,7 +59,7 @@ export const readParameters = {
   ...callParameters,
 };
 
-export function consistencyOf(given: ParametersOf<typeof readParameters>): Consistency | undefined {
+export function parseConsistency(given: ParametersOf<typeof readParameters>): Consistency | undefined {
   const { consistency, maxStalenessMs } = given;
   if (maxStalenessMs === undefined) return consistency === undefined ? undefined : { kind: consistency };
   if (consistency === undefined) return { kind: 'bounded', maxStalenessMs };
@@ -67,13 +67,13 @@ export function consistencyOf(given: ParametersOf<typeof readParameters>): Consi
 }
 
 /** The selected keys: all of them if nothing is given. */
-export function spanOf(
+export function parseSpan(
   given: ParametersOf<typeof spanParameters> & { key?: ByteString | undefined },
 ): KeySpan {
   const [prefix, start, end] = [given.prefix, given.start, given.end].map((bound) =>
     bound === undefined ? undefined : fromByteString(bound),
   );
-  if (given.key === undefined) return rangeOf({ prefix, start, end });
+  if (given.key === undefined) return checkRange({ prefix, start, end });
   if ((prefix ?? start ?? end) === undefined) return { start: given.key, end: nextKey(given.key) };
   throw invalid('key cannot be combined with prefix, start or end; give either a key or a range');
 }
@@ -86,7 +86,7 @@ interface Parameter {
 const flags: Readonly<Record<string, boolean>> = { '': true, true: true, 1: true, false: false, 0: false };
 
 /** Text that is not of the parameter's type stays text, so that the schema rejects it. */
-function converterOf(name: string, schema: z.ZodType): Parameter['convert'] {
+function createConverter(name: string, schema: z.ZodType): Parameter['convert'] {
   const { type } = (schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema).def;
   if (type === 'number') return (_, text) => (/^\d{1,16}$/.test(text) ? Number(text) : text);
   if (type === 'boolean') return (_, text) => (Object.hasOwn(flags, text) ? flags[text] : text);
@@ -109,7 +109,7 @@ export class ParameterParser {
   constructor(shape: Shape, pathName: string | undefined) {
     this.pathName = pathName;
     for (const [name, schema] of Object.entries(shape)) {
-      this.parameters.set(name, { schema, convert: converterOf(name, schema) });
+      this.parameters.set(name, { schema, convert: createConverter(name, schema) });
       if (!(schema instanceof z.ZodOptional)) this.required.push(name);
     }
   }

@@ -14,7 +14,7 @@ export const largeBodyBytes = 32 * 1_024;
  * would be unbounded: the node's buffer budget stops counting the body at the disconnect, and the client
  * engine's limit does not count a write that still waits for the lease of its `ttlMs`.
  */
-export function signalOfBody(request: ApiRequest, body: Uint8Array): AbortSignal | undefined {
+export function disconnectSignal(request: ApiRequest, body: Uint8Array): AbortSignal | undefined {
   return body.length < largeBodyBytes ? undefined : request.signal;
 }
 

@@ -77,7 +77,7 @@ export function invalid(message: string): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message);
 }
 
-export function problemOf(error: KvorumError | HttpError): Problem {
+export function toProblem(error: KvorumError | HttpError): Problem {
   if (error instanceof HttpError) return problem(error.status, error.code, error.message);
   const { code, message, outcome, retryable, details } = error;
   if (outcome !== 'none') return { ...problem(504, code, message), outcome };
@@ -109,5 +109,5 @@ export function problemReply(found: Problem, headers: Readonly<Record<string, st
 }
 
 export function errorReply(error: KvorumError | HttpError): Reply {
-  return problemReply(problemOf(error), error instanceof HttpError ? error.headers : {});
+  return problemReply(toProblem(error), error instanceof HttpError ? error.headers : {});
 }

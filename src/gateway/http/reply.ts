@@ -28,14 +28,14 @@ export function jsonReply(body: unknown, revision?: Revision, status = 200): Rep
 const nonAscii = /[\x80-\xff]/;
 
 /** The text of which these are the UTF-8 bytes, or `undefined` if they are not UTF-8. */
-export function textOf(bytes: ByteString): string | undefined {
+export function decodeUtf8(bytes: ByteString): string | undefined {
   if (!nonAscii.test(bytes)) return bytes;
   const buffer = asBuffer(fromByteString(bytes));
   return isUtf8(buffer) ? buffer.toString() : undefined;
 }
 
 export function keyToJson(key: ByteString, json: Json = {}): Json {
-  const text = textOf(key);
+  const text = decodeUtf8(key);
   if (text === undefined) json['keyBase64'] = asBuffer(fromByteString(key)).toString('base64');
   else json['key'] = text;
   return json;

@@ -8,7 +8,7 @@ import { KvorumError } from '../../base/errors.js';
 import { nextKey } from '../../client/internal.js';
 import type { NodeEvent } from '../../server/events.js';
 import type { Backend, Call } from '../backend.js';
-import { hourOf, recordsPrefix } from './idempotency.js';
+import { epochHour, recordsPrefix } from './idempotency.js';
 
 const checkIntervalMs = 5_000;
 const sweepIntervalMs = 60_000;
@@ -58,7 +58,7 @@ export class RequestSweeper {
     try {
       if (this.isLeader && clock.nowMs() >= this.dueMs) {
         this.dueMs = clock.nowMs() + sweepIntervalMs;
-        await this.sweep(hourOf(clock.wallMs() - clockSkewMs) - 1);
+        await this.sweep(epochHour(clock.wallMs() - clockSkewMs) - 1);
       }
     } catch (error) {
       // The next sweep, here or on the next leader, continues the work.

@@ -23,7 +23,7 @@ export interface Context<Parameters = unknown, Body = unknown> {
 
 export interface ResponseSpec {
   readonly description: string;
-  /** Must be registered with `named`. An error status has the schema of a problem. */
+  /** Must be registered with `component`. An error status has the schema of a problem. */
   readonly schema?: z.ZodType;
   /** For a body that is not JSON. */
   readonly mediaType?: string;
@@ -53,6 +53,6 @@ export function route<S extends Shape, Body = undefined>(declared: Route<S, Body
   return declared as Route;
 }
 
-export function pathParameterOf({ path }: Route): string | undefined {
+export function pathParameterName({ path }: Route): string | undefined {
   return /\{(\w+)\}/.exec(path)?.[1];
 }

@@ -4,7 +4,7 @@ import { formatKey } from '../../client/internal.js';
 import { unsupportedHeaders } from './headers.js';
 import { ParameterParser } from './parameters.js';
 import { HttpError } from './problem.js';
-import { pathParameterOf, type Route } from './route.js';
+import { pathParameterName, type Route } from './route.js';
 import { checkPath } from './target.js';
 
 /** A route with what is computed from it once. */
@@ -14,10 +14,10 @@ export interface Endpoint {
   readonly rejectedHeaders: readonly string[];
 }
 
-/** The routes of one path. For a path with a parameter, `before` and `after` surround it. */
+/** The routes of one path. For a path with a parameter, `pathPrefix` and `pathSuffix` surround it. */
 interface Resource {
-  readonly before: string;
-  readonly after: string | undefined;
+  readonly pathPrefix: string;
+  readonly pathSuffix: string | undefined;
   readonly allowsSlashes: boolean;
   readonly methods: Map<string, Endpoint>;
 }
@@ -34,11 +34,11 @@ export class Router {
   constructor(routes: readonly Route[]) {
     const byPath = new Map<string, Resource>();
     for (const route of routes) {
-      const name = pathParameterOf(route);
-      const [before = '', after] = route.path.split(/\{\w+\}/);
+      const name = pathParameterName(route);
+      const [pathPrefix = '', pathSuffix] = route.path.split(/\{\w+\}/);
       const resource = byPath.get(route.path) ?? {
-        before,
-        after,
+        pathPrefix,
+        pathSuffix,
         allowsSlashes: name === 'key',
         methods: new Map(),
       };
@@ -56,7 +56,7 @@ export class Router {
   match(method: string, path: string): Match {
     checkPath(path);
     for (const resource of this.resources) {
-      const pathValue = valueIn(path, resource);
+      const pathValue = matchPathValue(path, resource);
       if (pathValue === undefined) continue;
       const endpoint = resource.methods.get(method === 'HEAD' ? 'GET' : method);
       if (endpoint !== undefined) return { endpoint, pathValue };
@@ -69,9 +69,9 @@ export class Router {
   }
 }
 
-function valueIn(path: string, { before, after, allowsSlashes }: Resource): string | undefined {
-  if (after === undefined) return path === before ? '' : undefined;
-  if (!path.startsWith(before) || !path.endsWith(after)) return undefined;
-  const value = path.slice(before.length, path.length - after.length);
+function matchPathValue(path: string, { pathPrefix, pathSuffix, allowsSlashes }: Resource): string | undefined {
+  if (pathSuffix === undefined) return path === pathPrefix ? '' : undefined;
+  if (!path.startsWith(pathPrefix) || !path.endsWith(pathSuffix)) return undefined;
+  const value = path.slice(pathPrefix.length, path.length - pathSuffix.length);
   return value !== '' && (allowsSlashes || !value.includes('/')) ? value : undefined;
 }

@@ -5,7 +5,7 @@ import { z } from 'zod';
 export const components = z.registry<{ id: string }>();
 
 /** Makes the schema a component of the OpenAPI document. Generated clients name a type after it. */
-export function named<Schema extends z.ZodType>(id: string, schema: Schema): Schema {
+export function component<Schema extends z.ZodType>(id: string, schema: Schema): Schema {
   components.add(schema, { id });
   return schema;
 }
@@ -31,9 +31,9 @@ const entryFields = {
   leaseId: count.describe('0 if the key has no lease.'),
 };
 
-export const entrySchema = named('Entry', z.object(entryFields));
+export const entrySchema = component('Entry', z.object(entryFields));
 
-export const eventSchema = named(
+export const eventSchema = component(
   'Event',
   z.object({
     kind: z.enum(['put', 'delete']),
@@ -43,7 +43,7 @@ export const eventSchema = named(
   }),
 );
 
-export const writeResultSchema = named(
+export const writeResultSchema = component(
   'WriteResult',
   z.object({
     revision: count,
@@ -52,7 +52,7 @@ export const writeResultSchema = named(
   }),
 );
 
-export const problemSchema = named(
+export const problemSchema = component(
   'Problem',
   z.object({
     type: z.string(),

@@ -4,18 +4,18 @@
 
 import { z } from 'zod';
 import type { Transaction } from '../../client/index.js';
-import { anyNotation, describeIssue, WrittenNumber } from './json-body.js';
+import { allowAnyNotation, describeIssue, NumberLiteral } from './json-body.js';
 import { integer, leaseId, ttlMs } from './parameters.js';
 import type { Json } from './reply.js';
-import { named, referenceTo } from './schemas.js';
+import { component, referenceTo } from './schemas.js';
 
 /** As on the command line, a number or a boolean in the place of text means the text that was written. */
-function asWritten(given: unknown): unknown {
-  if (given instanceof WrittenNumber) return given.text;
+function scalarToText(given: unknown): unknown {
+  if (given instanceof NumberLiteral) return given.text;
   return typeof given === 'number' || typeof given === 'boolean' ? String(given) : given;
 }
 
-const text = z.preprocess(asWritten, z.string());
+const text = z.preprocess(scalarToText, z.string());
 
 /** Node's decoder skips invalid characters, so the result is encoded again and compared. */
 const base64 = z.string().transform((given, context) => {
@@ -47,7 +47,7 @@ export function mergeBase64(given: Json, context: z.RefinementCtx): Json {
 }
 
 /** A value, which means equality, or an object with one relation. */
-function wanted(value: z.ZodType, what: string): z.ZodType {
+function comparisonSchema(value: z.ZodType, what: string): z.ZodType {
   const related = z.partialRecord(z.enum(['=', '!=', '<', '>']), value);
   return z.union([value, related], `must be ${what}, or an object such as { "!=": ... } with one`).optional();
 }
@@ -56,7 +56,7 @@ function wanted(value: z.ZodType, what: string): z.ZodType {
  * An array of the component `id`. Validation stops at the first invalid item, because describing thousands of
  * them would block the event loop.
  */
-export function listOf(id: string, item: () => z.ZodType): z.ZodType {
+export function arraySchema(id: string, item: () => z.ZodType): z.ZodType {
   const items = z.array(z.unknown().meta({ $ref: referenceTo(id) }));
   const parse = (given: unknown[], context: z.RefinementCtx): unknown[] => {
     const found: unknown[] = [];
@@ -80,33 +80,33 @@ const spanFields = bytesFields({
   end: 'The end of the range, exclusive.',
 });
 
-const wantedNumber = wanted(anyNotation(integer(0)), 'an integer of at least 0');
+const numberComparison = comparisonSchema(allowAnyNotation(integer(0)), 'an integer of at least 0');
 
-const compare = named(
+const compareSchema = component(
   'Compare',
   z
     .strictObject({
       ...bytesFields({ key: 'The key to compare. Give a key or a range.' }),
       ...spanFields,
       exists: z.boolean().optional(),
-      value: wanted(text, 'text'),
-      valueBase64: wanted(base64, 'base64'),
-      version: wantedNumber,
-      createRevision: wantedNumber,
-      modRevision: wantedNumber,
-      leaseId: wantedNumber,
+      value: comparisonSchema(text, 'text'),
+      valueBase64: comparisonSchema(base64, 'base64'),
+      version: numberComparison,
+      createRevision: numberComparison,
+      modRevision: numberComparison,
+      leaseId: numberComparison,
     })
     .transform(mergeBase64),
 );
 
-const span = named('Span', z.strictObject(spanFields).transform(mergeBase64));
+const spanSchema = component('Span', z.strictObject(spanFields).transform(mergeBase64));
 
-const rangeStep = named(
+const rangeStep = component(
   'RangeStep',
   z
     .strictObject({
       ...spanFields,
-      limit: anyNotation(integer(1)).optional(),
+      limit: allowAnyNotation(integer(1)).optional(),
       reverse: z.boolean().optional(),
       keysOnly: z.boolean().optional(),
     })
@@ -115,7 +115,7 @@ const rangeStep = named(
 
 /** Integers have up to 18 digits. Anything else is left for the client library to reject. */
 function exactInteger(given: unknown): unknown {
-  const written = asWritten(given);
+  const written = scalarToText(given);
   return typeof written === 'string' && /^-?\d{1,20}$/.test(written) ? BigInt(written) : written;
 }
 
@@ -123,7 +123,7 @@ function withOperand(step: Json): Json {
   return 'min' in step || 'max' in step ? { ...step, value: exactInteger(step['value']) } : step;
 }
 
-const step: z.ZodType = named(
+const stepSchema: z.ZodType = component(
   'Step',
   z
     .strictObject({
@@ -137,7 +137,7 @@ const step: z.ZodType = named(
         putStamped: 'Writes the field `value` to a new sequential key with this prefix.',
         value: 'The value to write. For min and max: a decimal integer.',
       }),
-      delete: z.union([text, span], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
+      delete: z.union([text, spanSchema], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
       deleteBase64: base64.optional(),
       range: rangeStep.optional(),
       get transaction() {
@@ -145,17 +145,17 @@ const step: z.ZodType = named(
       },
       by: z.unknown().meta({ type: 'integer' }).transform(exactInteger).optional().describe('Default 1.'),
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
-      lease: anyNotation(leaseId).optional(),
-      ttlMs: anyNotation(ttlMs).optional(),
+      lease: allowAnyNotation(leaseId).optional(),
+      ttlMs: allowAnyNotation(ttlMs).optional(),
     })
     .transform((given, context) => withOperand(mergeBase64(given, context))),
 );
 
-export const transactionDocument = named(
+export const transactionDocument = component(
   'Transaction',
   z.strictObject({
-    compare: listOf('Compare', () => compare),
-    success: listOf('Step', () => step),
-    failure: listOf('Step', () => step),
+    compare: arraySchema('Compare', () => compareSchema),
+    success: arraySchema('Step', () => stepSchema),
+    failure: arraySchema('Step', () => stepSchema),
   }),
 ) as z.ZodType<Transaction>;

@@ -104,7 +104,7 @@ export class WatchQueue {
   }
 }
 
-export interface Waited {
+export interface WaitResult {
   /** The first changes of the watch, in whole revisions. Empty if there was none in time. */
   readonly changes: readonly ChangeRecord[];
   /** There is no other change up to this revision. */
@@ -117,7 +117,7 @@ export interface Waited {
  * Waits for the first changes of a watch, or until `untilMs` on the node's monotonic clock. Their values are
  * shared with other watches.
  */
-export async function awaitChanges(context: Context, watch: WatchRequest, untilMs: number): Promise<Waited> {
+export async function awaitChanges(context: Context, watch: WatchRequest, untilMs: number): Promise<WaitResult> {
   const { clock } = context.backend.env;
   const queue = new WatchQueue(context, watch);
   const changes: ChangeRecord[] = [];

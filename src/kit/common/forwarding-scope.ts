@@ -2,7 +2,7 @@
 // target is looked up at each call, so it can change.
 
 import type { CompareOptions, Entry, LeasedStep, RangeStep, TransactionScope } from '../../client/index.js';
-import { controlOf, scopeControl, type BytesLike, type ScopeControl } from '../../client/internal.js';
+import { requireScopeControl, scopeControl, type BytesLike, type ScopeControl } from '../../client/internal.js';
 
 export class ForwardingScope implements TransactionScope {
   readonly #target: () => TransactionScope;
@@ -12,7 +12,7 @@ export class ForwardingScope implements TransactionScope {
   }
 
   get [scopeControl](): ScopeControl {
-    return controlOf(this.#target());
+    return requireScopeControl(this.#target());
   }
 
   get(key: BytesLike): Promise<Entry | undefined> {

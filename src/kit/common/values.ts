@@ -11,7 +11,7 @@ import type {
   SchemaValue,
   StandardSchema,
 } from '../../client/index.js';
-import { invalid, valueFormatOf } from '../../client/internal.js';
+import { invalid, createValueFormat } from '../../client/internal.js';
 import { checkOptions } from './arguments.js';
 import { kitLimits } from './limits.js';
 
@@ -60,7 +60,7 @@ export function formatOf<Value = unknown>(
     : { schema: spec as StandardSchema };
   const options = { ...defaults, ...own } as CollectionOptions<unknown>;
   try {
-    const format = valueFormatOf(schema, options);
+    const format = createValueFormat(schema, options);
     const { version = 1 } = options;
     return {
       encode: (operation, key, value) =>

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionScope } from '../../client/index.js';
-import { controlOf, type DetachedCommit } from '../../client/internal.js';
+import { requireScopeControl, type DetachedCommit } from '../../client/internal.js';
 import { isTransient, sendUntilKnown } from '../common/commit.js';
 import type { HandlerContext } from '../common/context.js';
 import { errorRecordOf } from '../common/errors.js';
@@ -125,7 +125,7 @@ export class Batch {
   }
 
   async #handleAll(tx: TransactionScope): Promise<DetachedCommit> {
-    const control = controlOf(tx);
+    const control = requireScopeControl(tx);
     const { clock } = this.#work.kv;
     const { draining, overdue } = this.#conditions.shutdown;
     const endMs = clock.nowMs() + batchMsMax;

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { CallOptions } from '../../client/index.js';
-import { describeArgument, invalid, signalOf, timeoutOf } from '../../client/internal.js';
+import { describeArgument, invalid, checkSignal, checkTimeout } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { onlyKey, waitForChange } from '../common/changes.js';
@@ -89,7 +89,7 @@ export class OpenFollower implements Follower {
         `position must be the 20 hexadecimal digits of an event, not ${describeArgument(position)}`,
       );
     }
-    const [timeoutMs, signal] = [timeoutOf(given.timeoutMs, kitLimits.delayMsMax), signalOf(given.signal)];
+    const [timeoutMs, signal] = [checkTimeout(given.timeoutMs, kitLimits.delayMsMax), checkSignal(given.signal)];
     const wait = new AbortController();
     const onAbort = (): void =>
       wait.abort(new KvorumError('ABORTED', 'reached() was aborted', { cause: signal?.reason }));

@@ -2,7 +2,7 @@
 // one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
 import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
-import { formatKey, invalid, keyOf, type BytesLike } from '../../client/internal.js';
+import { formatKey, invalid, checkKey, type BytesLike } from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
 export const unawaitedError = (): Error =>
@@ -38,7 +38,7 @@ export class HandlerScope extends ForwardingScope {
   }
 
   describeReads(): string {
-    const named = new Set(this.#keysRead.map((key) => formatKey(keyOf(key))));
+    const named = new Set(this.#keysRead.map((key) => formatKey(checkKey(key))));
     return [...named, ...(this.#hasReadMore ? ['further keys or ranges'] : [])].join(', ');
   }
 

@@ -2,7 +2,7 @@
 // delegates to the module that implements it.
 
 import type { Kvorum } from '../../client/index.js';
-import { timeoutOf } from '../../client/internal.js';
+import { checkTimeout } from '../../client/internal.js';
 import { checkFunction, checkKeepMs, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import type { HandlerContext } from '../common/context.js';
 import { forgetFollower } from './cursors.js';
@@ -88,7 +88,7 @@ function follow(store: LogStore, name: string, given: unknown, options: FollowOp
   const plan = planOf(store, 'follow', name, handlers, rest, {
     kv,
     idPrefix,
-    timeoutMs: timeoutOf(timeoutMs, handlerTimeoutMsDefault),
+    timeoutMs: checkTimeout(timeoutMs, handlerTimeoutMsDefault),
     flush: flush === undefined ? undefined : checkFunction(flush, 'flush'),
     handle: (record, position, context) =>
       handlers.get(record.header.type)?.(formats.eventOf(record, position), context),

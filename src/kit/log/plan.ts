@@ -2,7 +2,7 @@
 // settings.
 
 import { KvorumError } from '../../base/errors.js';
-import { describeArgument, invalid, ttlOf } from '../../client/internal.js';
+import { describeArgument, invalid, checkTtl } from '../../client/internal.js';
 import { checkInteger, checkName } from '../common/arguments.js';
 import type { BatchWork } from './batch.js';
 import type { PageEvent } from './event-reader.js';
@@ -76,7 +76,7 @@ export function planOf(
     types: named.filter((type) => handlers.get(type) !== undefined),
     dropped: named.filter((type) => handlers.get(type) === undefined),
     batch: checkInteger(batch, 'batch', 1, batchEventsMax),
-    ttlMs: ttlOf(ttlMs),
+    ttlMs: checkTtl(ttlMs),
     work,
   };
 }

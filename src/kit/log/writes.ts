@@ -4,7 +4,7 @@
 import { defined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { CompareOptions, TransactionScope } from '../../client/index.js';
-import { controlOf, describeArgument, invalid, isArray } from '../../client/internal.js';
+import { requireScopeControl, describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { sendUntilKnown } from '../common/commit.js';
 import { newId } from '../common/ids.js';
@@ -32,7 +32,7 @@ export function publishIn(
 ): ReturnType<LogScope['publish']> {
   const { id, value } = preparePublish(store, event, tx);
   tx.putStamped(store.keys.events, value);
-  controlOf(tx).waitFor(store.writable().then(() => startTrimming(store)));
+  requireScopeControl(tx).waitFor(store.writable().then(() => startTrimming(store)));
   return { id };
 }
 
@@ -156,10 +156,10 @@ export async function appendIn(
 ): ReturnType<LogScope['append']> {
   const prepared = prepareAppend(store, given, tx);
   const { stream, version, ids, lastKey, nextKey, records } = prepared;
-  controlOf(tx).waitFor(store.writable());
+  requireScopeControl(tx).waitFor(store.writable());
   const [next, last] = await Promise.all([tx.get(nextKey), lastKey === undefined ? true : tx.get(lastKey)]);
   // A concurrent append in the same transaction may have buffered this version during the reads.
-  if (next !== undefined || last === undefined || controlOf(tx).hasWritten(nextKey)) {
+  if (next !== undefined || last === undefined || requireScopeControl(tx).hasWritten(nextKey)) {
     const [newest] = await tx.range({
       prefix: store.keys.stream(stream),
       reverse: true,

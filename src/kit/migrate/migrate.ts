@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, Lock } from '../../client/index.js';
-import { describeArgument, flagOf, invalid, isArray, signalOf, ttlOf } from '../../client/internal.js';
+import { describeArgument, checkFlag, invalid, isArray, checkSignal, checkTtl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { pause } from '../common/backoff.js';
 import { onlyKey, waitForChange } from '../common/changes.js';
@@ -47,9 +47,9 @@ export async function migrate(
   const keys = new MigrationKeys(checkPrefix(prefix));
   const list = checkMigrations(migrations);
   const { dryRun, ttlMs, signal } = checkOptions(options, 'migrate', ['dryRun', 'ttlMs', 'signal']);
-  signalOf(signal);
-  if (ttlMs !== undefined) ttlOf(ttlMs);
-  if (flagOf(dryRun, 'dryRun')) {
+  checkSignal(signal);
+  if (ttlMs !== undefined) checkTtl(ttlMs);
+  if (checkFlag(dryRun, 'dryRun')) {
     const done = countApplied(await migrationStatus(kv, prefix, { signal }), list);
     return { applied: [], pending: list.slice(done).map(({ id }) => id) };
   }

@@ -4,7 +4,7 @@
 import { toByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { RangeSelection } from '../../client/index.js';
-import { rangeStepOf } from '../../client/internal.js';
+import { parseRangeStep } from '../../client/internal.js';
 import { fingerprint } from '../common/ids.js';
 import type { Progress } from './layout.js';
 import type { Migration } from './types.js';
@@ -22,7 +22,7 @@ export interface CallIdentity {
 
 /** Throws INVALID_ARGUMENT for an invalid range. Two spellings of the same range are equal. */
 export function identifyCall(range: RangeSelection, previous: CallIdentity | undefined): CallIdentity {
-  const { start, end } = rangeStepOf(range, 'the range of each');
+  const { start, end } = parseRangeStep(range, 'the range of each');
   const before = previous?.through ?? '';
   return { index: (previous?.index ?? -1) + 1, range, before, through: fingerprint([before, start, end]) };
 }
@@ -38,7 +38,7 @@ export function canContinue(progress: Progress, call: CallIdentity): boolean {
   if (progress.after === undefined) return true;
   if (progress.begun !== undefined) return progress.begun === call.through;
   // Release 0.2.0 recorded no ranges, so the cursor itself is the only evidence.
-  const { start, end } = rangeStepOf(call.range, 'the range of each');
+  const { start, end } = parseRangeStep(call.range, 'the range of each');
   const key = toByteString(Buffer.from(progress.after, 'hex'));
   return key >= start && (end === undefined || key < end);
 }

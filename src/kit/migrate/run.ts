@@ -12,7 +12,7 @@ import type {
   TransactionScope,
   TransactOptions,
 } from '../../client/index.js';
-import { controlOf, invalid, rangeStepOf, restAfter } from '../../client/internal.js';
+import { requireScopeControl, invalid, parseRangeStep, remainingRange } from '../../client/internal.js';
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 import { deriveIdsFrom } from '../common/ids.js';
@@ -191,7 +191,7 @@ export class MigrationRun {
         deriveIdsFrom(outer, entryId);
         await call.fn(last, { tx: outer, id: entryId, attempt: this.#attempt, signal: this.#options.signal });
         entries++;
-        const { operations, bytes, expectations } = controlOf(tx).size();
+        const { operations, bytes, expectations } = requireScopeControl(tx).size();
         if (operations >= pageOperationsMax || bytes >= pageBytesMax || expectations > 0) break;
       }
     } finally {
@@ -217,8 +217,8 @@ export class MigrationRun {
 /** The part of a range after the key `after`, which is in hexadecimal; `undefined` if nothing is left. */
 function remainderOf(range: RangeSelection, after: string | undefined): RangeSelection | undefined {
   if (after === undefined) return range;
-  const rest = restAfter(
-    rangeStepOf(range, 'the range of each'),
+  const rest = remainingRange(
+    parseRangeStep(range, 'the range of each'),
     toByteString(Buffer.from(after, 'hex')),
     false,
   );

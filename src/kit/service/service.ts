@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { invalid, ttlOf } from '../../client/internal.js';
+import { invalid, checkTtl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { errorRecordOf } from '../common/errors.js';
 import { randomId } from '../common/ids.js';
@@ -35,7 +35,7 @@ export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Met
       const given = checkOptions(options, 'register', ['healthy', 'ttlMs', 'timeoutMs', 'signal']);
       const { healthy, ttlMs = ttlMsDefault, ...call } = given;
       if (healthy !== undefined) checkFunction(healthy, 'healthy');
-      const value = encodeInstance(instance, ttlOf(ttlMs));
+      const value = encodeInstance(instance, checkTtl(ttlMs));
       const id = randomId(kv.clock);
       const registration = new OpenRegistration(kv, { id, key: prefix + id, value, ttlMs, healthy });
       await registration.start(call);

@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { CallOptions } from '../../client/index.js';
-import { signalOf, timeoutOf, WaitScope } from '../../client/internal.js';
+import { checkSignal, checkTimeout, WaitScope } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { isTransient } from '../common/commit.js';
 import { summarizeError } from '../common/errors.js';
@@ -32,12 +32,12 @@ export class Results {
   async wait(id: string, options: CallOptions): Promise<unknown> {
     const { kv, layout } = this.#queue;
     const given = checkOptions(options, 'result', ['timeoutMs', 'signal']);
-    const timeoutMs = timeoutOf(given.timeoutMs, Infinity);
+    const timeoutMs = checkTimeout(given.timeoutMs, Infinity);
     const waiter = { wakeup: new Wakeup(kv.clock), scope: new WaitScope() };
     const { scope } = waiter;
     const name = `task ${layout.prefix}${id}`;
     scope.endWith(
-      signalOf(given.signal),
+      checkSignal(given.signal),
       (cause) => new KvorumError('ABORTED', `the wait for ${name} was aborted`, { cause }),
     );
     const timedOut = (isClosed: boolean): void =>

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { TransactionScope } from '../../client/index.js';
-import { controlOf, type DetachedCommit } from '../../client/internal.js';
+import { requireScopeControl, type DetachedCommit } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
@@ -86,7 +86,7 @@ export class Run {
       if (nonce === undefined) deriveIdsFrom(tx, id);
       else
         deriveIdsFrom(tx, `${id}\0${nonce}`, () => (this.failure ? undefined : this.#ids.ensureEnvelope()));
-      const control = controlOf(tx);
+      const control = requireScopeControl(tx);
       const draft = control.detach();
       this.#calls.begin();
       try {

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { TransactionScope } from '../../client/index.js';
-import { controlOf } from '../../client/internal.js';
+import { requireScopeControl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
 import { schemaless } from '../common/values.js';
@@ -159,7 +159,7 @@ export class Steps {
   }
 
   #checkHandlerTx(): void {
-    if (this.#handlerTx === undefined || controlOf(this.#handlerTx).size().operations === 0) return;
+    if (this.#handlerTx === undefined || requireScopeControl(this.#handlerTx).size().operations === 0) return;
     throw new Fatal('a handler with steps may use tx only inside them; use the tx that run receives');
   }
 }

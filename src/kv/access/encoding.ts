@@ -64,8 +64,8 @@ export class AccessWriter {
   }
 
   user({ name, roles, limits }: Omit<User, 'passwordHash'>): this {
-    this.sized(name, 1).uint(roles.length, 2);
-    for (const role of roles) this.sized(role, 1);
+    this.lengthPrefixed(name, 1).uint(roles.length, 2);
+    for (const role of roles) this.lengthPrefixed(role, 1);
     for (const limit of userLimitNames) this.uint(limits[limit] ?? 0, 8);
     return this;
   }
@@ -76,18 +76,18 @@ export class AccessWriter {
 
   role(role: Role): this {
     const verbBits = verbs.reduce((bits, verb, at) => bits + (role.verbs.includes(verb) ? 2 ** at : 0), 0);
-    this.sized(role.name, 1).uint(verbBits, 1).uint(role.grants.length, 1);
+    this.lengthPrefixed(role.name, 1).uint(verbBits, 1).uint(role.grants.length, 1);
     for (const { form, start, end, read, write } of role.grants) {
       const bits = (read ? 1 : 0) | (write ? 2 : 0) | (end === undefined ? 0 : 4);
-      this.uint(grantForms.indexOf(form), 1).uint(bits, 1).sized(start, 2);
-      if (end !== undefined) this.sized(end, 2);
+      this.uint(grantForms.indexOf(form), 1).uint(bits, 1).lengthPrefixed(start, 2);
+      if (end !== undefined) this.lengthPrefixed(end, 2);
     }
     return this;
   }
 
   token({ id, user, sha256, createdMs, expiresMs, isLogin, note }: Token): this {
-    this.fixed(id).sized(user, 1).fixed(sha256).uint(createdMs, 8).uint(expiresMs, 8);
-    return this.uint(isLogin ? 1 : 0, 1).sized(Buffer.from(note).toString('latin1'), 1);
+    this.fixed(id).lengthPrefixed(user, 1).fixed(sha256).uint(createdMs, 8).uint(expiresMs, 8);
+    return this.uint(isLogin ? 1 : 0, 1).lengthPrefixed(Buffer.from(note).toString('latin1'), 1);
   }
 
   change(change: AccessChange): this {
@@ -100,9 +100,9 @@ export class AccessWriter {
         return this.user(change);
       case 'removeUser':
       case 'removeRole':
-        return this.sized(change.name, 1);
+        return this.lengthPrefixed(change.name, 1);
       case 'setPassword':
-        return this.sized(change.name, 1).passwordHash(change.passwordHash);
+        return this.lengthPrefixed(change.name, 1).passwordHash(change.passwordHash);
       case 'putRole':
         return this.role(change);
       case 'createToken':
@@ -115,7 +115,7 @@ export class AccessWriter {
     }
   }
 
-  private sized(bytes: ByteString, lengthWidth: 1 | 2): this {
+  private lengthPrefixed(bytes: ByteString, lengthWidth: 1 | 2): this {
     return this.uint(bytes.length, lengthWidth).fixed(bytes);
   }
 }
@@ -145,8 +145,8 @@ export class AccessReader {
   }
 
   user(): Omit<User, 'passwordHash'> {
-    const name = this.sized(1);
-    const roles = Array.from({ length: this.uint(2) }, () => this.sized(1));
+    const name = this.lengthPrefixed(1);
+    const roles = Array.from({ length: this.uint(2) }, () => this.lengthPrefixed(1));
     const limits: Record<string, number> = {};
     for (const limit of userLimitNames) {
       const value = this.uint(8);
@@ -161,7 +161,7 @@ export class AccessReader {
   }
 
   role(): Role {
-    const name = this.sized(1);
+    const name = this.lengthPrefixed(1);
     const verbBits = this.uint(1, 2 ** verbs.length - 1);
     const grants = Array.from({ length: this.uint(1) }, () => this.grant());
     const role = { name, grants, verbs: verbs.filter((_, at) => (verbBits & (2 ** at)) !== 0) };
@@ -172,7 +172,7 @@ export class AccessReader {
   token(): Token {
     const token = {
       id: this.fixed(accessLimits.tokenIdDigits),
-      user: this.sized(1),
+      user: this.lengthPrefixed(1),
       sha256: this.fixed(accessLimits.tokenHashBytes),
       createdMs: this.uint(8),
       expiresMs: this.uint(8),
@@ -184,12 +184,12 @@ export class AccessReader {
   }
 
   change(): AccessChange {
-    const change = this.changeOf(changeKinds[this.uint(1, changeKinds.length - 1)] as AccessChange['kind']);
+    const change = this.readChange(changeKinds[this.uint(1, changeKinds.length - 1)] as AccessChange['kind']);
     checkAccessChange(change);
     return change;
   }
 
-  private changeOf(kind: AccessChange['kind']): AccessChange {
+  private readChange(kind: AccessChange['kind']): AccessChange {
     switch (kind) {
       case 'enable':
       case 'disable':
@@ -198,9 +198,9 @@ export class AccessReader {
         return { kind, ...this.user() };
       case 'removeUser':
       case 'removeRole':
-        return { kind, name: this.sized(1) };
+        return { kind, name: this.lengthPrefixed(1) };
       case 'setPassword':
-        return { kind, name: this.sized(1), passwordHash: this.passwordHash() };
+        return { kind, name: this.lengthPrefixed(1), passwordHash: this.passwordHash() };
       case 'putRole':
         return { kind, ...this.role() };
       case 'createToken':
@@ -216,18 +216,18 @@ export class AccessReader {
   private grant(): Grant {
     const form = grantForms[this.uint(1, grantForms.length - 1)] as Grant['form'];
     const bits = this.uint(1, 7);
-    const start = this.sized(2);
-    const end = (bits & 4) === 0 ? undefined : this.sized(2);
+    const start = this.lengthPrefixed(2);
+    const end = (bits & 4) === 0 ? undefined : this.lengthPrefixed(2);
     return { form, start, end, read: (bits & 1) !== 0, write: (bits & 2) !== 0 };
   }
 
   private note(): string {
-    const bytes = Buffer.from(this.sized(1), 'latin1');
+    const bytes = Buffer.from(this.lengthPrefixed(1), 'latin1');
     const note = bytes.toString();
     return bytes.equals(Buffer.from(note)) ? note : malformed('the note of a token is not UTF-8');
   }
 
-  private sized(lengthWidth: 1 | 2): ByteString {
+  private lengthPrefixed(lengthWidth: 1 | 2): ByteString {
     return this.fixed(this.uint(lengthWidth));
   }
 

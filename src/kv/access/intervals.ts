@@ -6,7 +6,7 @@ import type { KeySpan } from '../commands.js';
 import type { Grant } from './model.js';
 
 /** Keys that kvorum itself writes. A grant covers them only if it begins with this prefix or covers all keys. */
-const reserved = { start: 'kvorum/', end: 'kvorum0' } as const;
+const reservedSpan = { start: 'kvorum/', end: 'kvorum0' } as const;
 /** The smallest possible key, since keys are never empty. */
 const firstKey = '\0';
 
@@ -14,26 +14,26 @@ const firstKey = '\0';
  * The keys under which a user's retried HTTP requests are recorded. Every user may read and write its own
  * records.
  */
-export function ownRequestsOf(user: string): KeySpan {
-  return { start: `${reserved.start}requests/${user}/`, end: `${reserved.start}requests/${user}0` };
+export function idempotencyRecordSpan(user: string): KeySpan {
+  return { start: `${reservedSpan.start}requests/${user}/`, end: `${reservedSpan.start}requests/${user}0` };
 }
 
 /** The ranges that a grant covers: none, one, or the two around the reserved keys. */
-export function spansOf(grant: Grant): KeySpan[] {
-  const end = grant.form === 'range' ? grant.end : endOf(grant);
+export function coveredSpans(grant: Grant): KeySpan[] {
+  const end = grant.form === 'range' ? grant.end : grantEnd(grant);
   const { start } = grant;
   if (start <= firstKey && end === undefined) return [{ start: '', end }];
   const whole = { start: start === firstKey ? '' : start, end };
-  if (start.startsWith(reserved.start) || !overlaps(whole, reserved)) return [whole];
-  const before = { start: whole.start, end: reserved.start };
-  return end === undefined || end > reserved.end ? [before, { start: reserved.end, end }] : [before];
+  if (start.startsWith(reservedSpan.start) || !overlaps(whole, reservedSpan)) return [whole];
+  const before = { start: whole.start, end: reservedSpan.start };
+  return end === undefined || end > reservedSpan.end ? [before, { start: reservedSpan.end, end }] : [before];
 }
 
 export function overlaps(a: KeySpan, b: KeySpan): boolean {
   return (b.end === undefined || a.start < b.end) && (a.end === undefined || b.start < a.end);
 }
 
-function endOf({ form, start }: Grant): ByteString | undefined {
+function grantEnd({ form, start }: Grant): ByteString | undefined {
   return form === 'key' ? `${start}\0` : prefixEnd(start);
 }
 
@@ -82,12 +82,12 @@ export class Intervals {
   /** Like `covers` for the range of one key. */
   has(key: ByteString): boolean {
     // A service's keys mostly lie in one interval, so the last match usually saves the search.
-    if (this.isWithin(this.lastMatch, key)) return true;
+    if (this.containsAt(this.lastMatch, key)) return true;
     this.lastMatch = this.lastStartingBy(key);
-    return this.isWithin(this.lastMatch, key) || key === '';
+    return this.containsAt(this.lastMatch, key) || key === '';
   }
 
-  private isWithin(at: number, key: ByteString): boolean {
+  private containsAt(at: number, key: ByteString): boolean {
     if (at < 0) return false;
     const end = this.ends[at];
     return (this.starts[at] as ByteString) <= key && (end === undefined || key < end);

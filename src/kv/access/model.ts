@@ -138,7 +138,7 @@ export const accessLimits = {
   tokensMax: 100_000,
   /** The most login tokens of one user. A further login revokes the oldest token. */
   userLoginsMax: 1_000,
-  loginLifeMs: 3_600_000,
+  loginTtlMs: 3_600_000,
   /** The encoded size of all users and roles. */
   tableBytesMax: 32 * 1_048_576,
   /** Changes in one command. */

@@ -2,7 +2,7 @@
 // affects a result.
 
 import type { KeySpan, PrincipalName } from '../commands.js';
-import { Intervals, ownRequestsOf, spansOf } from './intervals.js';
+import { Intervals, idempotencyRecordSpan, coveredSpans } from './intervals.js';
 import {
   accessLimits,
   rootRole,
@@ -84,9 +84,9 @@ export class Permissions {
     const roles = user.roles.flatMap((name) => this.table.roles.get(name) ?? []);
     const isRoot = user.roles.includes(rootRole);
     const intervalsOf = (right: 'read' | 'write'): Intervals => {
-      const granted = (role: Role): KeySpan[] => role.grants.filter((grant) => grant[right]).flatMap(spansOf);
+      const granted = (role: Role): KeySpan[] => role.grants.filter((grant) => grant[right]).flatMap(coveredSpans);
       return new Intervals(
-        isRoot ? [{ start: '', end: undefined }] : [ownRequestsOf(user.name), ...roles.flatMap(granted)],
+        isRoot ? [{ start: '', end: undefined }] : [idempotencyRecordSpan(user.name), ...roles.flatMap(granted)],
       );
     };
     const verbs = new Set(roles.flatMap((role) => role.verbs));

@@ -5,7 +5,7 @@ import { concatBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { accessKey, accessRecord } from '../records/access-record.js';
 import { checksumBytes, writeChecksum } from '../records/checksum.js';
-import { failureOf } from '../records/failure.js';
+import { catchKvorumError } from '../records/failure.js';
 import { accessPrefix, prefixRange } from '../records/schema.js';
 import type { StoreRecord, StoreView } from '../store.js';
 import type { SavedAccessItem } from './types.js';
@@ -46,7 +46,7 @@ export function readSavedAccess(
     view.fetchRange(
       { ...prefixRange(accessPrefix, after, pageRecords), bytesMax: pageBytes },
       (error, records) => {
-        const failure = error ?? failureOf(() => records.forEach(take));
+        const failure = error ?? catchKvorumError(() => records.forEach(take));
         const last = records.at(-1);
         if (failure === undefined && last !== undefined) readAfter(last.key);
         else done(failure, { isEnabled, pages: hasDefinitions ? pages : [] });

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
-import { lossMarginMin, mayEndGap } from '../revision-gaps.js';
+import { revisionMarginMin, mayFollowGap } from '../revision-gaps.js';
 import { hashHex, hashRecord, type ContentHash } from '../state-hash.js';
 import type { SavedState } from './state.js';
 import type { SavedVersion } from './types.js';
@@ -12,9 +12,9 @@ import type { SavedVersion } from './types.js';
 /** The fields that link a version to the previous version of its key. */
 export type VersionLink = Pick<SavedVersion, 'deleted' | 'createRevision' | 'version'>;
 
-/** Throws `CORRUPT` unless a cluster can start from the state once its revisions are raised by `raisedBy`. */
-export function checkState({ index, revision }: SavedState, raisedBy: number): void {
-  if (revision + raisedBy + lossMarginMin > Number.MAX_SAFE_INTEGER || index === 0) {
+/** Throws `CORRUPT` unless a cluster can start from the state once its revisions are raised by `revisionOffset`. */
+export function checkState({ index, revision }: SavedState, revisionOffset: number): void {
+  if (revision + revisionOffset + revisionMarginMin > Number.MAX_SAFE_INTEGER || index === 0) {
     throw incompleteBackup(`entry ${index} and revision ${revision} are not valid`);
   }
 }
@@ -42,7 +42,7 @@ export function followsVersion(
 /** Throws `CORRUPT` unless the versions, which end at `lastRevision`, result in the state of the header. */
 export function checkContent(saved: SavedState, lastRevision: Revision, content: ContentHash): void {
   const { revision, compactedRevision, contentHash } = saved;
-  if (lastRevision !== revision && revision > compactedRevision && !mayEndGap(revision)) {
+  if (lastRevision !== revision && revision > compactedRevision && !mayFollowGap(revision)) {
     throw incompleteBackup(`it ends at revision ${lastRevision}, expected ${revision}`);
   }
   const found = hashHex(content.high, content.low);

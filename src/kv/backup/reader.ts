@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { accessLevel, etcdLevel } from '../format-level.js';
-import { failureOf } from '../records/failure.js';
+import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import {
   accessPrefix,
@@ -48,7 +48,7 @@ export class BackupStateReader {
   private current: CurrentVersions | undefined;
   /** The access items that have not been returned yet. */
   private accessPages: SavedAccess['pages'] = [];
-  private part: 'versions' | 'moments' | 'over' = 'versions';
+  private part: 'versions' | 'revisionTimes' | 'done' = 'versions';
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private lastRevisionTimeKey: ByteString = '';
 
@@ -68,10 +68,10 @@ export class BackupStateReader {
       this.revision = found.applied.revision;
       if (this.currentOnly) this.current = new CurrentVersions(this.view, this.revision);
       let state: SavedState | undefined;
-      const failure = failureOf(() => {
-        state = stateOf(
+      const failure = catchKvorumError(() => {
+        state = toSavedState(
           found.applied,
-          this.compactedRevisionOf(found.applied, found.removal),
+          this.compactedRevisionToSave(found.applied, found.gcProgress),
           this.currentOnly,
         );
       });
@@ -84,7 +84,7 @@ export class BackupStateReader {
   next(done: PartRead): void {
     const { part, revision, view } = this;
     assert(
-      revision !== undefined && part !== 'over',
+      revision !== undefined && part !== 'done',
       'the backup reader was used before its header was read, or after it finished',
     );
     const items = this.accessPages.shift();
@@ -103,8 +103,8 @@ export class BackupStateReader {
       if (error !== undefined) return done(error, undefined);
       if (part === 'versions') return this.readVersions(records, done);
       let found: SavedPart | undefined;
-      const failure = failureOf(() => {
-        found = this.revisionTimesOf(records);
+      const failure = catchKvorumError(() => {
+        found = this.decodeRevisionTimes(records);
       });
       done(failure, found);
     });
@@ -119,8 +119,8 @@ export class BackupStateReader {
    * compacted. A restore renumbers the revisions, and at its new number the empty revision would otherwise
    * look like a corrupt gap in history.
    */
-  private compactedRevisionOf(applied: AppliedRecord, removal: GcProgress): Revision {
-    const compacted = Math.max(applied.compactedRevision, removal.begun);
+  private compactedRevisionToSave(applied: AppliedRecord, gcProgress: GcProgress): Revision {
+    const compacted = Math.max(applied.compactedRevision, gcProgress.startedThrough);
     if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdLevel) return compacted;
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
   }
@@ -139,35 +139,35 @@ export class BackupStateReader {
 
   private readVersions(records: readonly StoreRecord[], done: PartRead): void {
     let versions: Version[] = [];
-    const failure = failureOf(() => {
+    const failure = catchKvorumError(() => {
       versions = records.map(({ key, value }) => recordKinds.version.decode(key, value));
     });
     if (failure !== undefined) return done(failure, undefined);
     const last = versions.at(-1);
-    if (last === undefined) this.part = this.currentOnly ? 'over' : 'moments';
+    if (last === undefined) this.part = this.currentOnly ? 'done' : 'revisionTimes';
     else this.position = { revision: last.modRevision, sub: last.sub };
-    if (this.part === 'over') return done(undefined, undefined);
+    if (this.part === 'done') return done(undefined, undefined);
     const deliver = (error: Error | undefined, kept: readonly Version[]): void =>
-      done(error, error === undefined ? { kind: 'versions', versions: kept.map(savedOf) } : undefined);
+      done(error, error === undefined ? { kind: 'versions', versions: kept.map(toSavedVersion) } : undefined);
     if (this.current === undefined) deliver(undefined, versions);
     else this.current.select(versions, deliver);
   }
 
-  private revisionTimesOf(records: readonly StoreRecord[]): SavedPart | undefined {
+  private decodeRevisionTimes(records: readonly StoreRecord[]): SavedPart | undefined {
     const last = records.at(-1);
     if (last === undefined) {
-      this.part = 'over';
+      this.part = 'done';
       return undefined;
     }
     this.lastRevisionTimeKey = last.key;
     return {
-      kind: 'moments',
-      moments: records.map(({ key, value }) => revisionTimeRecord.decode(key, value)),
+      kind: 'revisionTimes',
+      revisionTimes: records.map(({ key, value }) => revisionTimeRecord.decode(key, value)),
     };
   }
 }
 
-function stateOf(applied: AppliedRecord, compacted: Revision, currentOnly: boolean): SavedState {
+function toSavedState(applied: AppliedRecord, compacted: Revision, currentOnly: boolean): SavedState {
   const { appliedIndex: index, term, revision, contentHigh, contentLow } = applied;
   const { formatLevel, clusterTimeMs, wallTimeMs, supersededBytes } = applied;
   return {
@@ -185,7 +185,7 @@ function stateOf(applied: AppliedRecord, compacted: Revision, currentOnly: boole
 }
 
 /** Copies field by field for speed, since this runs for every record in a backup. */
-function savedOf(found: Version): SavedVersion {
+function toSavedVersion(found: Version): SavedVersion {
   const { modRevision: revision, sub, key, deleted, value, createRevision, version, leaseId } = found;
   return { revision, sub, key, deleted, value, createRevision, version, leaseId };
 }

@@ -32,4 +32,4 @@ export interface SavedAccessItem {
 export type SavedPart =
   | { readonly kind: 'access'; readonly items: readonly SavedAccessItem[] }
   | { readonly kind: 'versions'; readonly versions: readonly SavedVersion[] }
-  | { readonly kind: 'moments'; readonly moments: readonly RevisionTime[] };
+  | { readonly kind: 'revisionTimes'; readonly revisionTimes: readonly RevisionTime[] };

@@ -12,7 +12,7 @@ import { kvLimits, type LeaseId, type Revision } from '../commands.js';
 import { headGrowth } from '../data-size.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
 import { putSize } from '../records/size-record.js';
-import { noSkipLinks, skipsOf } from '../records/skip-list.js';
+import { noSkipLinks, skipLinksFor } from '../records/skip-list.js';
 import {
   appliedKey,
   decodeLive,
@@ -26,8 +26,8 @@ import {
   type Head,
   type Version,
 } from '../records/schema.js';
-import { decodeVersion, encodeVersion, newestOf } from '../records/version-record.js';
-import { lossMarginMin, marginAfterLoss, revisionStep } from '../revision-gaps.js';
+import { decodeVersion, encodeVersion, withHeadLinks } from '../records/version-record.js';
+import { revisionMarginMin, revisionMarginAfterLoss, revisionStep } from '../revision-gaps.js';
 import { pushHead, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation } from '../store.js';
@@ -42,17 +42,17 @@ import type { SavedPart, SavedVersion } from './types.js';
  * The minimum amount that a restore adds to every revision. No cluster writes this many revisions after its
  * last backup.
  */
-export const revisionsRaisedByMin = lossMarginMin;
+export const revisionsRaisedByMin = revisionMarginMin;
 /**
  * The amount that a restore adds to revisions is a multiple of this number, which is more revisions than a
  * cluster can write in a second.
  */
-export const secondRevisions = revisionStep;
+export const revisionRaiseUnit = revisionStep;
 /**
  * How far a restore advances cluster time. The jump exceeds a session's TTL plus the time by which a
  * session's creation may be ahead of cluster time, so all old sessions expire.
  */
-const clusterTimeJumpMs = kvLimits.sessionLifeMs + kvLimits.sessionAheadMsMax + 1;
+const clusterTimeJumpMs = kvLimits.sessionTtlMs + kvLimits.sessionAheadMsMax + 1;
 
 /** The state of the store once the restore is complete. */
 export interface RestoredState {
@@ -81,7 +81,7 @@ export class RestoreWriter {
   private readonly compactedRevision: Revision;
   private readonly clusterTimeMs: number;
   private readonly wallTimeMs: number;
-  private readonly raisedBy: number;
+  private readonly revisionOffset: number;
   private revision: Revision;
   private lastRevision: Revision = 0;
   /** Content hashes of the live keys, with the new and with the original revisions. */
@@ -114,17 +114,17 @@ export class RestoreWriter {
     this.store = store;
     this.saved = saved;
     const isMigration = saved.keepsRevisions === true;
-    this.raisedBy = isMigration ? 0 : marginAfterLoss(saved.revision, wallTimeMs);
+    this.revisionOffset = isMigration ? 0 : revisionMarginAfterLoss(saved.revision, wallTimeMs);
     // A restore compacts history, so it needs at least the format level that introduced compaction. A
     // migrated cluster has no older nodes, so it starts at the highest level, like a new cluster.
     const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
     this.formatLevel = Math.max(saved.formatLevel, levelMin);
-    this.compactedRevision = saved.compactedRevision + this.raisedBy;
+    this.compactedRevision = saved.compactedRevision + this.revisionOffset;
     this.clusterTimeMs = saved.clusterTimeMs + clusterTimeJumpMs;
     this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
-    this.revision = saved.revision + this.raisedBy;
+    this.revision = saved.revision + this.revisionOffset;
     this.supersededBytes = saved.supersededBytes;
-    checkState(saved, this.raisedBy);
+    checkState(saved, this.revisionOffset);
   }
 
   /** The estimated size of the pending batch. */
@@ -156,9 +156,9 @@ export class RestoreWriter {
           this.addTableRecord(key, value);
         }
         return;
-      case 'moments':
-        for (const revisionTime of part.moments) {
-          this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.raisedBy });
+      case 'revisionTimes':
+        for (const revisionTime of part.revisionTimes) {
+          this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.revisionOffset });
         }
         return;
       default:
@@ -202,8 +202,8 @@ export class RestoreWriter {
       hasLargeValues: this.saved.hasLargeValues === true,
     });
     // Some compacted history may still be present. The node's normal garbage collection removes it.
-    const removal = encodeGcProgress({ begun: compactedRevision, done: 0 });
-    this.operations.push({ type: 'put', key: gcProgressKey, value: removal });
+    const gcProgress = encodeGcProgress({ startedThrough: compactedRevision, doneThrough: 0 });
+    this.operations.push({ type: 'put', key: gcProgressKey, value: gcProgress });
     this.operations.push(putSize(this.dataBytes, content));
     this.operations.push({ type: 'put', key: appliedKey, value: applied });
     return { index, term, revision, formatLevel, clusterTimeMs };
@@ -215,12 +215,12 @@ export class RestoreWriter {
     // The fields are listed one by one, because object spread is ten times slower and this runs for every
     // version.
     const raised: SavedVersion = {
-      revision: revision + this.raisedBy,
+      revision: revision + this.revisionOffset,
       sub,
       key,
       deleted,
       value,
-      createRevision: deleted ? 0 : createRevision + this.raisedBy,
+      createRevision: deleted ? 0 : createRevision + this.revisionOffset,
       version,
       leaseId,
     };
@@ -237,10 +237,10 @@ export class RestoreWriter {
     const before = known === undefined ? this.storedHead(saved) : known.before;
     const replaced = known === undefined ? before : known.head;
     if (!followsVersion(saved, replaced, this.compactedRevision))
-      throw incompleteBackup(`a version of key ${nameOf(key)} is missing`);
+      throw incompleteBackup(`a version of key ${formatKey(key)} is missing`);
     if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
     const historyLength = (replaced?.historyLength ?? 0) + 1;
-    const milestones = replaced?.milestones ?? noSkipLinks;
+    const headLinks = replaced?.headLinks ?? noSkipLinks;
     const [hashHigh, hashLow] = deleted
       ? hashDeletion(key, revision)
       : hashRecord(key, value, createRevision, revision, version, leaseId);
@@ -257,11 +257,11 @@ export class RestoreWriter {
       hashHigh,
       hashLow,
       historyLength,
-      milestones: noSkipLinks,
+      headLinks: noSkipLinks,
       previousRevision: replaced?.modRevision ?? 0,
       previousSub: replaced?.sub ?? 0,
       previousValueBytes: replaced?.valueBytes ?? 0,
-      skips: skipsOf(historyLength, milestones),
+      skipLinks: skipLinksFor(historyLength, headLinks),
     };
     if (!deleted) {
       this.content.add(hashHigh, hashLow);
@@ -272,26 +272,26 @@ export class RestoreWriter {
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
     this.bytes += record.length + key.length;
-    this.changes.set(key, { before, head: newestOf(next, milestones), savedHash });
+    this.changes.set(key, { before, head: withHeadLinks(next, headLinks), savedHash });
   }
 
   /** Removes a superseded head from the content hashes and from its lease. */
   private replace(key: ByteString, head: Head, knownHash: RestoredChange['savedHash'] | undefined): void {
     this.content.subtract(head.hashHigh, head.hashLow);
-    if (!this.isComplete) this.savedContent.subtract(...(knownHash ?? this.savedHashOf(key, head)));
+    if (!this.isComplete) this.savedContent.subtract(...(knownHash ?? this.originalHash(key, head)));
     const keys = this.leased.get(head.leaseId);
     keys?.delete(key);
     if (keys?.size === 0) this.leased.delete(head.leaseId);
   }
 
-  private savedHashOf(key: ByteString, head: Head): RestoredChange['savedHash'] {
+  private originalHash(key: ByteString, head: Head): RestoredChange['savedHash'] {
     const { modRevision, sub, createRevision, version, leaseId } = head;
     const { value } = decodeVersion(this.store.getSync(versionKey(modRevision, sub)), key, modRevision, sub);
     return hashRecord(
       key,
       value,
-      createRevision - this.raisedBy,
-      modRevision - this.raisedBy,
+      createRevision - this.revisionOffset,
+      modRevision - this.revisionOffset,
       version,
       leaseId,
     );
@@ -343,6 +343,6 @@ const deletion = {
   leaseId: 0,
 } as const;
 
-function nameOf(key: ByteString): string {
+function formatKey(key: ByteString): string {
   return JSON.stringify(key.slice(0, 100));
 }

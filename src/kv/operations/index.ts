@@ -58,16 +58,16 @@ export function visitTouches(operation: ClientOperation, visitor: TouchVisitor):
 
 /** The one key that an operation touches; `undefined` when it touches more, a range, or nothing. */
 export function soleKeyOf(operation: ClientOperation): ByteString | undefined {
-  let sole: ByteString | undefined;
+  let onlyKey: ByteString | undefined;
   let touched = 0;
   visitTouches(operation, {
     key: (_access, key) => {
-      sole = key;
+      onlyKey = key;
       touched++;
     },
     range: () => {
       touched = Infinity;
     },
   });
-  return touched === 1 ? sole : undefined;
+  return touched === 1 ? onlyKey : undefined;
 }

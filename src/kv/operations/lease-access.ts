@@ -14,14 +14,14 @@ import { isOwner, isShared, mayUse } from '../tables/owner.js';
  * Returns the lease check that one command uses to attach keys. While access control is on, it also checks
  * the sender's rights, once per lease.
  */
-export function attachmentsOf({ access, leases }: Tables): Pick<LeaseTable, 'checkAttach'> {
+export function createAttachCheck({ access, leases }: Tables): Pick<LeaseTable, 'checkAttach'> {
   if (!access.state.isEnabled) return leases;
   const allowed = new Set<LeaseId>();
   return {
     checkAttach: (id, key, principal, others) => {
       const lease = leases.get(id);
       if (lease !== undefined && !allowed.has(id)) {
-        if (!controls(access, lease, principal)) return 'DENIED';
+        if (!mayControlLease(access, lease, principal)) return 'DENIED';
         allowed.add(id);
       }
       return leases.checkAttach(id, key, principal, others);
@@ -31,7 +31,7 @@ export function attachmentsOf({ access, leases }: Tables): Pick<LeaseTable, 'che
 
 export function mayRevoke({ access }: Tables, lease: Lease, { principal, isRoot }: ApplyContext): boolean {
   if (!access.state.isEnabled) return mayUse(lease.owner, principal);
-  return isRoot || controls(access, lease, principal);
+  return isRoot || mayControlLease(access, lease, principal);
 }
 
 export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteString>): boolean {
@@ -41,7 +41,7 @@ export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteSt
   return true;
 }
 
-function controls(access: Tables['access'], lease: Lease, principal: PrincipalName | undefined): boolean {
+function mayControlLease(access: Tables['access'], lease: Lease, principal: PrincipalName | undefined): boolean {
   if (!isShared(lease.owner)) return isOwner(lease.owner, principal);
   return coversKeys(access.permissions.of(principal)?.write, lease.keys);
 }

@@ -2,12 +2,12 @@
 
 import type { StoreRange, StoreRecord } from '../store.js';
 
-/** What a command waits for: a range of the store, or the next tick (`'turn'`). */
-export type Needed = StoreRange | 'turn';
+/** What a command waits for: a range of the store, or the next tick (`'nextTick'`). */
+export type PendingNeed = StoreRange | 'nextTick';
 
 /** Fetches a command's data in slices before the command is applied. Has no side effects. */
 export interface Prefetch {
-  needs(): Needed | undefined;
+  needs(): PendingNeed | undefined;
   /** Accepts the records of the range that `needs` returned. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void;
   /** Releases resources when the command is done. */

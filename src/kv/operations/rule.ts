@@ -7,7 +7,7 @@ import type { ClientOperation, CachedResult, LeaderCommand } from '../commands.j
 import type { Software } from '../format-level.js';
 import type { Memtables } from '../memtables.js';
 import type { ApplyContext } from '../apply-context.js';
-import type { Needed } from './prefetch.js';
+import type { PendingNeed } from './prefetch.js';
 import type { Tables } from '../tables/index.js';
 import type { Session } from '../tables/sessions.js';
 
@@ -15,7 +15,7 @@ import type { Session } from '../tables/sessions.js';
 export interface Scope {
   readonly memtables: Memtables;
   /** Already started for the current command. */
-  readonly change: WriteTxn;
+  readonly txn: WriteTxn;
   readonly tables: Tables;
   readonly software: Software;
 }
@@ -46,9 +46,9 @@ export interface OperationRule<O extends ClientOperation> {
    * fetch or tick. Changes only `context.load`. Operations that read only single keys need no fetch and omit
    * this method.
    */
-  needs?(scope: Scope, context: ApplyContext, operation: O): Needed | undefined;
+  needs?(scope: Scope, context: ApplyContext, operation: O): PendingNeed | undefined;
   /**
-   * Applies the operation, writing only through `scope.change`. Returns `undefined` to yield; it is then
+   * Applies the operation, writing only through `scope.txn`. Returns `undefined` to yield; it is then
    * called again on a later tick, and its writes stay invisible meanwhile.
    */
   apply(scope: Scope, context: ApplyContext, operation: O, session: Session): CachedResult | undefined;

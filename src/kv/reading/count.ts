@@ -6,11 +6,11 @@ import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import type { KeySpan, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
-import { failureOf } from '../records/failure.js';
+import { catchKvorumError } from '../records/failure.js';
 import { liveRange, withoutPrefix, type Head } from '../records/schema.js';
 import { firstLinkBack, nextLinkBack } from '../records/version-record.js';
 import { recordsBytes, type StoreRecord } from '../store.js';
-import { isOvertaken, sliceKeysMax } from './pages.js';
+import { wasCompactedDuringRead, sliceKeysMax } from './pages.js';
 import { revisionError } from './reads.js';
 import { isEmpty, isOneKey, scan, type Pace, type ScanSource } from './scan.js';
 
@@ -29,8 +29,8 @@ export interface Counted {
 }
 
 /** The limits of one slice of keys, which takes about a millisecond of the event loop. */
-const keySliceKeys = 4_000;
-const keySliceBytes = 524_288;
+const keysPerSliceMax = 4_000;
+const bytesPerSliceMax = 524_288;
 const scanBatchBytes = 1_048_576;
 
 /** See `StateMachine.count`. */
@@ -42,7 +42,7 @@ export function countKeys(
 ): void {
   const revision = query.revision === 0 ? source.newestRevision() : query.revision;
   const counter: KeyCounter = new KeyCounter(source, revision, pace, (error) => {
-    if (isOvertaken(query, error)) countKeys(source, query, pace, done);
+    if (wasCompactedDuringRead(query, error)) countKeys(source, query, pace, done);
     else done(error, { revision, count: counter.count });
   });
   counter.add({ start: query.start, end: query.end });
@@ -72,13 +72,13 @@ class KeyCounter {
       return this.scan(span);
     const hold = memtables.openHold();
     const range = {
-      ...liveRange(span.start, span.end, keySliceKeys, false),
-      bytesMax: keySliceBytes,
+      ...liveRange(span.start, span.end, keysPerSliceMax, false),
+      bytesMax: bytesPerSliceMax,
       keysOnly: true,
     };
     store.fetchRange(range, (error, stored) => {
       let next: ByteString | undefined;
-      const failure = error ?? this.rejection() ?? failureOf(() => void (next = this.addSlice(span, stored)));
+      const failure = error ?? this.rejection() ?? catchKvorumError(() => void (next = this.addSlice(span, stored)));
       memtables.closeHold(hold);
       if (failure !== undefined || next === undefined) return this.done(failure);
       const rest = { start: next, end: span.end };
@@ -90,10 +90,10 @@ class KeyCounter {
   private addSlice(span: KeySpan, stored: readonly StoreRecord[]): ByteString | undefined {
     const { memtables } = this.source;
     const last = stored.at(-1);
-    const isFull = stored.length >= keySliceKeys || recordsBytes(stored) >= keySliceBytes;
+    const isFull = stored.length >= keysPerSliceMax || recordsBytes(stored) >= bytesPerSliceMax;
     let next = last !== undefined && isFull ? `${withoutPrefix(last.key)}\x00` : undefined;
-    const changed = memtables.keysInMemory({ start: span.start, end: next ?? span.end }, keySliceKeys, false);
-    if (changed.length === keySliceKeys) next = `${changed.at(-1)}\x00`;
+    const changed = memtables.keysInMemory({ start: span.start, end: next ?? span.end }, keysPerSliceMax, false);
+    if (changed.length === keysPerSliceMax) next = `${changed.at(-1)}\x00`;
     this.count += next === undefined ? stored.length : countBelow(stored, next);
     for (const key of changed) {
       const record = stored[countBelow(stored, key)];
@@ -110,7 +110,7 @@ class KeyCounter {
       this.count++;
       return true;
     };
-    scan(source, { span, reverse: false, revision, wants: 'nothing', ...limits, pace }, visit, this.done);
+    scan(source, { span, reverse: false, revision, requiredData: 'nothing', ...limits, pace }, visit, this.done);
   }
 
   private rejection(): Error | undefined {

@@ -5,9 +5,9 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { ChangeRecord, KeySpan, Revision } from '../commands.js';
-import { isWithin } from '../operations/transactions/walk.js';
-import { failureOf } from '../records/failure.js';
-import { farthestAfter, type SkipLink } from '../records/skip-list.js';
+import { isInSpan } from '../operations/transactions/walk.js';
+import { catchKvorumError } from '../records/failure.js';
+import { oldestLinkAfter, type SkipLink } from '../records/skip-list.js';
 import { subMax, type HistoryPosition, type Version } from '../records/schema.js';
 import { firstLinkBack, toRecord } from '../records/version-record.js';
 import { revisionError } from './reads.js';
@@ -76,7 +76,7 @@ export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace:
     page.end();
   };
   const proceed = (error: Error | undefined): void => {
-    const failure = error ?? page.rejection() ?? failureOf(read);
+    const failure = error ?? page.rejection() ?? catchKvorumError(read);
     if (failure !== undefined || page.isOver) page.finish(failure, done);
     else pace(proceed, nextBytes);
   };
@@ -99,7 +99,7 @@ function firstPosition(source: ScanSource, key: ByteString, revision: Revision):
  */
 function positionBefore(version: Version, revision: Revision, compacted: Revision): SkipLink {
   if (version.modRevision <= compacted) return noVersion;
-  const skip = version.modRevision > revision ? farthestAfter(version.skips, revision) : undefined;
+  const skip = version.modRevision > revision ? oldestLinkAfter(version.skipLinks, revision) : undefined;
   if (skip !== undefined) return skip;
   const isCreation = !version.deleted && version.createRevision === version.modRevision;
   if (isCreation && version.previousRevision <= compacted) return noVersion;
@@ -111,7 +111,7 @@ function positionBefore(version: Version, revision: Revision, compacted: Revisio
 export function readChanges(source: ScanSource, query: ChangesQuery, pace: Pace, done: Done): void {
   const page = new Page(source, query);
   let position = query.after;
-  const take = (version: Version): boolean => !isWithin(version.key, query) || page.add(version);
+  const take = (version: Version): boolean => !isInSpan(version.key, query) || page.add(version);
   const proceed = (error: Error | undefined): void => {
     const { revision, sub } = query.after;
     // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.

@@ -48,7 +48,7 @@ export function readPage(
 ): void {
   const page = new Page(source, query);
   scan(source, page.plan(pace), page.visit, (error) => {
-    if (isOvertaken(query, error)) readPage(source, query, pace, done);
+    if (wasCompactedDuringRead(query, error)) readPage(source, query, pace, done);
     else done(error, page.toResponse(error));
   });
 }
@@ -57,7 +57,7 @@ export function readPage(
  * Whether a read of the current revision was overtaken by compaction. It can then restart at the new current
  * revision.
  */
-export function isOvertaken(
+export function wasCompactedDuringRead(
   { revision }: { readonly revision: Revision },
   error: Error | undefined,
 ): boolean {
@@ -84,7 +84,7 @@ class Page {
       span: { start, end },
       reverse,
       revision: this.revision,
-      wants: keysOnly ? 'heads' : 'values',
+      requiredData: keysOnly ? 'heads' : 'values',
       // One extra key shows whether there are more.
       sliceKeys: Math.min(this.recordsMax + 1, sliceKeysMax),
       batchBytes: pageBytesMax,

@@ -35,7 +35,7 @@ const stepsMax = 9;
  * Like `readAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or more than
  * `stepsMax` versions. Each version's size is known before it is read.
  */
-export function readWithin(
+export function readWithinBudget(
   memtables: Memtables,
   key: ByteString,
   revision: Revision,

@@ -3,8 +3,8 @@
 // complete, or one from which compaction may have removed records.
 
 import type { KeyRecord, Revision } from '../commands.js';
-import { failureOf } from '../records/failure.js';
-import { historyPage, positionOf, subMax, type HistoryPosition, type Version } from '../records/schema.js';
+import { catchKvorumError } from '../records/failure.js';
+import { historyPage, parseHistoryKey, subMax, type HistoryPosition, type Version } from '../records/schema.js';
 import { decodeVersion, toRecord } from '../records/version-record.js';
 import type { Memtables } from '../memtables.js';
 import { revisionError } from './reads.js';
@@ -39,19 +39,19 @@ export function readSlice(
   const inStore = Math.min(through, (memtables.historyFrom ?? Infinity) - 1);
   if (position.revision > inStore || (position.revision === inStore && position.sub === subMax)) {
     const versions = memtables.versionsAfterPosition(position, through, sliceRecords);
-    const reached = versions.length < sliceRecords ? endOf(through) : lastOf(versions, position);
+    const reached = versions.length < sliceRecords ? revisionEnd(through) : lastPosition(versions, position);
     store.fetchMany([], (error) => done(error, { versions, reached }));
     return;
   }
   store.fetchRange(historyPage(position, inStore), (error, records) => {
     let versions: Version[] = [];
-    const corruption = failureOf(() => {
+    const corruption = catchKvorumError(() => {
       versions = records.map(({ key, value }) => {
-        const { revision, sub } = positionOf(key) ?? position;
+        const { revision, sub } = parseHistoryKey(key) ?? position;
         return decodeVersion(value, undefined, revision, sub);
       });
     });
-    const reached = records.length === 0 ? endOf(inStore) : lastOf(versions, position);
+    const reached = records.length === 0 ? revisionEnd(inStore) : lastPosition(versions, position);
     done(error ?? corruption, { versions, reached });
   });
 }
@@ -88,15 +88,15 @@ export function revisionsInMemory(
 ): Revisions | undefined {
   if (after < through && after + 1 < (memtables.historyFrom ?? Infinity)) return undefined;
   for (let limit = sliceRecords; ; limit *= 2) {
-    const versions = memtables.versionsAfterPosition(endOf(after), through, limit);
-    const reached = versions.length < limit ? endOf(through) : lastOf(versions, endOf(after));
+    const versions = memtables.versionsAfterPosition(revisionEnd(after), through, limit);
+    const reached = versions.length < limit ? revisionEnd(through) : lastPosition(versions, revisionEnd(after));
     const complete = completeRevisions(versions, reached);
     if (complete !== undefined) return complete;
   }
 }
 
 /** The key's record before this version. The version itself must not be compacted. */
-export function previousOf(memtables: Memtables, version: Version): KeyRecord | undefined {
+export function previousRecord(memtables: Memtables, version: Version): KeyRecord | undefined {
   const { key, deleted, createRevision, modRevision, previousRevision, previousSub } = version;
   // A creation is preceded by nothing, or by a tombstone that may be gone.
   if (!deleted && createRevision === modRevision) return undefined;
@@ -120,11 +120,11 @@ function compactedSince(source: ScanSource, { revision, sub }: HistoryPosition):
   return revisionError(from, source.newestRevision(), source.prunedRevision());
 }
 
-function endOf(revision: Revision): HistoryPosition {
+function revisionEnd(revision: Revision): HistoryPosition {
   return { revision, sub: subMax };
 }
 
-function lastOf(versions: readonly Version[], otherwise: HistoryPosition): HistoryPosition {
+function lastPosition(versions: readonly Version[], otherwise: HistoryPosition): HistoryPosition {
   const last = versions.at(-1);
   return last === undefined ? otherwise : { revision: last.modRevision, sub: last.sub };
 }

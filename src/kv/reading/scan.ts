@@ -13,7 +13,7 @@ import type { Candidate, Memtables } from '../memtables.js';
 import type { SkipLink } from '../records/skip-list.js';
 import { liveRange, tombstoneRange, versionKey, type Head, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
-import { decodeVersion, firstLinkBack, nextLinkBack, verified } from '../records/version-record.js';
+import { decodeVersion, firstLinkBack, nextLinkBack, verifyAgainstHead } from '../records/version-record.js';
 import { revisionError } from './reads.js';
 
 /**
@@ -28,7 +28,7 @@ export interface ScanPlan {
   readonly reverse: boolean;
   readonly revision: Revision;
   /** The data that `visit` needs besides the key. The scan reads nothing else. */
-  readonly wants: 'nothing' | 'heads' | 'values';
+  readonly requiredData: 'nothing' | 'heads' | 'values';
   /** Keys to examine per slice; 1 or more. */
   readonly sliceKeys: number;
   /** Key and value bytes to read per slice. A single larger version is allowed. */
@@ -49,8 +49,8 @@ export interface ScanSource {
 }
 
 /**
- * Called for each record in order. `version` is set if `ScanPlan.wants` is `'values'`. `head`, the key's
- * metadata, is meaningless if `wants` is `'nothing'`. Returning `false` ends the scan.
+ * Called for each record in order. `version` is set if `ScanPlan.requiredData` is `'values'`. `head`, the key's
+ * metadata, is meaningless if `requiredData` is `'emptySpan'`. Returning `false` ends the scan.
  */
 export type Visit = (key: ByteString, head: Head, version: Version | undefined) => boolean;
 
@@ -62,9 +62,9 @@ interface Step {
    * The history position to read next, and the length of its value. Revision 0 means that nothing remains to
    * be read.
    */
-  wantedRevision: Revision;
-  wantedSub: number;
-  wantedBytes: number;
+  nextRevision: Revision;
+  nextSub: number;
+  nextValueBytes: number;
   version: Version | undefined;
   /** The key did not exist at the revision. */
   absent: boolean;
@@ -73,11 +73,11 @@ interface Step {
 /** Keys resolved at a time. */
 const batchKeys = 256;
 /**
- * Up to `singleKeysMax` keys are read synchronously instead of with one fetch per step back, with at most
- * `singleReadsMax` reads per slice.
+ * Up to `syncKeysMax` keys are read synchronously instead of with one fetch per step back, with at most
+ * `syncReadsMax` reads per slice.
  */
-const singleKeysMax = 8;
-const singleReadsMax = 64;
+const syncKeysMax = 8;
+const syncReadsMax = 64;
 /** Up to this many value bytes are read without pacing. */
 const unpacedBytesMax = 65_536;
 
@@ -126,7 +126,7 @@ class Scan {
     const version = memtables.versionInMemory(key);
     const head = version ?? memtables.head(key);
     this.candidates = head === undefined ? [] : [{ key, head, version }];
-    this.remaining = nothing;
+    this.remaining = emptySpan;
     this.resolveBatch();
   }
 
@@ -174,7 +174,7 @@ class Scan {
     this.candidates = reverse ? candidates.reverse() : candidates;
     this.position = 0;
     if (reverse) this.remaining = { start: remaining.start, end: covered.start };
-    else this.remaining = covered.end === undefined ? nothing : { start: covered.end, end: remaining.end };
+    else this.remaining = covered.end === undefined ? emptySpan : { start: covered.end, end: remaining.end };
   }
 
   private resolveBatch(): void {
@@ -190,22 +190,22 @@ class Scan {
     const step: Step = {
       key,
       head,
-      wantedRevision: 0,
-      wantedSub: 0,
-      wantedBytes: 0,
+      nextRevision: 0,
+      nextSub: 0,
+      nextValueBytes: 0,
       version: undefined,
       absent: false,
     };
     if (head.modRevision > this.plan.revision) {
       const first = firstLinkBack(head, this.plan.revision);
-      if (version === undefined || first.revision !== head.modRevision) want(step, first);
+      if (version === undefined || first.revision !== head.modRevision) setNextRead(step, first);
       else this.take(step, version);
     } else if (head.deleted) {
       step.absent = true;
     } else if (version !== undefined) {
       step.version = version;
-    } else if (this.plan.wants === 'values') {
-      want(step, { revision: head.modRevision, sub: head.sub, valueBytes: head.valueBytes });
+    } else if (this.plan.requiredData === 'values') {
+      setNextRead(step, { revision: head.modRevision, sub: head.sub, valueBytes: head.valueBytes });
     }
     return step;
   }
@@ -213,49 +213,49 @@ class Scan {
   /** Handles a version of the step's key: it is either the wanted one or points to an older one. */
   private take(step: Step, version: Version): void {
     if (version.modRevision > this.plan.revision) {
-      want(step, nextLinkBack(version, this.plan.revision));
-      step.absent = step.wantedRevision === 0;
+      setNextRead(step, nextLinkBack(version, this.plan.revision));
+      step.absent = step.nextRevision === 0;
       return;
     }
-    step.wantedRevision = 0;
+    step.nextRevision = 0;
     step.absent = version.deleted;
     step.version = version;
   }
 
   /** Follows the history of each key in the batch back until none is newer than the plan's revision. */
   private walkBack(batch: readonly Step[]): void {
-    const newer = batch.filter(({ wantedRevision }) => wantedRevision > this.plan.revision);
+    const newer = batch.filter(({ nextRevision }) => nextRevision > this.plan.revision);
     if (newer.length === 0) return this.readFrom(batch, 0);
-    const chunk = newer.slice(0, this.fitting(newer));
+    const chunk = newer.slice(0, this.countFitting(newer));
     const proceed = (): void => this.walkBack(batch);
-    const bytes = bytesOf(chunk);
+    const bytes = bytesToRead(chunk);
     this.pause(() => {
-      if (chunk.length > singleKeysMax) return this.fetchVersions(chunk, proceed);
-      this.readSingly(chunk, Math.max(bytes, unpacedBytesMax));
+      if (chunk.length > syncKeysMax) return this.fetchVersions(chunk, proceed);
+      this.readSynchronously(chunk, Math.max(bytes, unpacedBytesMax));
       proceed();
     }, bytes);
   }
 
   /** How many of the steps fit in one read; at least one. */
-  private fitting(steps: readonly Step[]): number {
+  private countFitting(steps: readonly Step[]): number {
     let bytes = 0;
     for (const [at, step] of steps.entries()) {
-      bytes += step.wantedBytes + step.key.length;
+      bytes += step.nextValueBytes + step.key.length;
       if (at > 0 && bytes > this.plan.batchBytes) return at;
     }
     return steps.length;
   }
 
-  private readSingly(steps: readonly Step[], bytesMax: number): void {
+  private readSynchronously(steps: readonly Step[], bytesMax: number): void {
     let bytes = 0;
     let reads = 0;
     for (const step of steps) {
-      while (step.wantedRevision > this.plan.revision) {
-        const { key, wantedRevision, wantedSub, wantedBytes } = step;
-        bytes += wantedBytes + key.length;
-        if (reads > 0 && (reads >= singleReadsMax || bytes > bytesMax)) return;
+      while (step.nextRevision > this.plan.revision) {
+        const { key, nextRevision, nextSub, nextValueBytes } = step;
+        bytes += nextValueBytes + key.length;
+        if (reads > 0 && (reads >= syncReadsMax || bytes > bytesMax)) return;
         reads++;
-        this.accept(step, this.source.memtables.version(key, wantedRevision, wantedSub));
+        this.accept(step, this.source.memtables.version(key, nextRevision, nextSub));
       }
     }
   }
@@ -264,16 +264,16 @@ class Scan {
     const { store, memtables } = this.source;
     const missing: Step[] = [];
     for (const step of steps) {
-      const version = memtables.versionAtInMemory(step.wantedRevision, step.wantedSub);
+      const version = memtables.versionAtInMemory(step.nextRevision, step.nextSub);
       if (version === undefined) missing.push(step);
       else this.accept(step, version);
     }
-    const keys = missing.map((step) => versionKey(step.wantedRevision, step.wantedSub));
+    const keys = missing.map((step) => versionKey(step.nextRevision, step.nextSub));
     store.fetchMany(keys, (error, values) => {
       if (error !== undefined) return this.finish(error);
       this.resume(() => {
         missing.forEach((step, i) => {
-          this.accept(step, decodeVersion(values[i], step.key, step.wantedRevision, step.wantedSub));
+          this.accept(step, decodeVersion(values[i], step.key, step.nextRevision, step.nextSub));
         });
         proceed();
       });
@@ -283,7 +283,7 @@ class Scan {
   /** Only the current version can be verified against the head. Tombstones and older versions cannot. */
   private accept(step: Step, version: Version): void {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
-    this.take(step, isCurrent ? verified(step.head, version) : version);
+    this.take(step, isCurrent ? verifyAgainstHead(step.head, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
     if (isCurrent && isOneKey(this.plan.span)) this.source.memtables.cacheFetched(version);
   }
@@ -296,21 +296,21 @@ class Scan {
     for (; to < batch.length; to++) {
       const step = batch[to] as Step;
       if (!this.mustRead(step)) continue;
-      bytes += step.wantedBytes + step.key.length;
+      bytes += step.nextValueBytes + step.key.length;
       if (wanted.length > 0 && bytes > this.plan.batchBytes) break;
       wanted.push(step);
     }
     if (wanted.length === 0) return this.deliver(batch, from, to);
     const read = (): void => this.fetchVersions(wanted, () => this.deliver(batch, from, to));
-    const wantedBytes = bytesOf(wanted);
-    if (wantedBytes > unpacedBytesMax) this.pause(read, wantedBytes);
+    const nextValueBytes = bytesToRead(wanted);
+    if (nextValueBytes > unpacedBytesMax) this.pause(read, nextValueBytes);
     else read();
   }
 
-  private mustRead({ wantedRevision, wantedBytes, absent }: Step): boolean {
-    if (absent || wantedRevision === 0) return false;
+  private mustRead({ nextRevision, nextValueBytes, absent }: Step): boolean {
+    if (absent || nextRevision === 0) return false;
     // A version with a non-empty value is not a tombstone, which is all that a count needs to know.
-    return this.plan.wants !== 'nothing' || wantedBytes === 0;
+    return this.plan.requiredData !== 'nothing' || nextValueBytes === 0;
   }
 
   private deliver(batch: readonly Step[], from: number, to: number): void {
@@ -371,18 +371,18 @@ class Scan {
   }
 }
 
-function want(step: Step, { revision, sub, valueBytes }: SkipLink): void {
-  step.wantedRevision = revision;
-  step.wantedSub = sub;
-  step.wantedBytes = valueBytes;
+function setNextRead(step: Step, { revision, sub, valueBytes }: SkipLink): void {
+  step.nextRevision = revision;
+  step.nextSub = sub;
+  step.nextValueBytes = valueBytes;
 }
 
 /** The number of bytes needed to read the next version of each step. */
-function bytesOf(steps: readonly Step[]): number {
-  return steps.reduce((bytes, { key, wantedBytes }) => bytes + key.length + wantedBytes, 0);
+function bytesToRead(steps: readonly Step[]): number {
+  return steps.reduce((bytes, { key, nextValueBytes }) => bytes + key.length + nextValueBytes, 0);
 }
 
-const nothing: KeySpan = { start: '', end: '' };
+const emptySpan: KeySpan = { start: '', end: '' };
 
 export function isEmpty(span: KeySpan): boolean {
   return span.end !== undefined && span.start >= span.end;

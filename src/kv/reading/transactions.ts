@@ -19,7 +19,7 @@ import {
 import { numberHolds, valueHolds } from '../operations/transactions/compare.js';
 import { KeyCount } from '../operations/transactions/key-count.js';
 import { sequentialKey } from '../operations/transactions/sequential-keys.js';
-import { isSpan, isWithin, stepsOn, writesValue, type PlainStep } from '../operations/transactions/walk.js';
+import { isSpan, isInSpan, executedSteps, writesValue, type PlainStep } from '../operations/transactions/walk.js';
 import type { RangePage, RangeQuery } from './pages.js';
 import type { Heavy } from './reads.js';
 
@@ -34,10 +34,10 @@ export interface StepResult {
 }
 
 /** A coroutine that yields range queries, receives their pages, and returns its result. */
-export type Reading<T> = Generator<RangeQuery, T, RangePage>;
+export type ReadCoroutine<T> = Generator<RangeQuery, T, RangePage>;
 
 /** Reads a key synchronously at a revision of 1 or more, or returns `'heavy'`. */
-export type ReadNow = (key: ByteString, revision: Revision) => KeyRecord | undefined | Heavy;
+export type SyncRead = (key: ByteString, revision: Revision) => KeyRecord | undefined | Heavy;
 
 const pageRecordsMax = 1_000;
 
@@ -51,26 +51,26 @@ const pageRecordsMax = 1_000;
 export function* readStepResults(
   operation: TransactionOperation,
   { revision, count, path }: CachedResult,
-  readNow: ReadNow,
+  readNow: SyncRead,
   verifiesDeletes = false,
-): Reading<StepResult[]> {
+): ReadCoroutine<StepResult[]> {
   // The revision before the transaction is normally `revision - 1`. It is `revision` itself if the
   // transaction wrote nothing, or if the result has no path and so belongs to another kind of write.
   const before = count === 0 || path === undefined ? revision : revision - 1;
   const results = new Results(before, revision, new Reader(readNow), verifiesDeletes);
-  return yield* results.of(stepsOn(operation, path ?? ''));
+  return yield* results.readResults(executedSteps(operation, path ?? ''));
 }
 
 /** Evaluates a read-only transaction at `revision`. */
 export function* readTransaction(
   operation: TransactionOperation,
   revision: Revision,
-  readNow: ReadNow,
-): Reading<{ readonly path: ByteString; readonly results: StepResult[] }> {
+  readNow: SyncRead,
+): ReadCoroutine<{ readonly path: ByteString; readonly results: StepResult[] }> {
   const budget = new Budget();
   const reader = new Reader(readNow, budget);
   let path = '';
-  const reach = function* ({ compare, success, failure }: TransactionOperation): Reading<void> {
+  const reach = function* ({ compare, success, failure }: TransactionOperation): ReadCoroutine<void> {
     let holds = true;
     for (const one of compare) {
       holds = yield* evaluate(reader, one, revision);
@@ -80,12 +80,12 @@ export function* readTransaction(
     for (const step of holds ? success : failure) if (step.kind === 'transaction') yield* reach(step);
   };
   yield* reach(operation);
-  budget.isReturning = true;
-  const results = yield* new Results(revision, revision, reader).of(stepsOn(operation, path));
+  budget.isReadingResults = true;
+  const results = yield* new Results(revision, revision, reader).readResults(executedSteps(operation, path));
   return { path, results };
 }
 
-function* evaluate(reader: Reader, compare: Compare, revision: Revision): Reading<boolean> {
+function* evaluate(reader: Reader, compare: Compare, revision: Revision): ReadCoroutine<boolean> {
   if (compare.kind === 'unchanged') {
     throw new KvorumError(
       'INVALID_ARGUMENT',
@@ -114,12 +114,12 @@ type Selection = Omit<RangeStep, 'kind'>;
 class Budget {
   private readonly count = new KeyCount(true);
   /** Set once the compares are done. All further reads go into the response. */
-  isReturning = false;
+  isReadingResults = false;
   private bytes = 0;
 
   spend(record: KeyRecord): void {
     this.count.use(record.key);
-    if (this.isReturning) this.count.returns(1);
+    if (this.isReadingResults) this.count.addReturned(1);
     this.bytes += record.key.length + record.value.length;
     const { commandKeysMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
     if (!this.count.isOver && this.bytes <= transactionReadBytesMax) return;
@@ -131,17 +131,17 @@ class Budget {
 }
 
 class Reader {
-  private readonly readNow: ReadNow;
+  private readonly readNow: SyncRead;
   private readonly budget: Budget | undefined;
 
   /** Omit `budget` if the reads were already counted when the transaction was planned. */
-  constructor(readNow: ReadNow, budget?: Budget) {
+  constructor(readNow: SyncRead, budget?: Budget) {
     this.readNow = readNow;
     this.budget = budget;
   }
 
   /** Returns the key's record in an array, which is empty if the key did not exist. */
-  *key(key: ByteString, revision: Revision, keysOnly = false): Reading<KeyRecord[]> {
+  *key(key: ByteString, revision: Revision, keysOnly = false): ReadCoroutine<KeyRecord[]> {
     const record = revision === 0 ? undefined : this.readNow(key, revision);
     if (record === undefined) return [];
     if (record !== 'heavy') {
@@ -157,7 +157,7 @@ class Reader {
     selection: Selection,
     revision: Revision,
     isWanted: (key: ByteString, record: KeyRecord) => boolean,
-  ): Reading<{ records: KeyRecord[]; more: boolean }> {
+  ): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
     const records: KeyRecord[] = [];
     const { limit, reverse, keysOnly } = selection;
     let { start, end } = selection;
@@ -184,7 +184,7 @@ class Reader {
 }
 
 class Results {
-  private readonly before: Revision;
+  private readonly previousRevision: Revision;
   private readonly after: Revision;
   private readonly reader: Reader;
   private readonly verifiesDeletes: boolean;
@@ -192,26 +192,26 @@ class Results {
   private readonly deleted = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
   /** The number of keys that the steps so far have changed, which is the position of the next one. */
-  private changed = 0;
+  private changedCount = 0;
 
   constructor(before: Revision, after: Revision, reader: Reader, verifiesDeletes = false) {
     this.verifiesDeletes = verifiesDeletes;
-    this.before = before;
+    this.previousRevision = before;
     this.after = after;
     this.reader = reader;
   }
 
-  *of(steps: readonly PlainStep[]): Reading<StepResult[]> {
+  *readResults(steps: readonly PlainStep[]): ReadCoroutine<StepResult[]> {
     const results: StepResult[] = [];
     for (const step of steps) {
-      const result = yield* this.resultOf(step);
+      const result = yield* this.readStepResult(step);
       if (result !== undefined) results.push(result);
-      this.changed += writesValue(step) ? 1 : (result?.count ?? 0);
+      this.changedCount += writesValue(step) ? 1 : (result?.count ?? 0);
     }
     return results;
   }
 
-  private *resultOf(step: PlainStep): Reading<StepResult | undefined> {
+  private *readStepResult(step: PlainStep): ReadCoroutine<StepResult | undefined> {
     switch (step.kind) {
       case 'put':
         this.put.add(step.key);
@@ -220,23 +220,23 @@ class Results {
         this.put.add(step.key);
         return { count: 0, more: false, records: yield* this.reader.key(step.key, this.after) };
       case 'putStamped':
-        return { count: 0, more: false, records: [this.stamped(step)] };
+        return { count: 0, more: false, records: [this.stampedRecord(step)] };
       case 'delete': {
         const { key } = step;
-        let count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.before, true)).length;
+        let count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.previousRevision, true)).length;
         if (count > 0 && this.verifiesDeletes)
           count -= (yield* this.reader.key(key, this.after, true)).length;
         this.deleted.add(key);
         return { count, more: false, records: [] };
       }
       case 'deleteRange': {
-        let count = yield* this.countOlderKeys(step, this.before);
+        let count = yield* this.countOlderKeys(step, this.previousRevision);
         if (count > 0 && this.verifiesDeletes) count -= yield* this.countOlderKeys(step, this.after);
         this.deletedSpans.push(step);
         return { count, more: false, records: [] };
       }
       case 'get': {
-        const revision = this.put.has(step.key) ? this.after : this.before;
+        const revision = this.put.has(step.key) ? this.after : this.previousRevision;
         const records = this.isDeleted(step.key) ? [] : yield* this.reader.key(step.key, revision);
         return { count: 0, more: false, records };
       }
@@ -250,11 +250,11 @@ class Results {
   }
 
   /** Counts the span's keys at `revision` that predate the transaction and that no earlier step has deleted. */
-  private *countOlderKeys({ start, end }: KeySpan, revision: Revision): Reading<number> {
+  private *countOlderKeys({ start, end }: KeySpan, revision: Revision): ReadCoroutine<number> {
     const whole = { start, end, limit: Infinity, reverse: false, keysOnly: true };
     let count = 0;
     yield* this.reader.span(whole, revision, (key, { createRevision }) => {
-      if (createRevision <= this.before && !this.isDeleted(key)) count++;
+      if (createRevision <= this.previousRevision && !this.isDeleted(key)) count++;
       return false;
     });
     return count;
@@ -264,18 +264,18 @@ class Results {
    * The record that a `putStamped` step created under its sequential key. It follows from the revision and
    * the earlier steps, without a read.
    */
-  private stamped({ prefix, value, leaseId = 0 }: Extract<PlainStep, { kind: 'putStamped' }>): KeyRecord {
-    const key = sequentialKey(prefix, this.after, this.changed);
+  private stampedRecord({ prefix, value, leaseId = 0 }: Extract<PlainStep, { kind: 'putStamped' }>): KeyRecord {
+    const key = sequentialKey(prefix, this.after, this.changedCount);
     this.put.add(key);
     return { key, value, createRevision: this.after, modRevision: this.after, version: 1, leaseId };
   }
 
   /** Merges the prior records that earlier steps did not touch with the records that they put. */
-  private *range(step: RangeStep): Reading<{ records: KeyRecord[]; more: boolean }> {
+  private *range(step: RangeStep): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
     const { limit, reverse, keysOnly } = step;
     const isOld = (key: ByteString) => !this.put.has(key) && !this.isDeleted(key);
-    const { records, more } = yield* this.reader.span(step, this.before, isOld);
-    const own = [...this.put].filter((key) => isWithin(key, step));
+    const { records, more } = yield* this.reader.span(step, this.previousRevision, isOld);
+    const own = [...this.put].filter((key) => isInSpan(key, step));
     if (own.length === 0) return { records, more };
     for (const key of own) {
       for (const record of yield* this.reader.key(key, this.after)) {
@@ -287,6 +287,6 @@ class Results {
   }
 
   private isDeleted(key: ByteString): boolean {
-    return this.deleted.has(key) || this.deletedSpans.some((span) => isWithin(key, span));
+    return this.deleted.has(key) || this.deletedSpans.some((span) => isInSpan(key, span));
   }
 }

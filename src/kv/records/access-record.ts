@@ -20,11 +20,11 @@ export type AccessItem =
   | { readonly kind: 'token'; readonly token: Token }
   | { readonly kind: 'user'; readonly user: User };
 
-const letters = { role: 'r', state: 's', token: 't', user: 'u' } as const;
+const keyLetters = { role: 'r', state: 's', token: 't', user: 'u' } as const;
 
 /** `name` is the name of a user or role, or the id of a token. */
 export function accessKey(kind: AccessItem['kind'], name = ''): ByteString {
-  return accessPrefix + letters[kind] + name;
+  return accessPrefix + keyLetters[kind] + name;
 }
 
 export function keyOfItem(item: AccessItem): ByteString {
@@ -61,12 +61,12 @@ function write(into: AccessWriter, item: AccessItem): AccessWriter {
 }
 
 function read(from: AccessReader, letter: string | undefined): AccessItem | undefined {
-  if (letter === letters.role) return { kind: 'role', role: from.role() };
-  if (letter === letters.token) return { kind: 'token', token: from.token() };
-  if (letter === letters.user) {
+  if (letter === keyLetters.role) return { kind: 'role', role: from.role() };
+  if (letter === keyLetters.token) return { kind: 'token', token: from.token() };
+  if (letter === keyLetters.user) {
     return { kind: 'user', user: { ...from.user(), passwordHash: from.passwordHash() } };
   }
-  if (letter !== letters.state) return undefined;
+  if (letter !== keyLetters.state) return undefined;
   const isEnabled = from.uint(1, 1) === 1;
   return { kind: 'state', state: { isEnabled, version: from.uint(8), accessRevision: from.uint(8) } };
 }

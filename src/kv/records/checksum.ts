@@ -2,7 +2,7 @@
 // ends with a checksum of the preceding bytes. A version's checksum is instead derived from its record hash,
 // so each value is hashed only once. They protect against accidents, not attackers.
 
-import { signedWordAt, writeWord, type ByteString } from '../../base/bytes.js';
+import { int32At, putUint32, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import type { Revision } from '../commands.js';
 import type { SkipLink } from './skip-list.js';
@@ -13,14 +13,14 @@ export const checksumBytes = 4;
 /** Writes the checksum into the last bytes of a record. */
 export function writeChecksum(record: Buffer): Buffer {
   const end = record.length - checksumBytes;
-  writeWord(record, checksumOf(record, end), end);
+  putUint32(record, computeChecksum(record, end), end);
   return record;
 }
 
 /** Whether a record's checksum matches. */
 export function hasValidChecksum(record: Uint8Array): boolean {
   const end = record.length - checksumBytes;
-  return end >= 0 && signedWordAt(record, end) === checksumOf(record, end);
+  return end >= 0 && int32At(record, end) === computeChecksum(record, end);
 }
 
 /** The inputs of a version's checksum: its record or deletion hash, and its links to earlier versions. */
@@ -33,20 +33,20 @@ interface ChecksumInput {
   readonly previousSub: number;
   readonly previousValueBytes: number;
   readonly historyLength: number;
-  readonly skips: readonly SkipLink[];
+  readonly skipLinks: readonly SkipLink[];
 }
 
 /** The checksum of a version, as a signed word. */
 export function checksumOfVersion(version: ChecksumInput): number {
-  const { key, deleted, hashHigh, hashLow, historyLength, skips } = version;
+  const { key, deleted, hashHigh, hashLow, historyLength, skipLinks } = version;
   const { previousRevision, previousSub, previousValueBytes } = version;
   const hash = new Hash64(hashHigh, hashLow).number(previousRevision).number(previousSub);
   hash.number(previousValueBytes).number(historyLength);
-  for (const { revision, sub, valueBytes } of skips) hash.number(revision).number(sub).number(valueBytes);
+  for (const { revision, sub, valueBytes } of skipLinks) hash.number(revision).number(sub).number(valueBytes);
   // The key length marks where the value starts. It is negative for a deletion, even with an empty key.
   return hash.number(deleted ? -key.length - 1 : key.length).lowWord();
 }
 
-function checksumOf(bytes: Uint8Array, end: number): number {
+function computeChecksum(bytes: Uint8Array, end: number): number {
   return new Hash64().bytes(bytes, 0, end).lowWord();
 }

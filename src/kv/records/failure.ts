@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 /**
  * Runs `work` and returns the KvorumError that it threw, if any. Any other error is a bug and is rethrown.
  */
-export function failureOf(work: () => void): KvorumError | undefined {
+export function catchKvorumError(work: () => void): KvorumError | undefined {
   try {
     work();
     return undefined;

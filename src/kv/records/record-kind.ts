@@ -3,10 +3,10 @@
 import type { ByteString } from '../../base/bytes.js';
 
 /**
- * How a snapshot treats a record kind. `history`, `table` and `end` are the snapshot's three parts. `follows`
+ * How a snapshot treats a record kind. `history`, `table` and `end` are the snapshot's three parts. `derived`
  * records are not sent but derived from history. `local` records describe one store and never leave it.
  */
-export type SnapshotRole = 'history' | 'table' | 'end' | 'follows' | 'local';
+export type SnapshotRole = 'history' | 'table' | 'end' | 'derived' | 'local';
 
 export interface RecordKind<T> {
   /** The key of a single record or, if it ends in `/`, the prefix of all records of this kind. */
@@ -17,6 +17,6 @@ export interface RecordKind<T> {
   decode(storeKey: ByteString, record: Uint8Array): T;
 }
 
-export function isOfKind({ keys }: Pick<RecordKind<unknown>, 'keys'>, storeKey: ByteString): boolean {
+export function isRecordOfKind({ keys }: Pick<RecordKind<unknown>, 'keys'>, storeKey: ByteString): boolean {
   return keys.endsWith('/') ? storeKey.startsWith(keys) : storeKey === keys;
 }

@@ -20,18 +20,18 @@
 import { defined } from '../../base/assert.js';
 import {
   asBuffer,
-  joinWords,
-  numberAt,
+  joinUint32s,
+  uint64At,
   pooledBytes,
-  signedWordAt,
-  wordAt,
-  writeNumber,
-  writeWord,
+  int32At,
+  uint32At,
+  putUint64,
+  putUint32,
   type ByteString,
 } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
-import { milestoneCount, noSkipLinks, type SkipLink } from './skip-list.js';
+import { headLinkCount, noSkipLinks, type SkipLink } from './skip-list.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
 import type { HistoryPrefix, StoreRange } from '../store.js';
 
@@ -69,10 +69,10 @@ export interface Head {
   /** The number of the key's versions and tombstones, including this one. */
   readonly historyLength: number;
   /**
-   * The key's milestones: skip-list links from the head to old versions (skip-list.ts). Empty in a version
+   * The key's head links: skip-list links from the head to old versions (skip-list.ts). Empty in a version
    * read from `V/`.
    */
-  readonly milestones: readonly SkipLink[];
+  readonly headLinks: readonly SkipLink[];
 }
 
 /** One version of a key: the contents of a `V/` record. */
@@ -85,7 +85,7 @@ export interface Version extends Head {
   /** The length of the previous value, so the cost of reading it is known in advance. */
   readonly previousValueBytes: number;
   /** This version's skip-list links to earlier versions. */
-  readonly skips: readonly SkipLink[];
+  readonly skipLinks: readonly SkipLink[];
 }
 
 /** Describes the state that the store holds. Each hash (state-hash.ts) is two unsigned 32-bit words. */
@@ -124,12 +124,12 @@ export function prunedRevisionOf({ compactedRevision, keepsCompactedChanges }: A
 }
 
 /**
- * The progress of garbage collection in a store. Tombstones and versions superseded through revision `done`
- * are gone. Those superseded after `done` and through `begun` are either all gone or all present.
+ * The progress of garbage collection in a store. Tombstones and versions superseded through revision `doneThrough`
+ * are gone. Those superseded after `doneThrough` and through `startedThrough` are either all gone or all present.
  */
 export interface GcProgress {
-  readonly begun: Revision;
-  readonly done: Revision;
+  readonly startedThrough: Revision;
+  readonly doneThrough: Revision;
 }
 
 /** How much of a snapshot has been received, and the content hash of its live records so far. */
@@ -137,7 +137,7 @@ export interface StagingRecord extends HistoryPosition {
   readonly contentHigh: number;
   readonly contentLow: number;
   /** The garbage collection progress of the received history. */
-  readonly removal: GcProgress;
+  readonly gcProgress: GcProgress;
   /** A lower bound of the compacted revision at the time the received records were written. */
   readonly compactedRevision: Revision;
 }
@@ -172,10 +172,10 @@ const liveEnd = 'L0';
 const tombstoneEnd = 'T0';
 
 const prefixLength = 2;
-// Sizes without milestones and checksum.
+// Sizes without head links and checksum.
 const liveBytes = 56;
 const tombstoneBytes = 20;
-/** The encoded size of a milestone. */
+/** The encoded size of a head link. */
 export const skipLinkBytes = 16;
 /** The length of the applied record, by its version. */
 const appliedBytes: Readonly<Record<number, number | undefined>> = {
@@ -221,14 +221,14 @@ export function versionKey(revision: Revision, sub: number): ByteString {
 }
 
 /** The history position that a `V/` key encodes; `undefined` for any other key. */
-export function positionOf(storeKey: ByteString): HistoryPosition | undefined {
+export function parseHistoryKey(storeKey: ByteString): HistoryPosition | undefined {
   if (storeKey.length !== versionKeyLength || !storeKey.startsWith('V/')) return undefined;
-  const high = wordOfKey(storeKey, 2);
+  const high = uint32AtKey(storeKey, 2);
   if (high > 0x1f_ffff) return undefined;
-  return { revision: joinWords(high, wordOfKey(storeKey, 6)), sub: wordOfKey(storeKey, 10) };
+  return { revision: joinUint32s(high, uint32AtKey(storeKey, 6)), sub: uint32AtKey(storeKey, 10) };
 }
 
-function wordOfKey(key: ByteString, offset: number): number {
+function uint32AtKey(key: ByteString, offset: number): number {
   const [a, b] = [key.charCodeAt(offset), key.charCodeAt(offset + 1)];
   const [c, d] = [key.charCodeAt(offset + 2), key.charCodeAt(offset + 3)];
   return ((a << 24) | (b << 16) | (c << 8) | d) >>> 0;
@@ -300,7 +300,7 @@ export const stateStart: StoreRange = { start: 'L/', end: 'V/', limit: 1, revers
 
 /**
  * u64 modRevision, u32 sub, u64 createRevision, u64 version, u64 leaseId, u32 valueBytes, 2 × u32 hash, u64
- * historyLength, milestones.
+ * historyLength, head links.
  */
 export function encodeLive(head: Head): Uint8Array {
   const bytes = pooledBytes(headBytes(head) + checksumBytes);
@@ -309,47 +309,47 @@ export function encodeLive(head: Head): Uint8Array {
 }
 
 /** The number of bytes that `writeHead` writes. */
-export function headBytes({ milestones }: Head): number {
-  return liveBytes + skipLinkBytes * milestones.length;
+export function headBytes({ headLinks }: Head): number {
+  return liveBytes + skipLinkBytes * headLinks.length;
 }
 
 /** Writes an `L/` record without its checksum. In memory, tombstones use the same layout with version 0. */
 export function writeHead(target: Buffer, head: Head, at: number): void {
-  writeNumber(target, head.modRevision, at);
-  writeWord(target, head.sub, at + 8);
-  writeNumber(target, head.createRevision, at + 12);
-  writeNumber(target, head.version, at + 20);
-  writeNumber(target, head.leaseId, at + 28);
-  writeWord(target, head.valueBytes, at + 36);
-  writeWord(target, head.hashHigh, at + 40);
-  writeWord(target, head.hashLow, at + 44);
-  writeNumber(target, head.historyLength, at + 48);
-  writeSkipLinks(target, head.milestones, at + liveBytes);
+  putUint64(target, head.modRevision, at);
+  putUint32(target, head.sub, at + 8);
+  putUint64(target, head.createRevision, at + 12);
+  putUint64(target, head.version, at + 20);
+  putUint64(target, head.leaseId, at + 28);
+  putUint32(target, head.valueBytes, at + 36);
+  putUint32(target, head.hashHigh, at + 40);
+  putUint32(target, head.hashLow, at + 44);
+  putUint64(target, head.historyLength, at + 48);
+  writeSkipLinks(target, head.headLinks, at + liveBytes);
 }
 
 /** Reads what `writeHead` wrote. It verifies nothing, so the bytes must not have left this process. */
 export function readHead(source: Buffer, at: number): Head {
-  const version = numberAt(source, at + 20);
-  const historyLength = numberAt(source, at + 48);
+  const version = uint64At(source, at + 20);
+  const historyLength = uint64At(source, at + 48);
   return {
     deleted: version === 0,
-    modRevision: numberAt(source, at),
-    sub: wordAt(source, at + 8),
-    createRevision: numberAt(source, at + 12),
+    modRevision: uint64At(source, at),
+    sub: uint32At(source, at + 8),
+    createRevision: uint64At(source, at + 12),
     version,
-    leaseId: numberAt(source, at + 28),
-    valueBytes: wordAt(source, at + 36),
-    hashHigh: signedWordAt(source, at + 40),
-    hashLow: signedWordAt(source, at + 44),
+    leaseId: uint64At(source, at + 28),
+    valueBytes: uint32At(source, at + 36),
+    hashHigh: int32At(source, at + 40),
+    hashLow: int32At(source, at + 44),
     historyLength,
-    milestones: readSkipLinks(source, milestoneCount(historyLength), at + liveBytes, livePrefix),
+    headLinks: readSkipLinks(source, headLinkCount(historyLength), at + liveBytes, livePrefix),
   };
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
 export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
   const bytes = asBuffer(record);
-  const { historyLength, milestones } = readHistory(bytes, liveBytes, storeKey);
+  const { historyLength, headLinks } = readHistory(bytes, liveBytes, storeKey);
   return {
     deleted: false,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -361,24 +361,24 @@ export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
     hashHigh: bytes.readInt32BE(40),
     hashLow: bytes.readInt32BE(44),
     historyLength,
-    milestones,
+    headLinks,
   };
 }
 
-/** u64 modRevision, u32 sub, u64 historyLength, milestones. */
+/** u64 modRevision, u32 sub, u64 historyLength, head links. */
 export function encodeTombstone(head: Head): Uint8Array {
-  const bytes = Buffer.allocUnsafe(tombstoneBytes + skipLinkBytes * head.milestones.length + checksumBytes);
-  writeNumber(bytes, head.modRevision, 0);
+  const bytes = Buffer.allocUnsafe(tombstoneBytes + skipLinkBytes * head.headLinks.length + checksumBytes);
+  putUint64(bytes, head.modRevision, 0);
   bytes.writeUInt32BE(head.sub, 8);
-  writeNumber(bytes, head.historyLength, 12);
-  writeSkipLinks(bytes, head.milestones, tombstoneBytes);
+  putUint64(bytes, head.historyLength, 12);
+  writeSkipLinks(bytes, head.headLinks, tombstoneBytes);
   return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
 export function decodeTombstone(record: Uint8Array, storeKey: ByteString): Head {
   const bytes = asBuffer(record);
-  const { historyLength, milestones } = readHistory(bytes, tombstoneBytes, storeKey);
+  const { historyLength, headLinks } = readHistory(bytes, tombstoneBytes, storeKey);
   return {
     deleted: true,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -390,17 +390,17 @@ export function decodeTombstone(record: Uint8Array, storeKey: ByteString): Head 
     hashHigh: 0,
     hashLow: 0,
     historyLength,
-    milestones,
+    headLinks,
   };
 }
 
 /** Writes each link as u64 revision, u32 sub, u32 valueBytes. */
-export function writeSkipLinks(target: Buffer, milestones: readonly SkipLink[], offset: number): void {
+export function writeSkipLinks(target: Buffer, headLinks: readonly SkipLink[], offset: number): void {
   let at = offset;
-  for (const { revision, sub, valueBytes } of milestones) {
-    writeNumber(target, revision, at);
-    writeWord(target, sub, at + 8);
-    writeWord(target, valueBytes, at + 12);
+  for (const { revision, sub, valueBytes } of headLinks) {
+    putUint64(target, revision, at);
+    putUint32(target, sub, at + 8);
+    putUint32(target, valueBytes, at + 12);
     at += skipLinkBytes;
   }
 }
@@ -413,41 +413,41 @@ export function readSkipLinks(
   storeKey: ByteString,
 ): readonly SkipLink[] {
   if (count === 0) return noSkipLinks;
-  const milestones: SkipLink[] = [];
-  for (let at = offset; milestones.length < count; at += skipLinkBytes) {
+  const headLinks: SkipLink[] = [];
+  for (let at = offset; headLinks.length < count; at += skipLinkBytes) {
     const revision = readNumber(source, at, storeKey);
-    milestones.push({ revision, sub: wordAt(source, at + 8), valueBytes: wordAt(source, at + 12) });
+    headLinks.push({ revision, sub: uint32At(source, at + 8), valueBytes: uint32At(source, at + 12) });
   }
-  return milestones;
+  return headLinks;
 }
 
 /**
- * Reads the history length and milestones of a head, whose milestones start at `fixedBytes`. Throws CORRUPT.
+ * Reads the history length and head links of a head, whose head links start at `fixedBytes`. Throws CORRUPT.
  */
 function readHistory(
   bytes: Buffer,
   fixedBytes: number,
   storeKey: ByteString,
-): Pick<Head, 'historyLength' | 'milestones'> {
+): Pick<Head, 'historyLength' | 'headLinks'> {
   const leastBytes = fixedBytes + checksumBytes;
   if (bytes.length < leastBytes) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, not ${leastBytes} or more`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const historyLength = readNumber(bytes, fixedBytes - 8, storeKey);
-  const count = milestoneCount(historyLength);
+  const count = headLinkCount(historyLength);
   const recordBytes = leastBytes + skipLinkBytes * count;
   if (bytes.length !== recordBytes) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
   }
-  return { historyLength, milestones: readSkipLinks(bytes, count, fixedBytes, storeKey) };
+  return { historyLength, headLinks: readSkipLinks(bytes, count, fixedBytes, storeKey) };
 }
 
 /** u64 begun, u64 done. */
-export function encodeGcProgress({ begun, done }: GcProgress): Uint8Array {
+export function encodeGcProgress({ startedThrough, doneThrough }: GcProgress): Uint8Array {
   const bytes = Buffer.allocUnsafe(gcProgressBytes);
-  writeNumber(bytes, begun, 0);
-  writeNumber(bytes, done, 8);
+  putUint64(bytes, startedThrough, 0);
+  putUint64(bytes, doneThrough, 8);
   return writeChecksum(bytes);
 }
 
@@ -459,24 +459,24 @@ export function decodeGcProgress(record: Uint8Array | undefined): GcProgress {
     throw corrupt(gcProgressKey, `has ${bytes.length} bytes, not ${gcProgressBytes}`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(gcProgressKey);
-  return { begun: readNumber(bytes, 0, gcProgressKey), done: readNumber(bytes, 8, gcProgressKey) };
+  return { startedThrough: readNumber(bytes, 0, gcProgressKey), doneThrough: readNumber(bytes, 8, gcProgressKey) };
 }
 
-export const noGcProgress: GcProgress = { begun: 0, done: 0 };
+export const noGcProgress: GcProgress = { startedThrough: 0, doneThrough: 0 };
 
 /**
- * u32 format, u64 revision, u32 sub, 2 × u32 content hash, 3 × u64: removal begun, done, compactedRevision.
+ * u32 format, u64 revision, u32 sub, 2 × u32 content hash, 3 × u64: GC startedThrough, doneThrough, compactedRevision.
  */
 export function encodeStaging(record: StagingRecord): Uint8Array {
   const bytes = Buffer.allocUnsafe(stagingBytes);
   bytes.writeUInt32BE(storeFormatVersion, 0);
-  writeNumber(bytes, record.revision, 4);
+  putUint64(bytes, record.revision, 4);
   bytes.writeUInt32BE(record.sub, 12);
   bytes.writeUInt32BE(record.contentHigh, 16);
   bytes.writeUInt32BE(record.contentLow, 20);
-  writeNumber(bytes, record.removal.begun, 24);
-  writeNumber(bytes, record.removal.done, 32);
-  writeNumber(bytes, record.compactedRevision, 40);
+  putUint64(bytes, record.gcProgress.startedThrough, 24);
+  putUint64(bytes, record.gcProgress.doneThrough, 32);
+  putUint64(bytes, record.compactedRevision, 40);
   return writeChecksum(bytes);
 }
 
@@ -498,7 +498,7 @@ export function decodeStaging(record: Uint8Array): StagingRecord {
     sub: bytes.readUInt32BE(12),
     contentHigh: bytes.readUInt32BE(16),
     contentLow: bytes.readUInt32BE(20),
-    removal: { begun: readNumber(bytes, 24, stagingKey), done: readNumber(bytes, 32, stagingKey) },
+    gcProgress: { startedThrough: readNumber(bytes, 24, stagingKey), doneThrough: readNumber(bytes, 32, stagingKey) },
     compactedRevision: readNumber(bytes, 40, stagingKey),
   };
 }
@@ -517,21 +517,21 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
   const version = isPlain ? plainFormatVersion : flags === 0 ? storeFormatVersion : flaggedFormatVersion;
   const bytes = Buffer.allocUnsafe(defined(appliedBytes[version], 'the length of an applied record'));
   bytes.writeUInt32BE(version, 0);
-  writeNumber(bytes, record.appliedIndex, 4);
-  writeNumber(bytes, record.term, 12);
+  putUint64(bytes, record.appliedIndex, 4);
+  putUint64(bytes, record.term, 12);
   bytes.writeUInt32BE(record.stateHigh, 20);
   bytes.writeUInt32BE(record.stateLow, 24);
   bytes.writeUInt32BE(record.contentHigh, 28);
   bytes.writeUInt32BE(record.contentLow, 32);
-  writeNumber(bytes, record.revision, 36);
-  writeNumber(bytes, record.clusterTimeMs, 44);
-  writeNumber(bytes, record.wallTimeMs, 52);
+  putUint64(bytes, record.revision, 36);
+  putUint64(bytes, record.clusterTimeMs, 44);
+  putUint64(bytes, record.wallTimeMs, 52);
   bytes.writeUInt32BE(record.formatLevel, 60);
   bytes.writeUInt32BE(record.tablesHigh, 64);
   bytes.writeUInt32BE(record.tablesLow, 68);
   if (!isPlain) {
-    writeNumber(bytes, record.compactedRevision, 72);
-    writeNumber(bytes, record.supersededBytes, 80);
+    putUint64(bytes, record.compactedRevision, 72);
+    putUint64(bytes, record.supersededBytes, 80);
   }
   if (flags !== 0) bytes.writeUInt32BE(flags, 88);
   return writeChecksum(bytes);
@@ -584,7 +584,7 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
 export function readNumber(source: Buffer, offset: number, storeKey: ByteString): number {
   const high = source.readUInt32BE(offset);
   if (high > 0x1f_ffff) throw corrupt(storeKey, `has a number of 2^53 or more at byte ${offset}`);
-  return joinWords(high, source.readUInt32BE(offset + 4));
+  return joinUint32s(high, source.readUInt32BE(offset + 4));
 }
 
 /** The error for a well-formed record whose checksum does not match. */

@@ -1,15 +1,15 @@
 // Encodes `M/size`, the size of the live keys and values (data-size.ts). Releases up to 0.2.0 ignore the record
 // and do not update it, so it names the content hash of the keys that it describes.
 
-import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../store.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
 import type { RecordKind } from './record-kind.js';
 import { checksumError, corrupt, readNumber, type AppliedRecord } from './schema.js';
 
-export type ContentWords = Pick<AppliedRecord, 'contentHigh' | 'contentLow'>;
+export type ContentHashFields = Pick<AppliedRecord, 'contentHigh' | 'contentLow'>;
 
-export interface SizeRecord extends ContentWords {
+export interface SizeRecord extends ContentHashFields {
   readonly dataBytes: number;
 }
 
@@ -24,7 +24,7 @@ export const sizeRecord: RecordKind<SizeRecord> = {
 
   encode({ dataBytes, contentHigh, contentLow }) {
     const bytes = Buffer.allocUnsafe(recordBytes);
-    writeNumber(bytes, dataBytes, 0);
+    putUint64(bytes, dataBytes, 0);
     bytes.writeUInt32BE(contentHigh, 8);
     bytes.writeUInt32BE(contentLow, 12);
     return writeChecksum(bytes);
@@ -49,7 +49,7 @@ export function putSize(dataBytes: number, content: { high: number; low: number 
 /** Decodes the record if there is one. It is current if it describes `content`. Throws CORRUPT. */
 export function readSavedSize(
   record: Uint8Array | undefined,
-  content: ContentWords,
+  content: ContentHashFields,
 ): { readonly dataBytes: number; readonly isCurrent: boolean } | undefined {
   if (record === undefined) return undefined;
   const { dataBytes, contentHigh, contentLow } = sizeRecord.decode(sizeKey, record);

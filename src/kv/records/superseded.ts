@@ -1,7 +1,7 @@
 // Encodes the `G/` records, which list the history positions that each flush superseded. Garbage collection
 // reads them instead of scanning history. They are a local optimization, and a store works without them.
 
-import { asBuffer, writeNumber, writeWord, type ByteString } from '../../base/bytes.js';
+import { asBuffer, putUint64, putUint32, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
 import {
@@ -14,7 +14,7 @@ import {
 } from './schema.js';
 
 /** A version or deletion, and the position that it superseded: (0, 0) if none. */
-export interface Superseding extends HistoryPosition {
+export interface PredecessorLink extends HistoryPosition {
   readonly deleted: boolean;
   readonly previousRevision: Revision;
   readonly previousSub: number;
@@ -25,7 +25,7 @@ export interface SupersededRecord {
   readonly first: Revision;
   readonly last: Revision;
   /** The deletions and the versions that superseded another, in history order. */
-  readonly versions: readonly Superseding[];
+  readonly versions: readonly PredecessorLink[];
 }
 
 const headerBytes = 16;
@@ -39,15 +39,15 @@ export function supersededKey(last: Revision): ByteString {
 
 export function encodeSuperseded({ first, last, versions }: SupersededRecord): Uint8Array {
   const bytes = Buffer.allocUnsafe(headerBytes + versionBytes * versions.length + checksumBytes);
-  writeNumber(bytes, first, 0);
-  writeNumber(bytes, last, 8);
+  putUint64(bytes, first, 0);
+  putUint64(bytes, last, 8);
   let at = headerBytes;
   for (const { revision, sub, deleted, previousRevision, previousSub } of versions) {
-    writeNumber(bytes, revision, at);
-    writeWord(bytes, sub, at + 8);
+    putUint64(bytes, revision, at);
+    putUint32(bytes, sub, at + 8);
     bytes[at + 12] = deleted ? 1 : 0;
-    writeNumber(bytes, previousRevision, at + 13);
-    writeWord(bytes, previousSub, at + 21);
+    putUint64(bytes, previousRevision, at + 13);
+    putUint32(bytes, previousSub, at + 21);
     at += versionBytes;
   }
   return writeChecksum(bytes);
@@ -61,7 +61,7 @@ export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): Supe
     throw corrupt(storeKey, `has ${bytes.length} bytes, which is not a valid length`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
-  const versions: Superseding[] = [];
+  const versions: PredecessorLink[] = [];
   for (let at = headerBytes; at < end; at += versionBytes) {
     versions.push({
       revision: readNumber(bytes, at, storeKey),
@@ -75,18 +75,18 @@ export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): Supe
 }
 
 /** Versions per record. A revision is never split, so a record may hold more. */
-const recordVersions = 4_096;
+const versionsPerRecord = 4_096;
 
 /** Groups versions, given in history order, into records. */
 export class SupersededWriter {
   private first: Revision | undefined;
   private last: Revision = 0;
-  private versions: Superseding[] = [];
+  private versions: PredecessorLink[] = [];
 
   /** Adds a version. If the current record was full, returns it; it ends before this version. */
-  add(version: Superseding): SupersededRecord | undefined {
+  add(version: PredecessorLink): SupersededRecord | undefined {
     const { revision, deleted, previousRevision } = version;
-    const isFull = this.versions.length >= recordVersions && revision > this.last;
+    const isFull = this.versions.length >= versionsPerRecord && revision > this.last;
     const full = isFull ? this.end() : undefined;
     this.first ??= revision;
     this.last = revision;

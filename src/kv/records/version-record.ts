@@ -3,20 +3,20 @@
 
 import {
   asBuffer,
-  numberAt,
+  uint64At,
   pooledBytes,
   pooledCopy,
-  signedWordAt,
-  wordAt,
+  int32At,
+  uint32At,
   writeByteString,
-  writeNumber,
-  writeWord,
+  putUint64,
+  putUint32,
   type ByteString,
 } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import { checksumBytes, checksumOfVersion } from './checksum.js';
-import { farthestAfter, milestonesAfter, noSkipLinks, skipCount, type SkipLink } from './skip-list.js';
+import { oldestLinkAfter, headLinksAfter, noSkipLinks, skipLinkCount, type SkipLink } from './skip-list.js';
 import {
   corrupt,
   skipLinkBytes,
@@ -27,7 +27,7 @@ import {
   type Head,
   type Version,
 } from './schema.js';
-import type { Superseding } from './superseded.js';
+import type { PredecessorLink } from './superseded.js';
 import { hashDeletion, hashHex, hashRecord } from '../state-hash.js';
 
 // Record layout (offset, length, field), big endian. A deletion has zeros in bytes 13 to 36 and no value.
@@ -51,26 +51,26 @@ export function encodeVersion(version: Version): Uint8Array {
   return bytes;
 }
 
-export function versionRecordBytes({ key, skips, value }: Version): number {
-  return versionHeaderBytes + key.length + skipLinkBytes * skips.length + value.length;
+export function versionRecordBytes({ key, skipLinks, value }: Version): number {
+  return versionHeaderBytes + key.length + skipLinkBytes * skipLinks.length + value.length;
 }
 
 /** Like `encodeVersion`, into an existing buffer. */
 export function writeVersion(target: Buffer, version: Version, at: number): void {
-  const { key, value, skips } = version;
+  const { key, value, skipLinks } = version;
   target[at] = version.deleted ? kindDelete : kindPut;
-  writeNumber(target, version.previousRevision, at + 1);
-  writeWord(target, version.previousSub, at + 9);
-  writeNumber(target, version.createRevision, at + 13);
-  writeNumber(target, version.version, at + 21);
-  writeNumber(target, version.leaseId, at + 29);
+  putUint64(target, version.previousRevision, at + 1);
+  putUint32(target, version.previousSub, at + 9);
+  putUint64(target, version.createRevision, at + 13);
+  putUint64(target, version.version, at + 21);
+  putUint64(target, version.leaseId, at + 29);
   target.writeUInt16BE(key.length, at + 37);
-  writeWord(target, version.previousValueBytes, at + 39);
-  writeNumber(target, version.historyLength, at + 43);
-  writeWord(target, checksumOfVersion(version), at + versionChecksumOffset);
+  putUint32(target, version.previousValueBytes, at + 39);
+  putUint64(target, version.historyLength, at + 43);
+  putUint32(target, checksumOfVersion(version), at + versionChecksumOffset);
   const skipsAt = writeByteString(target, at + versionHeaderBytes, key);
-  writeSkipLinks(target, skips, skipsAt);
-  if (value.length > 0) target.set(value, skipsAt + skipLinkBytes * skips.length);
+  writeSkipLinks(target, skipLinks, skipsAt);
+  if (value.length > 0) target.set(value, skipsAt + skipLinkBytes * skipLinks.length);
 }
 
 /**
@@ -80,8 +80,8 @@ export function writeVersion(target: Buffer, version: Version, at: number): void
 export function readVersion(source: Buffer, at: number, head: Head): Version {
   const { historyLength, valueBytes } = head;
   const skipsAt = at + versionHeaderBytes + source.readUInt16BE(at + 37);
-  const skips = readSkipLinks(source, skipCount(historyLength), skipsAt, versionPrefix);
-  const valueAt = skipsAt + skipLinkBytes * skips.length;
+  const skipLinks = readSkipLinks(source, skipLinkCount(historyLength), skipsAt, versionPrefix);
+  const valueAt = skipsAt + skipLinkBytes * skipLinks.length;
   return {
     deleted: head.deleted,
     modRevision: head.modRevision,
@@ -93,20 +93,20 @@ export function readVersion(source: Buffer, at: number, head: Head): Version {
     hashHigh: head.hashHigh,
     hashLow: head.hashLow,
     historyLength,
-    milestones: head.milestones,
+    headLinks: head.headLinks,
     key: source.toString('latin1', at + versionHeaderBytes, skipsAt),
     value: valueBytes === 0 ? noBytes : pooledCopy(source.subarray(valueAt, valueAt + valueBytes)),
-    previousRevision: numberAt(source, at + 1),
-    previousSub: wordAt(source, at + 9),
-    previousValueBytes: wordAt(source, at + 39),
-    skips,
+    previousRevision: uint64At(source, at + 1),
+    previousSub: uint32At(source, at + 9),
+    previousValueBytes: uint32At(source, at + 39),
+    skipLinks,
   };
 }
 
 /** Reads the predecessor link of a record that was just encoded, without verifying it. */
-export function supersedingOf(record: Uint8Array, revision: Revision, sub: number): Superseding {
+export function readPredecessorLink(record: Uint8Array, revision: Revision, sub: number): PredecessorLink {
   const deleted = record[0] === kindDelete;
-  return { revision, sub, deleted, previousRevision: numberAt(record, 1), previousSub: wordAt(record, 9) };
+  return { revision, sub, deleted, previousRevision: uint64At(record, 1), previousSub: uint32At(record, 9) };
 }
 
 /**
@@ -124,8 +124,8 @@ export function decodeVersion(
   if (bytes.length < versionHeaderBytes) throw malformedVersion(record, revision, sub);
   const kind = bytes[0];
   const skipsOffset = versionHeaderBytes + bytes.readUInt16BE(37);
-  const historyLength = numberAt(bytes, 43);
-  const skipsCount = skipCount(historyLength);
+  const historyLength = uint64At(bytes, 43);
+  const skipsCount = skipLinkCount(historyLength);
   const valueOffset = skipsOffset + skipLinkBytes * skipsCount;
   const isKnown = (kind === kindPut || kind === kindDelete) && valueOffset <= bytes.length;
   if (!isKnown) throw malformedVersion(record, revision, sub);
@@ -136,13 +136,13 @@ export function decodeVersion(
   const deleted = kind === kindDelete;
   const value = bytes.length === valueOffset ? noBytes : bytes.subarray(valueOffset);
   // Numbers of 2^53 or more are never written, so the checksum catches them too.
-  const previousRevision = numberAt(bytes, 1);
-  const previousSub = wordAt(bytes, 9);
-  const previousValueBytes = wordAt(bytes, 39);
-  const createRevision = numberAt(bytes, 13);
-  const version = numberAt(bytes, 21);
-  const leaseId = numberAt(bytes, 29);
-  const skips =
+  const previousRevision = uint64At(bytes, 1);
+  const previousSub = uint32At(bytes, 9);
+  const previousValueBytes = uint32At(bytes, 39);
+  const createRevision = uint64At(bytes, 13);
+  const version = uint64At(bytes, 21);
+  const leaseId = uint64At(bytes, 29);
+  const skipLinks =
     skipsCount === 0 ? noSkipLinks : readSkipLinks(bytes, skipsCount, skipsOffset, versionKey(revision, sub));
   const hash = deleted
     ? hashDeletion(key, revision)
@@ -160,16 +160,16 @@ export function decodeVersion(
     hashHigh: hash[0],
     hashLow: hash[1],
     historyLength,
-    milestones: noSkipLinks,
+    headLinks: noSkipLinks,
     key,
     value,
     previousRevision,
     previousSub,
     previousValueBytes,
-    skips,
+    skipLinks,
   };
   const isEmpty = createRevision + version + leaseId + value.length === 0;
-  if (signedWordAt(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)) {
+  if (int32At(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)) {
     const name = JSON.stringify(key.slice(0, 100));
     throw corrupt(versionKey(revision, sub), `of key ${name} does not match its checksum`);
   }
@@ -180,7 +180,7 @@ export function decodeVersion(
  * Verifies a key's current version against the hash in its head. The version's own checksum was verified on
  * read, but the store may have lost the latest write of either record. Throws CORRUPT.
  */
-export function verified(head: Head, version: Version): Version {
+export function verifyAgainstHead(head: Head, version: Version): Version {
   // In memory, head and version are the same object.
   if (head === version) return version;
   const { key, modRevision, hashHigh, hashLow } = version;
@@ -193,13 +193,13 @@ export function verified(head: Head, version: Version): Version {
 }
 
 /**
- * Returns `version` as the new head of a key. `milestones` are the skip-list links (skip-list.ts) of the
+ * Returns `version` as the new head of a key. `headLinks` are the skip-list links (skip-list.ts) of the
  * key's previous head.
  */
-export function newestOf(version: Version, milestones: readonly SkipLink[]): Version {
+export function withHeadLinks(version: Version, headLinks: readonly SkipLink[]): Version {
   const { historyLength, modRevision, sub, valueBytes } = version;
-  const after = milestonesAfter(historyLength, milestones, modRevision, sub, valueBytes);
-  return after === noSkipLinks ? version : { ...version, milestones: after };
+  const after = headLinksAfter(historyLength, headLinks, modRevision, sub, valueBytes);
+  return after === noSkipLinks ? version : { ...version, headLinks: after };
 }
 
 /**
@@ -208,7 +208,7 @@ export function newestOf(version: Version, milestones: readonly SkipLink[]): Ver
  */
 export function firstLinkBack(head: Head, revision: Revision): SkipLink {
   const { modRevision, sub, valueBytes } = head;
-  return farthestAfter(head.milestones, revision) ?? { revision: modRevision, sub, valueBytes };
+  return oldestLinkAfter(head.headLinks, revision) ?? { revision: modRevision, sub, valueBytes };
 }
 
 /**
@@ -217,7 +217,7 @@ export function firstLinkBack(head: Head, revision: Revision): SkipLink {
  */
 export function nextLinkBack(version: Version, revision: Revision): SkipLink {
   const { previousRevision, previousSub, previousValueBytes } = version;
-  const skip = farthestAfter(version.skips, revision);
+  const skip = oldestLinkAfter(version.skipLinks, revision);
   if (skip !== undefined) return skip;
   const isCreation = !version.deleted && version.createRevision === version.modRevision;
   if (isCreation && previousRevision <= revision) return noVersion;

@@ -5,8 +5,8 @@
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
-import { tablePrefixes, viewOfIdleStore } from '../pinned-view.js';
-import { failureOf } from '../records/failure.js';
+import { tablePrefixes, openIdleStoreView } from '../pinned-view.js';
+import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import { prunedRevisionOf, versionKey, type GcProgress, type Version } from '../records/schema.js';
 import { CurrentVersions } from './current-versions.js';
@@ -54,7 +54,7 @@ class Copy {
 
   constructor(plan: CopyPlan, done: Done) {
     this.plan = plan;
-    this.view = viewOfIdleStore(plan.source, tablePrefixes(plan.kinds));
+    this.view = openIdleStoreView(plan.source, tablePrefixes(plan.kinds));
     this.reader = new SnapshotReader(this.view, chunkLimits, plan.kinds);
     this.done = done;
   }
@@ -63,10 +63,10 @@ class Copy {
     const { target, software, kinds } = this.plan;
     this.reader.readApplied((error, state) => {
       if (state === undefined) return this.finish(error);
-      const tooNew = failureOf(() => checkKnownLevel(state.applied.formatLevel, software, 'the store has'));
+      const tooNew = catchKvorumError(() => checkKnownLevel(state.applied.formatLevel, software, 'the store has'));
       if (tooNew !== undefined) return this.finish(tooNew);
       this.state = state;
-      prepareStaging(target, { removal: this.planRemoval(state), software, kinds }, (failure, writer) => {
+      prepareStaging(target, { gcProgress: this.planGcProgress(state), software, kinds }, (failure, writer) => {
         this.writer = writer;
         this.next(failure);
       });
@@ -74,12 +74,12 @@ class Copy {
   }
 
   /** Decides which compacted history the copy omits, and returns the target's garbage collection progress. */
-  private planRemoval({ applied, removal }: ViewState): GcProgress {
+  private planGcProgress({ applied, gcProgress }: ViewState): GcProgress {
     const pruned = prunedRevisionOf(applied);
-    if (!this.plan.dropsCompacted || pruned === 0) return removal;
+    if (!this.plan.dropsCompacted || pruned === 0) return gcProgress;
     const current = new CurrentVersions(this.view, pruned);
     this.compacted = { end: versionKey(pruned + 1, 0), current };
-    return { begun: pruned, done: pruned };
+    return { startedThrough: pruned, doneThrough: pruned };
   }
 
   private readonly next: Done = (error) => {
@@ -117,7 +117,7 @@ class Copy {
 
   private write(operationsOf: (writer: SnapshotWriter) => readonly StoreOperation[], done: Done): void {
     let operations: readonly StoreOperation[] = [];
-    const failure = failureOf(() => {
+    const failure = catchKvorumError(() => {
       operations = operationsOf(defined(this.writer, 'the writer of an empty store'));
     });
     if (failure === undefined) this.plan.target.writeBatch(operations, done, true);

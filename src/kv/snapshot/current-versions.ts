@@ -8,8 +8,8 @@ import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../commands.js';
-import { failureOf } from '../records/failure.js';
-import { farthestAfter } from '../records/skip-list.js';
+import { catchKvorumError } from '../records/failure.js';
+import { oldestLinkAfter } from '../records/skip-list.js';
 import {
   appliedKey,
   corrupt,
@@ -64,7 +64,7 @@ export class CurrentVersions {
   select(versions: readonly Version[], done: (error: Error | undefined, current: Version[]) => void): void {
     const revisions = new Map<ByteString, Revision | 'cut'>();
     const resolve = ({ key }: Version): void => {
-      if (!revisions.has(key)) revisions.set(key, this.revisionOf(key));
+      if (!revisions.has(key)) revisions.set(key, this.newestRevision(key));
     };
     // Comparing revisions is enough, because no revision writes a key twice.
     const isCurrent = ({ key, modRevision, sub }: Version): boolean => {
@@ -83,24 +83,24 @@ export class CurrentVersions {
    * Returns the revision of the key's newest version or deletion as of the pinned revision. Returns 0 if the
    * store has no record of the key, and `'cut'` if the key's chain ends before reaching the pinned revision.
    */
-  private revisionOf(key: ByteString): Revision | 'cut' {
-    const head = this.headOf(key);
+  private newestRevision(key: ByteString): Revision | 'cut' {
+    const head = this.readHead(key);
     if (head === undefined) return 0;
     if (head.modRevision <= this.revision) return head.modRevision;
     const { revision } = this.walkBack(key, firstLinkBack(head, this.revision));
     return revision === 0 ? 'cut' : revision;
   }
 
-  private headOf(key: ByteString): Head | undefined {
-    const live = this.liveHeadOf(key);
+  private readHead(key: ByteString): Head | undefined {
+    const live = this.readLiveHead(key);
     if (live !== undefined) return live;
     const tombstone = this.view.getLatest(tombstoneKey(key));
     if (tombstone !== undefined) return decodeTombstone(tombstone, tombstoneKey(key));
     // The batch in progress may have replaced the tombstone between the two reads.
-    return this.liveHeadOf(key);
+    return this.readLiveHead(key);
   }
 
-  private liveHeadOf(key: ByteString): Head | undefined {
+  private readLiveHead(key: ByteString): Head | undefined {
     const record = this.view.getLatest(liveKey(key));
     return record === undefined ? undefined : decodeLive(record, liveKey(key));
   }
@@ -115,7 +115,7 @@ export class CurrentVersions {
       const record = this.view.getLatest(versionKey(position.revision, position.sub));
       const version = decodeVersion(record, key, position.revision, position.sub);
       this.tickBytes += readCostBytes + key.length + version.valueBytes;
-      position = farthestAfter(version.skips, this.revision) ?? previousPosition(version);
+      position = oldestLinkAfter(version.skipLinks, this.revision) ?? previousPosition(version);
     }
     return position;
   }
@@ -126,7 +126,7 @@ export class CurrentVersions {
    */
   private scanDeletions(done: Done): void {
     let compacted = 0;
-    const failure = failureOf(() => {
+    const failure = catchKvorumError(() => {
       const record = this.view.getLatest(appliedKey);
       if (record === undefined) throw corrupt(appliedKey, 'is missing');
       compacted = decodeApplied(record).compactedRevision;
@@ -141,13 +141,13 @@ export class CurrentVersions {
       if (error !== undefined || records.length === 0) return done(error);
       this.forEach(
         records,
-        ({ key, value }) => this.noteIfDeletion(recordKinds.version.decode(key, value)),
+        ({ key, value }) => this.trackDeletion(recordKinds.version.decode(key, value)),
         (failure) => (failure === undefined ? this.scanThrough(through, done) : done(failure)),
       );
     });
   }
 
-  private noteIfDeletion(version: Version): void {
+  private trackDeletion(version: Version): void {
     this.scanned = { revision: version.modRevision, sub: version.sub };
     if (!version.deleted) return;
     const { revision, sub } = this.walkBack(version.key, previousPosition(version));
@@ -161,7 +161,7 @@ export class CurrentVersions {
   private forEach<T>(items: readonly T[], visit: (item: T) => void, done: Done): void {
     let next = 0;
     this.tickBytes = 0;
-    const failure = failureOf(() => {
+    const failure = catchKvorumError(() => {
       while (next < items.length && this.tickBytes < tickBytesMax) visit(items[next++] as T);
     });
     if (failure !== undefined || next === items.length) return done(failure);

@@ -14,12 +14,12 @@ import {
   decodeApplied,
   prefixRange,
   historyAfter,
-  positionOf,
+  parseHistoryKey,
   type AppliedRecord,
   type HistoryPosition,
   type GcProgress,
 } from '../records/schema.js';
-import { failureOf } from '../records/failure.js';
+import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import type { StoreRange, StoreRecord, StoreView } from '../store.js';
 import { orderedKinds, type TableKinds } from '../tables/index.js';
@@ -33,7 +33,7 @@ export interface ViewState {
    */
   readonly record: StoreRecord;
   /** The garbage collection progress of the view's history. */
-  readonly removal: GcProgress;
+  readonly gcProgress: GcProgress;
 }
 
 export interface ChunkLimits {
@@ -102,7 +102,7 @@ export class SnapshotReader {
     let count = 0;
     let bytes = 0;
     for (const record of this.buffered) {
-      const next = bytes + bytesOf(record);
+      const next = bytes + recordSize(record);
       if (count > 0 && (next > bytesMax || count >= recordsMax)) break;
       bytes = next;
       count++;
@@ -121,7 +121,7 @@ export class SnapshotReader {
     this.view.fetchRange(this.nextRange(), (error, records) => {
       this.fetching = false;
       if (error !== undefined) return done(error);
-      const corruption = failureOf(() => this.checkAll(records));
+      const corruption = catchKvorumError(() => this.checkAll(records));
       if (corruption !== undefined) return done(corruption);
       this.buffer(records);
       this.advance(records);
@@ -155,7 +155,7 @@ export class SnapshotReader {
     const last = records.at(-1);
     if (this.part === 'history') {
       if (last === undefined) this.atEnd = true;
-      else this.position = defined(positionOf(last.key), 'the position of a history record');
+      else this.position = defined(parseHistoryKey(last.key), 'the position of a history record');
     } else if (last === undefined) {
       this.tablePosition++;
       this.lastKey = '';
@@ -176,7 +176,7 @@ export class SnapshotReader {
   private buffer(records: readonly StoreRecord[]): void {
     for (const record of records) {
       this.buffered.push(record);
-      this.bufferedBytes += bytesOf(record);
+      this.bufferedBytes += recordSize(record);
     }
   }
 }
@@ -192,14 +192,14 @@ export function readViewState(
     if (error !== undefined) return done(error, undefined);
     if (record === undefined) return done(corrupt(appliedKey, 'is missing'), undefined);
     let found: ViewState | undefined;
-    const failure = failureOf(() => {
-      const removal = decodeGcProgress(records.find(({ key }) => key === gcProgressKey)?.value);
-      found = { applied: decodeApplied(record.value), record, removal };
+    const failure = catchKvorumError(() => {
+      const gcProgress = decodeGcProgress(records.find(({ key }) => key === gcProgressKey)?.value);
+      found = { applied: decodeApplied(record.value), record, gcProgress };
     });
     done(failure, found);
   });
 }
 
-function bytesOf({ key, value }: StoreRecord): number {
+function recordSize({ key, value }: StoreRecord): number {
   return key.length + value.length;
 }

@@ -7,7 +7,7 @@
 
 import type { Done } from '../../base/env.js';
 import type { Software } from '../format-level.js';
-import { failureOf } from '../records/failure.js';
+import { catchKvorumError } from '../records/failure.js';
 import {
   appliedKey,
   corrupt,
@@ -18,7 +18,7 @@ import {
   prefixRange,
   historyEnd,
   historyPage,
-  positionOf,
+  parseHistoryKey,
   gcProgressKey,
   stagingKey,
   subMax,
@@ -32,7 +32,7 @@ import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { orderedKinds, type TableKinds } from '../tables/index.js';
 import type { TableKind } from '../tables/table.js';
 
-const nothing: HistoryPosition = { revision: 0, sub: 0 };
+const startPosition: HistoryPosition = { revision: 0, sub: 0 };
 
 /** Records deleted per batch. A session record can be 61 KB, and range reads include the values. */
 const pageRecords = 64;
@@ -40,7 +40,7 @@ const pageRecords = 64;
 /** Describes the snapshot that the store will receive. */
 export interface StagingPlan {
   /** The garbage collection progress of the incoming history. */
-  readonly removal: GcProgress;
+  readonly gcProgress: GcProgress;
   readonly software: Software;
   readonly kinds: TableKinds;
 }
@@ -56,22 +56,22 @@ export function prepareStaging(
   plan: StagingPlan,
   done: (error: Error | undefined, writer: SnapshotWriter | undefined) => void,
 ): void {
-  store.fetchMany([stagingKey, appliedKey, gcProgressKey], (error, [staging, applied, removal]) => {
+  store.fetchMany([stagingKey, appliedKey, gcProgressKey], (error, [staging, applied, gcProgress]) => {
     if (error !== undefined) return done(error, undefined);
     let recorded: RecordedProgress | undefined;
-    const failure = failureOf(() => {
-      recorded = readProgress(staging, applied, removal);
+    const failure = catchKvorumError(() => {
+      recorded = readProgress(staging, applied, gcProgress);
     });
     if (failure !== undefined) return done(failure, undefined);
     // Ignore later records, which an interrupted batch left behind.
     store.fetchRange(historyEnd(recorded), (rangeError, records) => {
       if (rangeError !== undefined) return done(rangeError, undefined);
       let found: StagingRecord | undefined;
-      const corruption = failureOf(() => {
-        found = verifyProgress(recorded, records[0], plan.removal);
+      const corruption = catchKvorumError(() => {
+        found = verifyProgress(recorded, records[0], plan.gcProgress);
       });
       if (found === undefined) done(corruption, undefined);
-      else if (!canResume(found, plan.removal)) done(undefined, undefined);
+      else if (!canResume(found, plan.gcProgress)) done(undefined, undefined);
       else begin(store, found, plan, done);
     });
   });
@@ -81,9 +81,9 @@ export function prepareStaging(
  * A transfer can resume if both histories lack the same records, or all removed records precede the resume
  * position. Then no incoming record refers to one that is unexpectedly missing.
  */
-function canResume({ revision, removal }: StagingRecord, { begun, done }: GcProgress): boolean {
-  const isSame = removal.begun === begun && removal.done === done && begun === done;
-  return isSame || revision === 0 || Math.max(removal.begun, begun) < revision;
+function canResume({ revision, gcProgress }: StagingRecord, { startedThrough, doneThrough }: GcProgress): boolean {
+  const isSame = gcProgress.startedThrough === startedThrough && gcProgress.doneThrough === doneThrough && startedThrough === doneThrough;
+  return isSame || revision === 0 || Math.max(gcProgress.startedThrough, startedThrough) < revision;
 }
 
 function begin(
@@ -109,7 +109,7 @@ function begin(
           const create = (): void => {
             writer = new SnapshotWriter(store, staging, length > 0, software, kinds);
           };
-          const writerError = readError ?? failureOf(create);
+          const writerError = readError ?? catchKvorumError(create);
           done(writerError, writer);
         });
       });
@@ -118,19 +118,19 @@ function begin(
 }
 
 /**
- * The position through which the store claims to hold history. `isWhole` means through the end of that
+ * The position through which the store claims to hold history. `isComplete` means through the end of that
  * revision.
  */
 interface RecordedProgress extends StagingRecord {
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 function readProgress(
   staging: Uint8Array | undefined,
   applied: Uint8Array | undefined,
-  removal: Uint8Array | undefined,
+  gcProgress: Uint8Array | undefined,
 ): RecordedProgress | undefined {
-  if (staging !== undefined) return { ...decodeStaging(staging), isWhole: false };
+  if (staging !== undefined) return { ...decodeStaging(staging), isComplete: false };
   if (applied === undefined) return undefined;
   // The snapshot was received in full, but the node stopped before installing it.
   const { revision, contentHigh, contentLow, compactedRevision } = decodeApplied(applied);
@@ -139,30 +139,30 @@ function readProgress(
     revision,
     sub: subMax,
     ...content,
-    removal: decodeGcProgress(removal),
+    gcProgress: decodeGcProgress(gcProgress),
     compactedRevision,
-    isWhole: true,
+    isComplete: true,
   };
 }
 
 /**
  * Checks the recorded position against `last`, the last history record, and throws CORRUPT if they disagree.
- * An empty store adopts `removal` from the incoming history.
+ * An empty store adopts `gcProgress` from the incoming history.
  */
 function verifyProgress(
   recorded: RecordedProgress | undefined,
   last: StoreRecord | undefined,
-  removal: GcProgress,
+  gcProgress: GcProgress,
 ): StagingRecord {
-  const position = last === undefined ? nothing : positionOf(last.key);
+  const position = last === undefined ? startPosition : parseHistoryKey(last.key);
   if (position === undefined) throw corrupt(last?.key ?? '', 'is not a history record');
-  const empty = { ...nothing, contentHigh: 0, contentLow: 0, removal, compactedRevision: 0, isWhole: false };
-  const { isWhole, ...staging } = recorded === undefined || recorded.revision === 0 ? empty : recorded;
+  const empty = { ...startPosition, contentHigh: 0, contentLow: 0, gcProgress, compactedRevision: 0, isComplete: false };
+  const { isComplete, ...staging } = recorded === undefined || recorded.revision === 0 ? empty : recorded;
   const { revision, sub } = staging;
-  if (revision === position.revision && (isWhole || sub === position.sub))
+  if (revision === position.revision && (isComplete || sub === position.sub))
     return { ...staging, sub: position.sub };
   // The sender had garbage-collected the last records.
-  const isRemoved = sub === subMax && position.revision < revision && revision <= staging.removal.begun;
+  const isRemoved = sub === subMax && position.revision < revision && revision <= staging.gcProgress.startedThrough;
   if (isRemoved) return staging;
   const actual = `${position.revision}.${position.sub}`;
   throw corrupt(stagingKey, `refers to position ${revision}.${sub}, but history ends at ${actual}`);

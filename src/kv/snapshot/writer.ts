@@ -13,7 +13,7 @@ import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type Revision } from '../commands.js';
 import { headGrowth } from '../data-size.js';
 import { checkKnownLevel, type Software } from '../format-level.js';
-import { noSkipLinks, skipsOf, unknownMilestones, type SkipLink } from '../records/skip-list.js';
+import { noSkipLinks, skipLinksFor, unknownHeadLinks, type SkipLink } from '../records/skip-list.js';
 import {
   appliedKey,
   decodeApplied,
@@ -24,7 +24,7 @@ import {
   encodeStaging,
   encodeTombstone,
   liveKey,
-  positionOf,
+  parseHistoryKey,
   prunedRevisionOf,
   gcProgressKey,
   stagingKey,
@@ -36,12 +36,12 @@ import {
   type Version,
 } from '../records/schema.js';
 import { putSize, readSavedSize, sizeKey } from '../records/size-record.js';
-import { isNextPosition, mayEndGap } from '../revision-gaps.js';
+import { isNextPosition, mayFollowGap } from '../revision-gaps.js';
 import { ContentHash, hashHex } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
-import { kindOf, orderedKinds, type TableKinds } from '../tables/index.js';
+import { findTableKind, orderedKinds, type TableKinds } from '../tables/index.js';
 import { hashTableRecord, type TableKind } from '../tables/table.js';
-import { decodeVersion, newestOf } from '../records/version-record.js';
+import { decodeVersion, withHeadLinks } from '../records/version-record.js';
 
 /** A snapshot that has arrived in full. */
 export interface SnapshotEnd {
@@ -74,13 +74,13 @@ export class SnapshotWriter {
   private readonly content = new ContentHash();
   private readonly tables = new ContentHash();
   private through: HistoryPosition;
-  private readonly removal: StagingRecord['removal'];
+  private readonly gcProgress: StagingRecord['gcProgress'];
   /** A lower bound of the compacted revision at the time the received records were written. */
   private compactedRevision: Revision;
   /** Whether the staging store has any tombstones. */
   private hasTombstones: boolean;
   /** The key of the last table record; `undefined` while history is being received. */
-  private lastOfTables: ByteString | undefined;
+  private lastTableKey: ByteString | undefined;
   /** The size of the live keys and values so far; `undefined` if an older release began the transfer. */
   private dataBytes: number | undefined;
   private ended = false;
@@ -100,7 +100,7 @@ export class SnapshotWriter {
     this.software = software;
     this.kinds = orderedKinds(kinds);
     this.through = { revision: staging.revision, sub: staging.sub };
-    this.removal = staging.removal;
+    this.gcProgress = staging.gcProgress;
     this.compactedRevision = staging.compactedRevision;
     this.hasTombstones = hasTombstones;
     this.content.set(staging.contentHigh, staging.contentLow);
@@ -114,7 +114,7 @@ export class SnapshotWriter {
   /** Accepts `V/` records in ascending order, starting directly after `position`. */
   takeHistory(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'history records arrived after the end of the snapshot');
-    if (this.lastOfTables !== undefined)
+    if (this.lastTableKey !== undefined)
       throw unexpectedRecord(
         records[0]?.key ?? '',
         'arrived after the table records, but history must come first',
@@ -125,9 +125,9 @@ export class SnapshotWriter {
     const pending: PendingBatch = { changes: new Map(), content, compactedRevision: this.compactedRevision };
     let position = this.through;
     for (const { key, value } of records) {
-      const version = versionAfter(position, key, value, this.removal.begun);
+      const version = versionAfter(position, key, value, this.gcProgress.startedThrough);
       position = { revision: version.modRevision, sub: version.sub };
-      this.change(pending, version, key);
+      this.setHead(pending, version, key);
       operations.push({ type: 'put', key, value });
     }
     for (const [key, change] of pending.changes) {
@@ -139,7 +139,7 @@ export class SnapshotWriter {
     this.compactedRevision = pending.compactedRevision;
     this.content.set(content.high, content.low);
     if (this.dataBytes !== undefined) operations.push(putSize(this.dataBytes, content));
-    operations.push({ type: 'put', key: stagingKey, value: encodeStaging(this.staging()) });
+    operations.push({ type: 'put', key: stagingKey, value: encodeStaging(this.stagingRecord()) });
     return operations;
   }
 
@@ -148,9 +148,9 @@ export class SnapshotWriter {
     assert(!this.ended, 'table records arrived after the end of the snapshot');
     const operations: StoreOperation[] = [];
     const sum = new ContentHash();
-    let last = this.lastOfTables ?? '';
+    let last = this.lastTableKey ?? '';
     for (const { key, value } of records) {
-      const kind = kindOf(this.kinds, key);
+      const kind = findTableKind(this.kinds, key);
       if (kind === undefined) throw unexpectedRecord(key, 'belongs to no table that this version knows');
       if (key <= last) throw unexpectedRecord(key, 'is out of order: table records must be ascending');
       decodeReceived(key, () => kind.record.decode(key, value));
@@ -158,7 +158,7 @@ export class SnapshotWriter {
       operations.push({ type: 'put', key, value });
       last = key;
     }
-    this.lastOfTables = last;
+    this.lastTableKey = last;
     this.tables.add(sum.high, sum.low);
     return operations;
   }
@@ -184,7 +184,7 @@ export class SnapshotWriter {
       found = hashHex(this.tables.high, this.tables.low);
     }
     const { revision } = this.through;
-    const isRaised = applied.revision > revision && mayEndGap(applied.revision);
+    const isRaised = applied.revision > revision && mayFollowGap(applied.revision);
     const isComplete = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
     if (!isComplete || expected !== found) {
       throw new KvorumError(
@@ -193,8 +193,8 @@ export class SnapshotWriter {
         { details: { expected, found } },
       );
     }
-    const compacted = Math.max(this.compactedRevision, this.removal.begun);
-    if (applied.compactedRevision < compacted || prunedRevisionOf(applied) < this.removal.begun) {
+    const compacted = Math.max(this.compactedRevision, this.gcProgress.startedThrough);
+    if (applied.compactedRevision < compacted || prunedRevisionOf(applied) < this.gcProgress.startedThrough) {
       // This sender lags behind an earlier sender of the history.
       throw unexpectedRecord(
         appliedKey,
@@ -206,59 +206,59 @@ export class SnapshotWriter {
       { type: 'delete', key: stagingKey },
       { type: 'put', key: appliedKey, value: record.value },
     ];
-    if (this.removal.begun > 0) {
-      operations.push({ type: 'put', key: gcProgressKey, value: encodeGcProgress(this.removal) });
+    if (this.gcProgress.startedThrough > 0) {
+      operations.push({ type: 'put', key: gcProgressKey, value: encodeGcProgress(this.gcProgress) });
     }
     return { applied, operations };
   }
 
-  private staging(): StagingRecord {
-    const { through, removal, compactedRevision, content } = this;
+  private stagingRecord(): StagingRecord {
+    const { through, gcProgress, compactedRevision, content } = this;
     return {
       ...through,
       contentHigh: content.high,
       contentLow: content.low,
-      removal,
+      gcProgress,
       compactedRevision,
     };
   }
 
   /** Whether the sender may have garbage-collected all remaining history through `revision`. */
   private isRemovedThrough(revision: Revision): boolean {
-    return revision > this.through.revision && revision <= this.removal.begun;
+    return revision > this.through.revision && revision <= this.gcProgress.startedThrough;
   }
 
   /** Makes `version` the head of its key and updates the content hash. */
-  private change(pending: PendingBatch, version: Version, storeKey: ByteString): void {
+  private setHead(pending: PendingBatch, version: Version, storeKey: ByteString): void {
     const { changes, content } = pending;
     const { key, deleted, historyLength } = version;
     const known = changes.get(key);
     const before = known === undefined ? this.storedHead(version) : known.before;
     const replaced = known === undefined ? before : known.head;
-    const milestones = this.milestonesBefore(pending, version, replaced);
+    const headLinks = this.headLinksBefore(pending, version, replaced);
     const isContinued =
-      milestones !== undefined &&
-      this.hasSameLinks(version.skips, skipsOf(historyLength, milestones)) &&
+      headLinks !== undefined &&
+      this.hasSameLinks(version.skipLinks, skipLinksFor(historyLength, headLinks)) &&
       !(deleted && (replaced === undefined || replaced.deleted));
     if (!isContinued) {
       const from = `${version.previousRevision}.${version.previousSub}`;
       throw new KvorumError(
         'CORRUPT',
-        `snapshot record ${nameOf(storeKey)} replaces ${from}, but the latest version of its key is ${replaced?.modRevision ?? 0}.${replaced?.sub ?? 0}: the received data or the sender's store is damaged`,
+        `snapshot record ${formatStoreKey(storeKey)} replaces ${from}, but the latest version of its key is ${replaced?.modRevision ?? 0}.${replaced?.sub ?? 0}: the received data or the sender's store is damaged`,
       );
     }
     if (replaced !== undefined && !replaced.deleted) content.subtract(replaced.hashHigh, replaced.hashLow);
     if (!deleted) content.add(version.hashHigh, version.hashLow);
-    const head = newestOf(version, milestones);
+    const head = withHeadLinks(version, headLinks);
     if (known === undefined) changes.set(key, { before, head });
     else known.head = head;
   }
 
   /**
-   * The milestones (skip-list links, see records/skip-list.ts) of the head that `version` replaces. Returns
+   * The head links (skip-list links, see records/skip-list.ts) of the head that `version` replaces. Returns
    * `undefined` if the version does not link to that head and compaction does not explain the difference.
    */
-  private milestonesBefore(
+  private headLinksBefore(
     pending: PendingBatch,
     version: Version,
     replaced: Head | undefined,
@@ -275,16 +275,16 @@ export class SnapshotWriter {
     if (replaced === undefined) {
       // The predecessor was garbage-collected, as a superseded version or as a tombstone.
       const isCreation = version.createRevision === version.modRevision;
-      const { begun } = this.removal;
-      const isRemoved = version.modRevision <= begun || (isCreation && previousRevision <= begun);
-      return isRemoved ? unknownMilestones(historyLength - 1) : undefined;
+      const { startedThrough } = this.gcProgress;
+      const isRemoved = version.modRevision <= startedThrough || (isCreation && previousRevision <= startedThrough);
+      return isRemoved ? unknownHeadLinks(historyLength - 1) : undefined;
     }
     const isNext =
       previousRevision === replaced.modRevision &&
       previousSub === replaced.sub &&
       previousValueBytes === replaced.valueBytes &&
       historyLength === replaced.historyLength + 1;
-    return isNext ? replaced.milestones : undefined;
+    return isNext ? replaced.headLinks : undefined;
   }
 
   /** Compares skip links, ignoring any that either side has cleared because of compaction. */
@@ -292,10 +292,10 @@ export class SnapshotWriter {
     return (
       found.length === expected.length &&
       found.every(({ revision, sub, valueBytes }, i) => {
-        const milestone = expected[i];
-        if (revision === 0 || milestone?.revision === 0) return true;
+        const link = expected[i];
+        if (revision === 0 || link?.revision === 0) return true;
         return (
-          revision === milestone?.revision && sub === milestone.sub && valueBytes === milestone.valueBytes
+          revision === link?.revision && sub === link.sub && valueBytes === link.valueBytes
         );
       })
     );
@@ -322,7 +322,7 @@ function versionAfter(
   value: Uint8Array,
   removedThrough: Revision,
 ): Version {
-  const here = positionOf(storeKey);
+  const here = parseHistoryKey(storeKey);
   if (here === undefined) throw unexpectedRecord(storeKey, 'is not a history record');
   if (!isNextPosition(position, here, removedThrough)) {
     throw unexpectedRecord(storeKey, `does not directly follow ${position.revision}.${position.sub}`);
@@ -359,18 +359,18 @@ function decodeReceived<T>(storeKey: ByteString, decode: () => T): T {
     return decode();
   } catch (error) {
     if (!KvorumError.is(error, 'CORRUPT')) throw error;
-    const message = `snapshot record ${nameOf(storeKey)} cannot be read: ${error.message}`;
+    const message = `snapshot record ${formatStoreKey(storeKey)} cannot be read: ${error.message}`;
     throw new KvorumError('PROTOCOL', message, { cause: error });
   }
 }
 
 function unexpectedRecord(storeKey: ByteString, what: string): KvorumError {
-  return new KvorumError('PROTOCOL', `snapshot record ${nameOf(storeKey)} ${what}`);
+  return new KvorumError('PROTOCOL', `snapshot record ${formatStoreKey(storeKey)} ${what}`);
 }
 
 /** Formats a store key for messages. */
-function nameOf(storeKey: ByteString): string {
-  const position = positionOf(storeKey);
+function formatStoreKey(storeKey: ByteString): string {
+  const position = parseHistoryKey(storeKey);
   return position === undefined
     ? JSON.stringify(storeKey.slice(0, 100))
     : `V/${position.revision}.${position.sub}`;

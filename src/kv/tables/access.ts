@@ -31,7 +31,7 @@ interface Stored {
 const initialState: AccessState = { isEnabled: false, version: 0, accessRevision: 0 };
 
 /** The share of the cluster's sessions and leases that a user gets unless its limits say otherwise. */
-const defaultShares = { sessions: kvLimits.sessionsMax / 4, leases: kvLimits.leasesMax / 4 } as const;
+const defaultUserLimits = { sessions: kvLimits.sessionsMax / 4, leases: kvLimits.leasesMax / 4 } as const;
 
 export class AccessTable implements ReplicatedTable, AccessView {
   readonly hash = new ContentHash();
@@ -51,9 +51,9 @@ export class AccessTable implements ReplicatedTable, AccessView {
   private readonly tokensByUser = new Map<string, Set<Token>>();
   private readonly items = new Map<ByteString, Stored>();
   /** For each item that the current command changed, the item before the command. */
-  private readonly beforeCommand = new Map<ByteString, Stored | undefined>();
+  private readonly itemsBeforeCommand = new Map<ByteString, Stored | undefined>();
   /** For each item that changed since the last flush, the item in the store. */
-  private readonly beforeFlush = new Map<ByteString, Stored | undefined>();
+  private readonly itemsBeforeFlush = new Map<ByteString, Stored | undefined>();
 
   get size(): number {
     return this.users.size;
@@ -67,15 +67,15 @@ export class AccessTable implements ReplicatedTable, AccessView {
    * How many sessions or leases the principal may hold. There is no per-user limit while access control is
    * off.
    */
-  shareOf(principal: PrincipalName | undefined, what: keyof typeof defaultShares): number {
+  userLimit(principal: PrincipalName | undefined, what: keyof typeof defaultUserLimits): number {
     if (!this.state.isEnabled) return Infinity;
-    return this.users.get(userNameOf(principal) ?? '')?.limits[what] ?? defaultShares[what];
+    return this.users.get(userNameOf(principal) ?? '')?.limits[what] ?? defaultUserLimits[what];
   }
 
   /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */
   put(item: AccessItem): void {
     const key = keyOfItem(item);
-    this.change(key, storedOf(key, item, accessRecord.encode(item)));
+    this.change(key, toStoredItem(key, item, accessRecord.encode(item)));
   }
 
   /** As `put`. */
@@ -85,24 +85,24 @@ export class AccessTable implements ReplicatedTable, AccessView {
 
   /** Keeps the changes of the current command and adds them to `effects`. */
   commit(effects: Hash64): void {
-    for (const key of [...this.beforeCommand.keys()].sort()) {
+    for (const key of [...this.itemsBeforeCommand.keys()].sort()) {
       const now = this.items.get(key);
       const [high, low] = now?.hash ?? [0, 0];
       effects.text(key).number(high).number(low);
       this.flushBytes += key.length + (now?.recordBytes ?? 0);
-      if (!this.beforeFlush.has(key)) this.beforeFlush.set(key, this.beforeCommand.get(key));
+      if (!this.itemsBeforeFlush.has(key)) this.itemsBeforeFlush.set(key, this.itemsBeforeCommand.get(key));
     }
-    this.beforeCommand.clear();
+    this.itemsBeforeCommand.clear();
   }
 
   /** Undoes the changes of the current command. */
   rollBack(): void {
-    for (const [key, before] of this.beforeCommand) this.set(key, before);
-    this.beforeCommand.clear();
+    for (const [key, before] of this.itemsBeforeCommand) this.set(key, before);
+    this.itemsBeforeCommand.clear();
   }
 
   restore(storeKey: ByteString, record: Uint8Array): void {
-    const stored = storedOf(storeKey, accessRecord.decode(storeKey, record), record);
+    const stored = toStoredItem(storeKey, accessRecord.decode(storeKey, record), record);
     this.set(storeKey, stored);
     this.hash.add(...stored.hash);
   }
@@ -112,7 +112,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
   }
 
   takeOperations(operations: StoreOperation[]): void {
-    for (const [key, before] of this.beforeFlush) {
+    for (const [key, before] of this.itemsBeforeFlush) {
       const now = this.items.get(key);
       if (before !== undefined) this.hash.subtract(...before.hash);
       if (now === undefined) {
@@ -122,12 +122,12 @@ export class AccessTable implements ReplicatedTable, AccessView {
       this.hash.add(...now.hash);
       operations.push({ type: 'put', key, value: accessRecord.encode(now.item) });
     }
-    this.beforeFlush.clear();
+    this.itemsBeforeFlush.clear();
     this.flushBytes = 0;
   }
 
   private change(key: ByteString, stored: Stored | undefined): void {
-    if (!this.beforeCommand.has(key)) this.beforeCommand.set(key, this.items.get(key));
+    if (!this.itemsBeforeCommand.has(key)) this.itemsBeforeCommand.set(key, this.items.get(key));
     this.set(key, stored);
   }
 
@@ -172,7 +172,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
   }
 }
 
-function storedOf(key: ByteString, item: AccessItem, record: Uint8Array): Stored {
+function toStoredItem(key: ByteString, item: AccessItem, record: Uint8Array): Stored {
   return { item, recordBytes: record.length, hash: hashTableRecord(key, record) };
 }
 

@@ -1,7 +1,7 @@
 // The table that holds the last applied membership configuration, as opaque bytes. It is part of the state so
 // that snapshots carry it. It has one record, or none if the membership has never changed.
 
-import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
@@ -69,7 +69,7 @@ export class ConfigurationTable implements ReplicatedTable {
 /** u64 index, then the payload. */
 function encodeConfiguration({ index, payload }: AppliedConfiguration): Uint8Array {
   const bytes = Buffer.allocUnsafe(indexBytes + payload.length + checksumBytes);
-  writeNumber(bytes, index, 0);
+  putUint64(bytes, index, 0);
   bytes.set(payload, indexBytes);
   return writeChecksum(bytes);
 }

@@ -3,7 +3,7 @@
 // Like all table state, the page of a lease depends only on the log entries. `pageCount` and `pageLeasesMax`
 // bound the number and size of the pages.
 
-import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { LeaseId } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import { corrupt, leasePrefix, readNumber, checksumError } from '../records/schema.js';
@@ -60,7 +60,7 @@ export class DeadlinePages {
 
   /** Records a lease's new deadline. Returns false if its page is full and does not contain it. */
   update(lease: PagedLease): boolean {
-    const page = lease.page ?? this.pageOf(lease.id % pageCount);
+    const page = lease.page ?? this.getOrCreatePage(lease.id % pageCount);
     if (lease.page === undefined) {
       if (page.leases.length >= pageLeasesMax) return false;
       page.leases.splice(page.leases.findLastIndex(({ id }) => id < lease.id) + 1, 0, lease);
@@ -87,7 +87,7 @@ export class DeadlinePages {
       if (leases.length > 0) {
         const value = encodePage(leases);
         operations.push({ type: 'put', key, value });
-        this.noteStored(page, value);
+        this.markStored(page, value);
       } else if (stored !== undefined) {
         operations.push({ type: 'delete', key });
       }
@@ -98,7 +98,7 @@ export class DeadlinePages {
 
   /** Applies a stored page's deadlines to the leases already loaded. Throws CORRUPT. */
   restore(storeKey: ByteString, record: Uint8Array, leases: ReadonlyMap<LeaseId, PagedLease>): void {
-    const page = this.pageOf(numberOf(storeKey));
+    const page = this.getOrCreatePage(parsePageNumber(storeKey));
     for (const { id, deadlineMs } of decodePage(storeKey, record)) {
       const lease = leases.get(id);
       if (lease === undefined)
@@ -107,10 +107,10 @@ export class DeadlinePages {
       lease.page = page;
       page.leases.push(lease);
     }
-    this.noteStored(page, record);
+    this.markStored(page, record);
   }
 
-  private pageOf(number: number): Page {
+  private getOrCreatePage(number: number): Page {
     let page = this.pages.get(number);
     if (page === undefined) {
       const storeKey = pagePrefix + String.fromCharCode(number >> 8, number & 0xff);
@@ -127,7 +127,7 @@ export class DeadlinePages {
     this.touchedBytes += page.storeKey.length + page.leases.length * deadlineBytes + checksumBytes;
   }
 
-  private noteStored(page: Page, record: Uint8Array): void {
+  private markStored(page: Page, record: Uint8Array): void {
     page.stored = hashTableRecord(page.storeKey, record);
     this.hash.add(...page.stored);
   }
@@ -138,7 +138,7 @@ export function isPageKey(storeKey: ByteString): boolean {
   return storeKey.startsWith(pagePrefix);
 }
 
-function numberOf(storeKey: ByteString): number {
+function parsePageNumber(storeKey: ByteString): number {
   if (storeKey.length !== pagePrefix.length + 2)
     throw corrupt(storeKey, 'has an invalid key for a deadline page');
   return (storeKey.charCodeAt(pagePrefix.length) << 8) | storeKey.charCodeAt(pagePrefix.length + 1);
@@ -148,8 +148,8 @@ export function encodePage(deadlines: readonly Deadline[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(deadlines.length * deadlineBytes + checksumBytes);
   let at = 0;
   for (const { id, deadlineMs } of deadlines) {
-    writeNumber(bytes, id, at);
-    writeNumber(bytes, deadlineMs, at + 8);
+    putUint64(bytes, id, at);
+    putUint64(bytes, deadlineMs, at + 8);
     at += deadlineBytes;
   }
   return writeChecksum(bytes);
@@ -157,7 +157,7 @@ export function encodePage(deadlines: readonly Deadline[]): Uint8Array {
 
 /** Throws CORRUPT. */
 export function decodePage(storeKey: ByteString, record: Uint8Array): readonly Deadline[] {
-  const number = numberOf(storeKey);
+  const number = parsePageNumber(storeKey);
   const bytes = asBuffer(record);
   const count = (bytes.length - checksumBytes) / deadlineBytes;
   if (!Number.isInteger(count) || count < 1 || count > pageLeasesMax) {

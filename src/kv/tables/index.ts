@@ -1,7 +1,7 @@
 // The registry of replicated tables. Code that handles every table iterates over it instead of naming them.
 
 import type { ByteString } from '../../base/bytes.js';
-import { isOfKind } from '../records/record-kind.js';
+import { isRecordOfKind } from '../records/record-kind.js';
 import { ContentHash } from '../state-hash.js';
 import { accessTable, type AccessTable } from './access.js';
 import { configurationTable, type ConfigurationTable } from './configuration.js';
@@ -12,7 +12,7 @@ import type { ReplicatedTable, TableKind } from './table.js';
 
 export const tableKinds = {
   sessions: sessionTable,
-  moments: revisionTimeTable,
+  revisionTimes: revisionTimeTable,
   leases: leaseTable,
   configuration: configurationTable,
   access: accessTable,
@@ -29,14 +29,14 @@ export function orderedKinds(kinds: TableKinds): readonly TableKind[] {
 }
 
 /** The table kind of a store key, or `undefined` if it belongs to no table. */
-export function kindOf(kinds: readonly TableKind[], storeKey: ByteString): TableKind | undefined {
-  return kinds.find(({ record }) => isOfKind(record, storeKey));
+export function findTableKind(kinds: readonly TableKind[], storeKey: ByteString): TableKind | undefined {
+  return kinds.find(({ record }) => isRecordOfKind(record, storeKey));
 }
 
 /** The tables of one replica. */
 export class Tables {
   readonly sessions: SessionTable;
-  readonly moments: RevisionTimeTable;
+  readonly revisionTimes: RevisionTimeTable;
   readonly leases: LeaseTable;
   readonly configuration: ConfigurationTable;
   readonly access: AccessTable;
@@ -48,16 +48,16 @@ export class Tables {
   private readonly visibleSizes: number[];
 
   constructor(kinds: TableKinds) {
-    const { sessions, moments, leases, configuration, access } = kinds;
+    const { sessions, revisionTimes, leases, configuration, access } = kinds;
     this.sessions = sessions.create();
-    this.moments = moments.create();
+    this.revisionTimes = revisionTimes.create();
     this.leases = leases.create();
     this.configuration = configuration.create();
     this.access = access.create();
     this.kinds = orderedKinds(kinds);
     const known = new Map<TableKind, ReplicatedTable>([
       [sessions, this.sessions],
-      [moments, this.moments],
+      [revisionTimes, this.revisionTimes],
       [leases, this.leases],
       [configuration, this.configuration],
       [access, this.access],
@@ -68,7 +68,7 @@ export class Tables {
   }
 
   /** A table's size as readers see it, excluding any partly applied entry. */
-  visibleSizeOf(name: TableName): number {
+  visibleSize(name: TableName): number {
     return this.visibleSizes[this.positions.get(tableKinds[name]) ?? -1] ?? 0;
   }
 

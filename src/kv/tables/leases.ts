@@ -6,7 +6,7 @@
 // never be deleted. Only the owner may renew a lease, revoke it or attach keys.
 
 import { defined } from '../../base/assert.js';
-import { asBuffer, pooledBytes, writeNumber, type ByteString } from '../../base/bytes.js';
+import { asBuffer, pooledBytes, putUint64, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type CachedCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
@@ -66,9 +66,9 @@ const keyOverheadBytes = 96;
 
 const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
-const ownerAt = 16;
+const ownerOffset = 16;
 /** The length of the record of a lease without an owner. */
-const storedBytes = ownerAt + checksumBytes;
+const storedBytes = ownerOffset + checksumBytes;
 
 export class LeaseTable implements ReplicatedTable {
   readonly hash = new ContentHash();
@@ -85,7 +85,7 @@ export class LeaseTable implements ReplicatedTable {
    * The key records attached or detached since the last flush, and whether each record was in the store at
    * that flush.
    */
-  private readonly touchedKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasThere: boolean }>();
+  private readonly touchedKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasStored: boolean }>();
   private touchedBytes = 0;
   /** The estimated size of all leases and their keys. */
   private bytes = 0;
@@ -104,7 +104,7 @@ export class LeaseTable implements ReplicatedTable {
     return this.leases.get(id);
   }
 
-  countOf(owner: PrincipalName | undefined): number {
+  countForOwner(owner: PrincipalName | undefined): number {
     return this.byOwner.of(owner);
   }
 
@@ -220,11 +220,11 @@ export class LeaseTable implements ReplicatedTable {
       }
       const value = encodeTimes(lease, lease.recordDeadlineMs);
       operations.push({ type: 'put', key: storeKey, value });
-      this.noteStored(lease, value);
+      this.markStored(lease, value);
     }
-    for (const [storeKey, { id, wasThere }] of this.touchedKeys) {
+    for (const [storeKey, { id, wasStored }] of this.touchedKeys) {
       const isThere = this.leases.get(id)?.keys.has(storeKey.slice(storeKeyLength)) === true;
-      if (isThere === wasThere) continue;
+      if (isThere === wasStored) continue;
       if (isThere) {
         operations.push({ type: 'put', key: storeKey, value: keyRecord });
         this.hash.add(...hashTableRecord(storeKey, keyRecord));
@@ -241,12 +241,12 @@ export class LeaseTable implements ReplicatedTable {
 
   restore(storeKey: ByteString, record: Uint8Array): void {
     if (isPageKey(storeKey)) return this.pages.restore(storeKey, record, this.leases);
-    const id = idOf(storeKey);
+    const id = parseLeaseKey(storeKey);
     const content = decodeLease(storeKey, record);
     if (content.kind === 'lease') {
       const lease = newLease(id, content);
       this.add(lease);
-      this.noteStored(lease, record);
+      this.markStored(lease, record);
       return;
     }
     const lease = this.leases.get(id);
@@ -294,16 +294,16 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /**
-   * `wasThere` is the state before this change. For the first change since a flush, that is the stored state.
+   * `wasStored` is the state before this change. For the first change since a flush, that is the stored state.
    */
-  private touchKey({ id, storeKey: prefix }: LeaseState, key: ByteString, wasThere: boolean): void {
+  private touchKey({ id, storeKey: prefix }: LeaseState, key: ByteString, wasStored: boolean): void {
     const storeKey = prefix + key;
     if (this.touchedKeys.has(storeKey)) return;
-    this.touchedKeys.set(storeKey, { id, wasThere });
+    this.touchedKeys.set(storeKey, { id, wasStored });
     this.touchedBytes += storeKey.length + checksumBytes;
   }
 
-  private noteStored(lease: LeaseState, record: Uint8Array): void {
+  private markStored(lease: LeaseState, record: Uint8Array): void {
     const [high, low] = hashTableRecord(lease.storeKey, record);
     lease.storedHigh = high;
     lease.storedLow = low;
@@ -330,20 +330,20 @@ function newLease(
     page: undefined,
     keys: new Set(),
     keyBytes: 0,
-    storeKey: storeKeyOf(id),
+    storeKey: leaseStoreKey(id),
     isTouched: false,
     storedHigh: 0,
     storedLow: 0,
   };
 }
 
-function storeKeyOf(id: LeaseId): ByteString {
+function leaseStoreKey(id: LeaseId): ByteString {
   const bytes = pooledBytes(idBytes);
-  writeNumber(bytes, id, 0);
+  putUint64(bytes, id, 0);
   return leasePrefix + bytes.toString('latin1');
 }
 
-function idOf(storeKey: ByteString): LeaseId {
+function parseLeaseKey(storeKey: ByteString): LeaseId {
   if (storeKey.length < storeKeyLength) throw corrupt(storeKey, 'has no lease id in its key');
   return readNumber(Buffer.from(storeKey.slice(leasePrefix.length, storeKeyLength), 'latin1'), 0, storeKey);
 }
@@ -356,9 +356,9 @@ function encodeLease(record: LeaseRecord): Uint8Array {
 /** u64 ttlMs, u64 deadlineMs, then the owner, if any. The record of an attached key has only a checksum. */
 function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
   const bytes = pooledBytes(storedBytes + ownerBytes(owner));
-  writeNumber(bytes, ttlMs, 0);
-  writeNumber(bytes, deadlineMs, 8);
-  writeOwner(bytes, ownerAt, owner);
+  putUint64(bytes, ttlMs, 0);
+  putUint64(bytes, deadlineMs, 8);
+  writeOwner(bytes, ownerOffset, owner);
   return writeChecksum(bytes);
 }
 
@@ -367,11 +367,11 @@ const keyRecord: Uint8Array = writeChecksum(Buffer.alloc(checksumBytes));
 /** Throws CORRUPT. */
 function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
   if (isPageKey(storeKey)) return { kind: 'page', deadlines: decodePage(storeKey, record) };
-  idOf(storeKey);
+  parseLeaseKey(storeKey);
   const bytes = asBuffer(record);
   const isLease = storeKey.length === storeKeyLength;
   const end = bytes.length - checksumBytes;
-  const owner = isLease && end > ownerAt ? readOwner(bytes, ownerAt, end, storeKey) : undefined;
+  const owner = isLease && end > ownerOffset ? readOwner(bytes, ownerOffset, end, storeKey) : undefined;
   const bytesExpected = isLease ? storedBytes + ownerBytes(owner) : checksumBytes;
   if (bytes.length !== bytesExpected) {
     throw corrupt(storeKey, `has ${bytes.length} bytes, not ${bytesExpected}`);

@@ -2,7 +2,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
-import { failureOf } from '../records/failure.js';
+import { catchKvorumError } from '../records/failure.js';
 import { prefixRange } from '../records/schema.js';
 import type { OrderedStore } from '../store.js';
 import type { Tables } from './index.js';
@@ -27,7 +27,7 @@ function loadFrom(
   if (kind === undefined || table === undefined) return done(undefined);
   store.fetchRange(prefixRange(kind.record.keys, after, pageRecords), (error, records) => {
     if (error !== undefined) return done(error);
-    const failure = failureOf(() => {
+    const failure = catchKvorumError(() => {
       for (const { key, value } of records) table.restore(key, value);
     });
     if (failure !== undefined) return done(failure);

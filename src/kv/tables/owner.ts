@@ -12,17 +12,17 @@ import { corrupt } from '../records/schema.js';
  * The prefix of the owner of a shared lease, which every principal may use. No identity starts with this
  * character.
  */
-const sharedMark = '*';
-/** The prefix of a token's principal on a cluster without TLS (`tokenUriOf`). */
+const sharedOwnerPrefix = '*';
+/** The prefix of a token's principal on a cluster without TLS (`tokenUri`). */
 const anyClusterPrefix = 'kvorum://*/';
 
 /** The owner to record for a shared lease, so that the lease counts against the lease limit of `grantor`. */
-export function sharedOwnerOf(grantor: PrincipalName | undefined): PrincipalName {
-  return grantor === undefined ? sharedMark : `${sharedMark}/user/${userNameOf(grantor) ?? ''}`;
+export function sharedOwner(grantor: PrincipalName | undefined): PrincipalName {
+  return grantor === undefined ? sharedOwnerPrefix : `${sharedOwnerPrefix}/user/${userNameOf(grantor) ?? ''}`;
 }
 
 export function isShared(owner: PrincipalName | undefined): boolean {
-  return owner?.startsWith(sharedMark) === true;
+  return owner?.startsWith(sharedOwnerPrefix) === true;
 }
 
 /**
@@ -46,18 +46,18 @@ export class OwnerCounts {
   private readonly counts = new Map<string | undefined, number>();
 
   of(owner: PrincipalName | undefined): number {
-    return this.counts.get(accountOf(owner)) ?? 0;
+    return this.counts.get(quotaAccount(owner)) ?? 0;
   }
 
   add(owner: PrincipalName | undefined, by: 1 | -1): void {
     const count = this.of(owner) + by;
-    if (count === 0) this.counts.delete(accountOf(owner));
-    else this.counts.set(accountOf(owner), count);
+    if (count === 0) this.counts.delete(quotaAccount(owner));
+    else this.counts.set(quotaAccount(owner), count);
   }
 }
 
-function accountOf(owner: PrincipalName | undefined): string | undefined {
-  return userNameOf(owner === sharedMark ? undefined : owner) ?? owner;
+function quotaAccount(owner: PrincipalName | undefined): string | undefined {
+  return userNameOf(owner === sharedOwnerPrefix ? undefined : owner) ?? owner;
 }
 
 /** The encoded size of an owner, which also counts against a table's limit. */

@@ -2,7 +2,7 @@
 // revision, and a retention age to a compaction point. The table is bounded: when it is full, older entries
 // are thinned out to a resolution of 1/500 of their age.
 
-import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
@@ -23,10 +23,10 @@ export interface RevisionTime {
 const intervalMs = 1_000;
 const timesMax = 8_192;
 /**
- * Thinning keeps timestamps about 1/`resolution` of their age apart. At this resolution, a hundred years of
+ * Thinning keeps timestamps about 1/`downsamplingResolution` of their age apart. At this resolution, a hundred years of
  * timestamps fit in the table.
  */
-const resolution = 500;
+const downsamplingResolution = 500;
 const storedBytes = 24 + checksumBytes;
 const recordBytes = storedBytes + 10;
 
@@ -59,13 +59,13 @@ export class RevisionTimeTable implements ReplicatedTable {
     const time = { revision, clusterTimeMs, wallTimeMs, supersededBytes };
     this.times.push(time);
     this.added.add(time);
-    if (this.times.length > timesMax) this.thinOut();
+    if (this.times.length > timesMax) this.downsample();
   }
 
   /** Drops the timestamps of compacted history. */
   compact(revision: Revision): void {
     const first = this.times.findLastIndex((time) => time.revision <= revision);
-    if (first > 0) this.keep((_moment, at) => at >= first);
+    if (first > 0) this.keep((_revisionTime, at) => at >= first);
   }
 
   /**
@@ -81,7 +81,7 @@ export class RevisionTimeTable implements ReplicatedTable {
   }
 
   /** The latest timestamp at or before both `clusterTimeMs` and `revision`. */
-  newestThrough(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
+  latestAtOrBefore(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
     return this.times.findLast((time) => time.clusterTimeMs <= clusterTimeMs && time.revision <= revision);
   }
 
@@ -111,13 +111,13 @@ export class RevisionTimeTable implements ReplicatedTable {
     this.added.clear();
   }
 
-  private thinOut(): void {
+  private downsample(): void {
     const nowMs = this.times.at(-1)?.clusterTimeMs ?? 0;
     const kept = new Set<RevisionTime>();
     let nextMs = Infinity;
     for (const time of this.times.toReversed()) {
       const { clusterTimeMs } = time;
-      if (nextMs - clusterTimeMs < (nowMs - clusterTimeMs) / resolution) continue;
+      if (nextMs - clusterTimeMs < (nowMs - clusterTimeMs) / downsamplingResolution) continue;
       kept.add(time);
       nextMs = clusterTimeMs;
     }
@@ -140,16 +140,16 @@ export class RevisionTimeTable implements ReplicatedTable {
 
 export function revisionTimeKey({ revision }: RevisionTime): ByteString {
   const bytes = Buffer.allocUnsafe(8);
-  writeNumber(bytes, revision, 0);
+  putUint64(bytes, revision, 0);
   return revisionTimePrefix + bytes.toString('latin1');
 }
 
 /** u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes. */
 function encodeRevisionTime({ clusterTimeMs, wallTimeMs, supersededBytes }: RevisionTime): Uint8Array {
   const bytes = Buffer.allocUnsafe(storedBytes);
-  writeNumber(bytes, clusterTimeMs, 0);
-  writeNumber(bytes, wallTimeMs, 8);
-  writeNumber(bytes, supersededBytes, 16);
+  putUint64(bytes, clusterTimeMs, 0);
+  putUint64(bytes, wallTimeMs, 8);
+  putUint64(bytes, supersededBytes, 16);
   return writeChecksum(bytes);
 }
 

@@ -7,12 +7,12 @@
 // session ends. It also carries the epoch, the log position at which the session opened, so it is never
 // attributed to a later session in that slot. All decisions depend only on the log entries.
 
-import { asBuffer, writeNumber, type ByteString } from '../../base/bytes.js';
+import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { namesByCode } from '../../base/enum-codes.js';
 import {
-  claimOf,
-  isBySlot,
+  createSlotClaim,
+  usesSlot,
   kvLimits,
   type Epoch,
   type CachedCode,
@@ -134,12 +134,12 @@ export class SessionTable implements ReplicatedTable {
   }
 
   /** The owner's open sessions. */
-  countOf(owner: PrincipalName | undefined): number {
+  countForOwner(owner: PrincipalName | undefined): number {
     return this.openByOwner.of(owner);
   }
 
   /** Whether executing a command with this header opens a session. */
-  wouldOpen(header: SessionHeader): boolean {
+  opensSession(header: SessionHeader): boolean {
     return header.sequence === 1 && this.find(header) === undefined;
   }
 
@@ -167,12 +167,12 @@ export class SessionTable implements ReplicatedTable {
     if (sequence <= session.acknowledgedThrough) return 'STALE';
     const outcome = session.outcomes.get(sequence);
     if (outcome !== undefined) return outcome;
-    const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedBy(header));
+    const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedSequence(header));
     if (sequence > acknowledged + kvLimits.sessionWindow) return 'SESSION_LIMIT';
     // Closing caches no result and frees space. A full table rejects only the sessions that fill it, so
     // clients that never acknowledge cannot stall a client with few cached results.
     const isFull = this.bytes + outcomeBytes > kvLimits.sessionTableBytesMax;
-    const isRejected = isFull && !closes && session.outcomes.size >= kvLimits.sessionOutcomesAlways;
+    const isRejected = isFull && !closes && session.outcomes.size >= kvLimits.sessionOutcomesGuaranteed;
     return isRejected ? 'SESSION_LIMIT' : 'execute';
   }
 
@@ -181,7 +181,7 @@ export class SessionTable implements ReplicatedTable {
    * acknowledged results. Returns the session, or `undefined` if there is none or it belongs to another
    * principal. A new session gets a slot only if `epoch` is given.
    */
-  enter(
+  recordArrival(
     header: SessionHeader,
     nowMs: number,
     verdict: Verdict,
@@ -191,15 +191,15 @@ export class SessionTable implements ReplicatedTable {
     if (verdict === 'DENIED') return undefined;
     let session = this.find(header);
     if (session === undefined) {
-      if (verdict !== 'execute' || isBySlot(header)) return undefined;
+      if (verdict !== 'execute' || usesSlot(header)) return undefined;
       session = newSession(header.sessionId, principal, header.createdClusterTimeMs, nowMs);
-      if (epoch !== undefined) session.claim = claimOf(session.id, this.slots.lowestFree, epoch);
+      if (epoch !== undefined) session.claim = createSlotClaim(session.id, this.slots.lowestFree, epoch);
       this.add(session);
       return session;
     }
     if (session.closed) return session;
     session.deadlineMs = deadlineAfter(session.createdMs, nowMs);
-    this.acknowledge(session, acknowledgedBy(header));
+    this.acknowledge(session, acknowledgedSequence(header));
     return session;
   }
 
@@ -219,7 +219,7 @@ export class SessionTable implements ReplicatedTable {
     session.closed = true;
     this.freeSlot(session);
     this.countOpen(session, -1);
-    session.deadlineMs = session.createdMs + kvLimits.sessionLifeMs;
+    session.deadlineMs = session.createdMs + kvLimits.sessionTtlMs;
     if (session.deadlineMs <= nowMs) this.remove(session);
     else this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
   }
@@ -272,7 +272,7 @@ export class SessionTable implements ReplicatedTable {
       }
       const value = encodeSession(session);
       operations.push({ type: 'put', key, value });
-      this.noteStored(session, key, value);
+      this.markStored(session, key, value);
     }
     this.touched = [];
     this.touchedBytes = 0;
@@ -284,7 +284,7 @@ export class SessionTable implements ReplicatedTable {
     if (slot !== undefined && this.slots.holderOf(slot) !== undefined) {
       throw corrupt(storeKey, `uses session slot ${slot}, which is already assigned to another session`);
     }
-    this.noteStored(session, storeKey, record);
+    this.markStored(session, storeKey, record);
     this.add(session);
     this.bytes += bytesOfOutcomes(session);
     if (session.closed) this.countOpen(session, -1);
@@ -295,12 +295,12 @@ export class SessionTable implements ReplicatedTable {
    * id, nothing is found, so the sender does not even get a `DENIED` that would reveal that session.
    */
   private find(header: SessionHeader): Session | undefined {
-    if (!isBySlot(header)) return this.sessions.get(header.sessionId);
+    if (!usesSlot(header)) return this.sessions.get(header.sessionId);
     const holder = this.slots.holderOf(header.slot);
     return holder?.claim !== undefined && isSameClaim(holder.claim, header) ? holder : undefined;
   }
 
-  private noteStored(session: Session, storeKey: ByteString, record: Uint8Array): void {
+  private markStored(session: Session, storeKey: ByteString, record: Uint8Array): void {
     const [high, low] = hashTableRecord(storeKey, record);
     session.storedHigh = high;
     session.storedLow = low;
@@ -322,10 +322,10 @@ export class SessionTable implements ReplicatedTable {
   }
 
   private checkOpening(header: SessionHeader, nowMs: number, principal: PrincipalName | undefined): Verdict {
-    if (header.sequence !== 1 || isBySlot(header)) return 'SESSION_EXPIRED';
+    if (header.sequence !== 1 || usesSlot(header)) return 'SESSION_EXPIRED';
     const ageMs = nowMs - header.createdClusterTimeMs;
     // At exactly the TTL, this same entry may already have removed a session with this id.
-    if (ageMs >= kvLimits.sessionLifeMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
+    if (ageMs >= kvLimits.sessionTtlMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
     if (this.openCount >= kvLimits.sessionsMax) return 'SESSION_LIMIT';
     const bytes = this.bytes + sessionBytes + ownerBytes(principal) + outcomeBytes;
     return bytes > kvLimits.sessionTableBytesMax ? 'SESSION_LIMIT' : 'execute';
@@ -377,13 +377,13 @@ export function isValidHeader(header: SessionHeader): boolean {
   return (
     Number.isSafeInteger(header.sequence) &&
     Number.isSafeInteger(header.acknowledgedThrough) &&
-    (isBySlot(header) ||
+    (usesSlot(header) ||
       (Number.isSafeInteger(header.createdClusterTimeMs) && header.createdClusterTimeMs >= 0))
   );
 }
 
 /** A client cannot acknowledge the command that is being executed, whatever it claims. */
-function acknowledgedBy(header: SessionHeader): number {
+function acknowledgedSequence(header: SessionHeader): number {
   return Math.min(header.acknowledgedThrough, header.sequence - 1);
 }
 
@@ -393,7 +393,7 @@ function acknowledgedBy(header: SessionHeader): number {
  * `createdMs`; otherwise the session could be removed while its first sequence can still reopen it.
  */
 function deadlineAfter(createdMs: number, nowMs: number): number {
-  return Math.max(createdMs, nowMs) + kvLimits.sessionLifeMs;
+  return Math.max(createdMs, nowMs) + kvLimits.sessionTtlMs;
 }
 
 function newSession(
@@ -450,9 +450,9 @@ function storedSessionBytes({ owner, claim, outcomes, pathsBytes }: Session): nu
  */
 function encodeSession(session: Session): Uint8Array {
   const bytes = Buffer.allocUnsafe(storedSessionBytes(session));
-  writeNumber(bytes, session.createdMs, 0);
-  writeNumber(bytes, session.deadlineMs, 8);
-  writeNumber(bytes, session.acknowledgedThrough, 16);
+  putUint64(bytes, session.createdMs, 0);
+  putUint64(bytes, session.deadlineMs, 8);
+  putUint64(bytes, session.acknowledgedThrough, 16);
   bytes[24] =
     (session.closed ? flags.closed : 0) |
     (session.owner === undefined ? 0 : flags.owned) |
@@ -464,7 +464,7 @@ function encodeSession(session: Session): Uint8Array {
     bytes.writeUInt16BE(sequence - session.acknowledgedThrough, offset);
     const { path } = outcome;
     bytes[offset + 2] = codeNumbers[outcome.code] | (path === undefined ? 0 : hasPath);
-    writeNumber(bytes, outcome.revision, offset + 3);
+    putUint64(bytes, outcome.revision, offset + 3);
     bytes.writeUInt32BE(outcome.count, offset + 11);
     offset += storedOutcomeBytes;
     if (path === undefined) continue;
@@ -525,7 +525,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
 function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }: SessionSlot): number {
   into.writeUInt32BE(slot, at);
   into.writeUInt32BE(epochPosition, at + 4);
-  writeNumber(into, epochIndex, at + 8);
+  putUint64(into, epochIndex, at + 8);
   return at + storedSlotBytes;
 }
 
@@ -537,7 +537,7 @@ function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotC
   if (slot >= kvLimits.sessionsMax)
     throw corrupt(storeKey, `has session slot ${slot}, which is out of range`);
   const epochPosition = record.readUInt32BE(at + 4);
-  return claimOf(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
+  return createSlotClaim(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }
 
 function lengthMismatch(storeKey: ByteString, bytes: number, count: number): Error {

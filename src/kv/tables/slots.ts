@@ -63,8 +63,8 @@ function lowestClearBit(bits: number): number {
   return wordBits - 1 - Math.clz32(~bits & (bits + 1));
 }
 
-function setBit(words: Int32Array, bit: number, isSet: boolean): void {
+function setBit(description: Int32Array, bit: number, isSet: boolean): void {
   const at = Math.floor(bit / wordBits);
   const mask = 1 << (bit % wordBits);
-  words[at] = isSet ? (words[at] as number) | mask : (words[at] as number) & ~mask;
+  description[at] = isSet ? (description[at] as number) | mask : (description[at] as number) & ~mask;
 }

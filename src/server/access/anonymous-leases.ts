@@ -29,7 +29,7 @@ export interface AnonymousLeasesOptions {
     readonly local: Pick<ServerNode['local'], 'request'>;
   };
   /** Clients may connect without a certificate. */
-  readonly areLetIn: boolean;
+  readonly allowsAnonymous: boolean;
 }
 
 const checkIntervalMs = 5_000;
@@ -42,7 +42,7 @@ const discardingCaller: Caller = {
   principal: anonymous,
   limits: { requestsMax: Infinity, streamsMax: 0 },
   address: '',
-  knowsSlots: false,
+  supportsSlots: false,
   isGone: false,
   writableBytes: Infinity,
   isCancelled: () => false,
@@ -63,9 +63,9 @@ export class AnonymousLeases {
    * Warns in advance when a reloaded cluster file will require client certificates after the next restart.
    */
   warnBeforeRestart(): void {
-    const { areLetIn, node, report } = this.options;
-    const leases = idsOf(node.stateMachine)?.length ?? 0;
-    if (areLetIn && leases > 0) report({ kind: 'anonymousLeasesEnd', leases, isAtRestart: true });
+    const { allowsAnonymous, node, report } = this.options;
+    const leases = anonymousLeaseIds(node.stateMachine)?.length ?? 0;
+    if (allowsAnonymous && leases > 0) report({ kind: 'anonymousLeasesEnd', leases, isAtRestart: true });
   }
 
   stop(): void {
@@ -74,9 +74,9 @@ export class AnonymousLeases {
 
   private check(): void {
     this.timer = this.options.timers.set(checkIntervalMs, () => this.check());
-    const { areLetIn, disk } = this.options;
+    const { allowsAnonymous, disk } = this.options;
     try {
-      if (areLetIn) writeAnonymousMarker(disk);
+      if (allowsAnonymous) writeAnonymousMarker(disk);
       else if (hasAnonymousMarker(disk)) this.revokeAll(disk);
     } catch {
       // Disk errors are reported elsewhere. The next check retries.
@@ -92,7 +92,7 @@ export class AnonymousLeases {
       clearAnonymousMarker(disk);
       return;
     }
-    const ids = idsOf(stateMachine);
+    const ids = anonymousLeaseIds(stateMachine);
     if (ids === undefined) return;
     if (!this.hasWarned && ids.length > 0) {
       this.hasWarned = true;
@@ -124,7 +124,7 @@ export class AnonymousLeases {
 }
 
 /** The ids of all leases without an owner; `undefined` if they cannot be read right now. */
-function idsOf(state: StateMachine | undefined): LeaseId[] | undefined {
+function anonymousLeaseIds(state: StateMachine | undefined): LeaseId[] | undefined {
   const ids: LeaseId[] = [];
   for (let after = 0; ;) {
     const found = state?.leasesAfter(after, batchSize);

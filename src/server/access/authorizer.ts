@@ -10,7 +10,7 @@ import { coversKeys } from '../../kv/operations/lease-access.js';
 import type { Lease } from '../../kv/tables/leases.js';
 import { isOwner, isShared, mayUse } from '../../kv/tables/owner.js';
 import { anonymous, type Caller, type Principal } from '../api/caller.js';
-import { badToken, hasValidToken, missingRight, unknownUser, type Refusal } from './refusals.js';
+import { badToken, hasValidToken, missingRight, unknownUser, type Denial } from './refusals.js';
 import type { Rights } from './rights.js';
 
 /** Who made a request. */
@@ -27,7 +27,7 @@ export interface AccessDecision extends Requester {
    */
   readonly outcome: 'allowed' | 'denied' | 'applied';
   /** For `denied`. */
-  readonly refusal?: Refusal;
+  readonly denial?: Denial;
   /** For `applied`. */
   readonly result?: Pick<CommandResult, 'code' | 'revision'>;
   /** For an applied access change: the kind of each change, and the user, role or token id that it names. */
@@ -59,8 +59,8 @@ export class Authorizer {
   readonly table: AuthorizerOptions['table'];
   readonly observe: AccessObserver | undefined;
   private readonly wallMs: () => number;
-  /** The two results of `stampOf` for the current access revision, cached so that all writes share them. */
-  private stamps: readonly [user: Authorization, root: Authorization] | undefined;
+  /** The two results of `authorizationFor` for the current access revision, cached so that all writes share them. */
+  private authorizations: readonly [user: Authorization, root: Authorization] | undefined;
 
   constructor({ table, clock, observe }: AuthorizerOptions) {
     this.table = table;
@@ -77,7 +77,7 @@ export class Authorizer {
     return hasValidToken(this.table, principal, this.wallMs);
   }
 
-  refusalOf(principal: Principal, rights: Rights): Refusal | undefined {
+  findDenial(principal: Principal, rights: Rights): Denial | undefined {
     if (!this.hasValidToken(principal)) return badToken;
     if (!this.table.state.isEnabled || rights.privilege === 'anyone') return undefined;
     const permissions = this.table.permissions.of(principal.name);
@@ -88,16 +88,16 @@ export class Authorizer {
    * The stamp that a just-authorized write carries into the log: the access revision at which it was
    * authorized, and whether its user is root. `undefined` while access control is off.
    */
-  stampOf(principal: Principal): Authorization | undefined {
+  authorizationFor(principal: Principal): Authorization | undefined {
     const { isEnabled, accessRevision } = this.table.state;
     if (!isEnabled) return undefined;
-    if (this.stamps?.[0].accessRevision !== accessRevision) {
-      this.stamps = [
+    if (this.authorizations?.[0].accessRevision !== accessRevision) {
+      this.authorizations = [
         { accessRevision, isRoot: false },
         { accessRevision, isRoot: true },
       ];
     }
-    return this.stamps[this.table.permissions.of(principal.name)?.isRoot === true ? 1 : 0];
+    return this.authorizations[this.table.permissions.of(principal.name)?.isRoot === true ? 1 : 0];
   }
 
   /**
@@ -112,15 +112,15 @@ export class Authorizer {
     return isOwner(owner, name) || permissions?.isRoot === true;
   }
 
-  decided(requester: Requester, rights: Rights, refusal: Refusal | undefined): void {
+  reportDecision(requester: Requester, rights: Rights, denial: Denial | undefined): void {
     if (this.observe === undefined) return;
-    if (refusal !== undefined) this.observe({ ...identityOf(requester), rights, outcome: 'denied', refusal });
+    if (denial !== undefined) this.observe({ ...describeRequester(requester), rights, outcome: 'denied', denial });
     else if (this.table.state.isEnabled && this.observe.ignoresAllowed !== true)
-      this.observe({ ...identityOf(requester), rights, outcome: 'allowed' });
+      this.observe({ ...describeRequester(requester), rights, outcome: 'allowed' });
   }
 
   applied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
-    const decision = { ...identityOf(requester), rights, outcome: 'applied', result } as const;
+    const decision = { ...describeRequester(requester), rights, outcome: 'applied', result } as const;
     if (operation.kind !== 'changeAccess') return this.observe?.(decision);
     const changes = operation.changes.map((change) => {
       const subject = change.kind === 'createToken' ? change.token : change;
@@ -131,7 +131,7 @@ export class Authorizer {
   }
 }
 
-function identityOf({
+function describeRequester({
   principal,
   address,
 }: Requester): Pick<AccessDecision, 'principal' | 'address' | 'user'> {

@@ -6,7 +6,7 @@
 import type { Clock, Millis, NodeTimers } from '../../base/env.js';
 import type { ReadBarrier } from '../replica/read-barrier.js';
 
-export interface ConfirmationsOptions {
+export interface FreshnessGuardOptions {
   readonly clock: Clock;
   readonly timers: NodeTimers;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
@@ -27,10 +27,10 @@ interface Waiter {
 const waitersMax = 16_384;
 const waitingBytesMax = 32 * 1_048_576;
 
-export class Confirmations {
+export class FreshnessGuard {
   /** How long a confirmation lasts, and the longest wait for one. */
   readonly windowMs: Millis;
-  private readonly options: ConfirmationsOptions;
+  private readonly options: FreshnessGuardOptions;
   private readonly waiters = new Set<Waiter>();
   private waitingBytes = 0;
   /** The start of the newest round that is confirmed and applied. */
@@ -38,7 +38,7 @@ export class Confirmations {
   private isRenewing = false;
   private isHalted = false;
 
-  constructor(options: ConfirmationsOptions) {
+  constructor(options: FreshnessGuardOptions) {
     this.options = options;
     this.windowMs = 2 * options.electionTimeoutMs;
   }

@@ -8,19 +8,19 @@ import type { Lease } from '../../kv/tables/leases.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { AccessChecks, AccessQuery, AccessQueryResponse } from '../api/access-checks.js';
-import { errorResponse, loggedNameOf, type Caller, type Principal } from '../api/caller.js';
-import type { RequestFrame, StreamOpening } from '../api/dispatcher.js';
+import { errorResponse, loggedName, type Caller, type Principal } from '../api/caller.js';
+import type { RequestFrame, PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer.js';
-import { Confirmations, unconfirmedMessage, type ConfirmationsOptions } from './confirmations.js';
+import { FreshnessGuard, unconfirmedMessage, type FreshnessGuardOptions } from './confirmations.js';
 import { GuardedStreams } from './guarded-streams.js';
 import { accessResponse } from './queries.js';
 import { RecentCallers } from './recent-callers.js';
-import type { Refusal } from './refusals.js';
-import { rightsOf, type Rights } from './rights.js';
+import type { Denial } from './refusals.js';
+import { requiredRights, type Rights } from './rights.js';
 import { Tokens } from './tokens.js';
 
-export interface AccessGateOptions extends AuthorizerOptions, ConfirmationsOptions {
+export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOptions {
   readonly clock: Clock;
   /** The cluster name that certificates carry; `undefined` without TLS. */
   readonly cluster: string | undefined;
@@ -40,28 +40,28 @@ const expiryCheckMs = 250;
 
 export class AccessGate implements AccessChecks {
   readonly authorizer: Authorizer;
-  readonly confirmations: Confirmations;
+  readonly freshness: FreshnessGuard;
   readonly tokens: Tokens;
   private readonly options: AccessGateOptions;
   private readonly streams: GuardedStreams;
   private readonly callers: RecentCallers;
   /** The access revision by which connections and streams were last reviewed. */
-  private reviewedRevision: number;
+  private reauthorizedRevision: number;
   private expiryCheckedMs = -Infinity;
   /** The last tick at which access control was off. */
-  private openUntilMs: Millis;
+  private lastDisabledMs: Millis;
 
   constructor(options: AccessGateOptions) {
     this.options = options;
     const authorizer = (this.authorizer = new Authorizer(options));
-    const confirmations = (this.confirmations = new Confirmations(options));
-    this.tokens = new Tokens({ authorizer, confirmations, cluster: options.cluster });
+    const freshness = (this.freshness = new FreshnessGuard(options));
+    this.tokens = new Tokens({ authorizer, freshness, cluster: options.cluster });
     const needsFreshTable = (): boolean => this.needsFreshTable;
     const isUndecided = (): boolean => this.isUndecided;
-    this.streams = new GuardedStreams({ authorizer, confirmations, needsFreshTable, isUndecided });
-    this.reviewedRevision = this.accessRevision;
-    this.openUntilMs = options.clock.nowMs();
-    this.callers = new RecentCallers(this.openUntilMs);
+    this.streams = new GuardedStreams({ authorizer, freshness, needsFreshTable, isUndecided });
+    this.reauthorizedRevision = this.accessRevision;
+    this.lastDisabledMs = options.clock.nowMs();
+    this.callers = new RecentCallers(this.lastDisabledMs);
   }
 
   get accessRevision(): number {
@@ -78,13 +78,13 @@ export class AccessGate implements AccessChecks {
     // A login and a join need no user.
     if (frame.kind !== 'login' && frame.kind !== 'join') this.callers.record(caller.principal.name);
     if (this.isUndecided || (changesCluster(frame) && this.options.isLaggingLeader()))
-      this.confirmFirst(caller, frame);
+      this.serveWhenFresh(caller, frame);
     else if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
     else this.options.serve(caller, frame, undefined);
   }
 
   /** Throws as `StreamTopic.open` does. */
-  openStream(opening: StreamOpening): StreamSource {
+  openStream(opening: PendingStreamOpen): StreamSource {
     this.callers.record(opening.caller.principal.name);
     return this.streams.open(opening);
   }
@@ -93,7 +93,7 @@ export class AccessGate implements AccessChecks {
     const { authorizer } = this;
     if (!authorizer.appliesTo(principal)) return true;
     try {
-      return authorizer.refusalOf(principal, rightsOf(frame)) === undefined;
+      return authorizer.findDenial(principal, requiredRights(frame)) === undefined;
     } catch (error) {
       if (KvorumError.is(error)) return false;
       throw error;
@@ -108,12 +108,12 @@ export class AccessGate implements AccessChecks {
     if (rights.privilege !== 'anyone') this.callers.record(requester.principal.name);
     const decide = (): void => {
       if (this.isUndecided) return done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
-      const refusal = this.authorizer.refusalOf(requester.principal, rights);
-      this.authorizer.decided(requester, rights, refusal);
-      done(refusal && new KvorumError('DENIED', refusal.message, { details: { reason: refusal.reason } }));
+      const denial = this.authorizer.findDenial(requester.principal, rights);
+      this.authorizer.reportDecision(requester, rights, denial);
+      done(denial && new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
-    if (!this.isUndecided && this.authorizer.refusalOf(requester.principal, rights) === undefined) decide();
-    else this.confirmations.await(Infinity, 0, decide);
+    if (!this.isUndecided && this.authorizer.findDenial(requester.principal, rights) === undefined) decide();
+    else this.freshness.await(Infinity, 0, decide);
   }
 
   writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
@@ -122,7 +122,7 @@ export class AccessGate implements AccessChecks {
     const isIgnored =
       command.authorization === undefined || (observe.ignoresWrites === true && result.code !== 'DENIED');
     if (isIgnored && command.operation.kind !== 'changeAccess') return;
-    this.authorizer.applied(caller, rightsOf(command), command, result);
+    this.authorizer.applied(caller, requiredRights(command), command, result);
   }
 
   maySee(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean {
@@ -139,12 +139,12 @@ export class AccessGate implements AccessChecks {
 
   /** Called after entries were applied, and before any stream is given their changes. */
   stateAdvanced(): void {
-    if (this.accessRevision === this.reviewedRevision) return;
-    this.reviewedRevision = this.accessRevision;
+    if (this.accessRevision === this.reauthorizedRevision) return;
+    this.reauthorizedRevision = this.accessRevision;
     this.updateMarker();
     // Connections go first: a client that loses its connection resumes its streams with a fresh token.
-    this.tokens.reviewAll();
-    this.streams.review(false);
+    this.tokens.reauthorizeAll();
+    this.streams.reauthorize(false);
   }
 
   /** Called once per heartbeat interval. */
@@ -152,21 +152,21 @@ export class AccessGate implements AccessChecks {
     const { table, clock } = this.options;
     const nowMs = clock.nowMs();
     this.callers.tick(nowMs);
-    this.confirmations.tick(this.isEnabled);
+    this.freshness.tick(this.isEnabled);
     this.updateMarker();
-    if (!table.state.isEnabled) this.openUntilMs = nowMs;
+    if (!table.state.isEnabled) this.lastDisabledMs = nowMs;
     // The first ReadIndex round after `enable` needs time too, so streams get one confirmation window before
     // they are ended.
-    const isOverdue = nowMs - this.openUntilMs > this.confirmations.windowMs;
-    if (isOverdue && !this.confirmations.isFresh) this.streams.endUnconfirmed();
+    const isOverdue = nowMs - this.lastDisabledMs > this.freshness.windowMs;
+    if (isOverdue && !this.freshness.isFresh) this.streams.endUnconfirmed();
     if (table.tokens.size === 0 || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
     this.expiryCheckedMs = nowMs;
-    this.tokens.reviewAll();
-    this.streams.review(true);
+    this.tokens.reauthorizeAll();
+    this.streams.reauthorize(true);
   }
 
   halt(): void {
-    this.confirmations.halt();
+    this.freshness.halt();
   }
 
   /**
@@ -176,7 +176,7 @@ export class AccessGate implements AccessChecks {
    */
   private get isUndecided(): boolean {
     const { marker, table } = this.options;
-    return marker.isSet && !table.state.isEnabled && !this.confirmations.isFresh;
+    return marker.isSet && !table.state.isEnabled && !this.freshness.isFresh;
   }
 
   private updateMarker(): void {
@@ -193,23 +193,23 @@ export class AccessGate implements AccessChecks {
     let rights: Rights;
     try {
       command = frame.kind === 'write' ? this.decodeWrite(caller.principal, frame.command) : undefined;
-      rights = rightsOf(command ?? frame);
+      rights = requiredRights(command ?? frame);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       return caller.respond(errorResponse(frame.requestId, error.code, error.message));
     }
-    const refusal = authorizer.refusalOf(caller.principal, rights);
-    if (!isConfirmed && (refusal !== undefined || this.isTooStaleFor(frame))) {
-      this.confirmFirst(caller, frame);
-    } else if (refusal === undefined) {
-      authorizer.decided(caller, rights, undefined);
+    const denial = authorizer.findDenial(caller.principal, rights);
+    if (!isConfirmed && (denial !== undefined || this.isTooStaleFor(frame))) {
+      this.serveWhenFresh(caller, frame);
+    } else if (denial === undefined) {
+      authorizer.reportDecision(caller, rights, undefined);
       this.options.serve(caller, frame, command);
-    } else if (refusal.reason === 'right' && frame.kind === 'get' && frame.key === probeKey) {
+    } else if (denial.reason === 'right' && frame.kind === 'get' && frame.key === probeKey) {
       // A client without the right to the probe key must still be able to connect. The empty key is read
       // instead: it never exists, so the response is "absent".
       this.options.serve(caller, { ...frame, key: '' }, undefined);
     } else {
-      this.deny(caller, frame, rights, refusal);
+      this.deny(caller, frame, rights, denial);
     }
   }
 
@@ -218,9 +218,9 @@ export class AccessGate implements AccessChecks {
    * The result must be checked against the same table, and dropped if it is refused.
    */
   private decodeWrite(principal: Principal, bytes: Uint8Array): ClientCommand {
-    const authorization = this.authorizer.stampOf(principal);
+    const authorization = this.authorizer.authorizationFor(principal);
     if (authorization === undefined) return decodeClientCommand(bytes);
-    return decodeClientCommand(bytes, loggedNameOf(principal), authorization);
+    return decodeClientCommand(bytes, loggedName(principal), authorization);
   }
 
   /**
@@ -231,12 +231,12 @@ export class AccessGate implements AccessChecks {
     if (!('consistency' in frame)) return false;
     const { kind } = frame.consistency;
     if (kind === 'linearizable' || kind === 'leaderLease') return false;
-    return this.needsFreshTable && !this.confirmations.isFresh;
+    return this.needsFreshTable && !this.freshness.isFresh;
   }
 
-  private confirmFirst(caller: Caller, frame: RequestFrame): void {
+  private serveWhenFresh(caller: Caller, frame: RequestFrame): void {
     // Half of the timeout is left for another node.
-    this.confirmations.await(frame.timeoutMs / 2, bytesOf(frame), (isConfirmed) => {
+    this.freshness.await(frame.timeoutMs / 2, writeSize(frame), (isConfirmed) => {
       if (caller.isGone || caller.isCancelled(frame.requestId)) {
         return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
       }
@@ -247,18 +247,18 @@ export class AccessGate implements AccessChecks {
     });
   }
 
-  private deny(caller: Caller, { requestId }: RequestFrame, rights: Rights, refusal: Refusal): void {
-    this.authorizer.decided(caller, rights, refusal);
-    this.closeConnectionsOf(caller.principal);
-    caller.respond(errorResponse(requestId, 'DENIED', refusal.message));
+  private deny(caller: Caller, { requestId }: RequestFrame, rights: Rights, denial: Denial): void {
+    this.authorizer.reportDecision(caller, rights, denial);
+    this.closeIfTokenInvalid(caller.principal);
+    caller.respond(errorResponse(requestId, 'DENIED', denial.message));
   }
 
   /**
    * Closes the connections that use the principal's token if the token is no longer valid. A client whose
    * token has just expired then retries with a fresh one, instead of failing the request.
    */
-  private closeConnectionsOf({ tokenId }: Principal): void {
-    if (tokenId !== undefined) this.tokens.review(tokenId);
+  private closeIfTokenInvalid({ tokenId }: Principal): void {
+    if (tokenId !== undefined) this.tokens.reauthorize(tokenId);
   }
 }
 
@@ -270,7 +270,7 @@ function changesCluster({ kind }: RequestFrame): boolean {
   return kind === 'changeMember' || kind === 'raiseFormat';
 }
 
-function bytesOf(frame: RequestFrame): number {
+function writeSize(frame: RequestFrame): number {
   if (frame.kind === 'write') return frame.command.length;
   return frame.kind === 'readTransaction' ? frame.transaction.length : 0;
 }

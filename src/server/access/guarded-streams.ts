@@ -4,16 +4,16 @@
 import type { PrincipalName } from '../../kv/commands.js';
 import { KvorumError } from '../../base/errors.js';
 import { isStorageFailure } from '../api/caller.js';
-import type { StreamOpening } from '../api/dispatcher.js';
+import type { PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import type { Authorizer } from './authorizer.js';
-import { unconfirmedMessage, type Confirmations } from './confirmations.js';
-import { rightsOf, type Rights } from './rights.js';
+import { unconfirmedMessage, type FreshnessGuard } from './confirmations.js';
+import { requiredRights, type Rights } from './rights.js';
 import { UserSlots } from './user-limits.js';
 
 export interface GuardedStreamsOptions {
   readonly authorizer: Authorizer;
-  readonly confirmations: Confirmations;
+  readonly freshness: FreshnessGuard;
   /**
    * Whether keys may be served only if a recent ReadIndex round has confirmed that the access table is
    * current.
@@ -23,7 +23,7 @@ export interface GuardedStreamsOptions {
   isUndecided(): boolean;
 }
 
-interface Guarded extends StreamOpening {
+interface GuardedStream extends PendingStreamOpen {
   /** `undefined` until the stream is allowed. */
   source: StreamSource | undefined;
   /** Computed at the first check. */
@@ -32,7 +32,7 @@ interface Guarded extends StreamOpening {
 
 export class GuardedStreams {
   private readonly options: GuardedStreamsOptions;
-  private readonly streams = new Set<Guarded>();
+  private readonly streams = new Set<GuardedStream>();
   private readonly slots: UserSlots;
 
   constructor(options: GuardedStreamsOptions) {
@@ -44,16 +44,16 @@ export class GuardedStreams {
    * Throws if the stream is malformed, if its user has reached the stream limit, or if the topic's own `open`
    * throws. A missing right does not throw: it ends the stream later.
    */
-  open(opening: StreamOpening): StreamSource {
-    const stream: Guarded = { ...opening, source: undefined, rights: undefined };
+  open(opening: PendingStreamOpen): StreamSource {
+    const stream: GuardedStream = { ...opening, source: undefined, rights: undefined };
     const freeSlot = this.slots.take(stream.caller.principal);
     if (freeSlot instanceof KvorumError) throw freeSlot;
     try {
-      if (this.isAllowedAtOnce(stream)) {
+      if (this.isAllowedNow(stream)) {
         stream.source = stream.open();
       } else {
         const bytes = stream.argument.length;
-        this.options.confirmations.await(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
+        this.options.freshness.await(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
       }
     } catch (error) {
       freeSlot();
@@ -77,49 +77,49 @@ export class GuardedStreams {
   }
 
   /** Ends the running streams that are no longer allowed; with `tokensOnly`, those whose token has ended. */
-  review(tokensOnly: boolean): void {
+  reauthorize(tokensOnly: boolean): void {
     const { authorizer } = this.options;
     for (const stream of this.streams) {
       const { principal } = stream.caller;
       if (stream.source === undefined || !authorizer.appliesTo(principal)) continue;
       if (tokensOnly && authorizer.hasValidToken(principal)) continue;
       const rights = rightsOfStream(stream);
-      const refusal = authorizer.refusalOf(principal, rights);
-      if (refusal === undefined) continue;
-      authorizer.decided(stream.caller, rights, refusal);
-      stream.out.end('DENIED', refusal.message);
+      const denial = authorizer.findDenial(principal, rights);
+      if (denial === undefined) continue;
+      authorizer.reportDecision(stream.caller, rights, denial);
+      stream.out.end('DENIED', denial.message);
     }
   }
 
   /** Ends the running streams that carry keys. Their readers resume on another node. */
   endUnconfirmed(): void {
     for (const stream of this.streams) {
-      if (stream.source === undefined || !carriesKeys(rightsOfStream(stream))) continue;
+      if (stream.source === undefined || !exposesKeys(rightsOfStream(stream))) continue;
       stream.out.end('UNAVAILABLE', unconfirmedMessage);
     }
   }
 
-  private isAllowedAtOnce(stream: Guarded): boolean {
-    const { authorizer, confirmations, needsFreshTable, isUndecided } = this.options;
+  private isAllowedNow(stream: GuardedStream): boolean {
+    const { authorizer, freshness, needsFreshTable, isUndecided } = this.options;
     const { caller } = stream;
     if (isUndecided()) return false;
     if (!authorizer.appliesTo(caller.principal) && !needsFreshTable()) return true;
     const rights = rightsOfStream(stream);
-    if (authorizer.refusalOf(caller.principal, rights) !== undefined) return false;
-    if (carriesKeys(rights) && needsFreshTable() && !confirmations.isFresh) return false;
-    authorizer.decided(caller, rights, undefined);
+    if (authorizer.findDenial(caller.principal, rights) !== undefined) return false;
+    if (exposesKeys(rights) && needsFreshTable() && !freshness.isFresh) return false;
+    authorizer.reportDecision(caller, rights, undefined);
     return true;
   }
 
-  private decide(stream: Guarded, isConfirmed: boolean): void {
+  private decide(stream: GuardedStream, isConfirmed: boolean): void {
     const { authorizer } = this.options;
     const { caller, out } = stream;
     if (!this.streams.has(stream)) return;
     if (!isConfirmed) return out.end('UNAVAILABLE', unconfirmedMessage);
     const rights = rightsOfStream(stream);
-    const refusal = authorizer.refusalOf(caller.principal, rights);
-    authorizer.decided(caller, rights, refusal);
-    if (refusal !== undefined) return out.end('DENIED', refusal.message);
+    const denial = authorizer.findDenial(caller.principal, rights);
+    authorizer.reportDecision(caller, rights, denial);
+    if (denial !== undefined) return out.end('DENIED', denial.message);
     try {
       const source = stream.open();
       // The source may have ended the stream while it opened.
@@ -133,10 +133,10 @@ export class GuardedStreams {
   }
 }
 
-function rightsOfStream(stream: Guarded): Rights {
-  return (stream.rights ??= rightsOf(stream));
+function rightsOfStream(stream: GuardedStream): Rights {
+  return (stream.rights ??= requiredRights(stream));
 }
 
-function carriesKeys({ keys, privilege }: Rights): boolean {
+function exposesKeys({ keys, privilege }: Rights): boolean {
   return keys.length > 0 || privilege === 'backup';
 }

@@ -15,8 +15,8 @@ const idleMs = 5_000;
 
 // On Linux, a priority belongs to the calling thread.
 setPriority(Math.min(constants.priority.PRIORITY_LOW, getPriority() + niceIncrement));
-const idle = setTimeout(() => parentPort?.close(), idleMs);
+const idleTimer = setTimeout(() => parentPort?.close(), idleMs);
 parentPort?.on('message', ({ password, salt }: HashRequest) => {
   parentPort?.postMessage(hashPasswordSync(password, salt));
-  idle.refresh();
+  idleTimer.refresh();
 });

@@ -5,7 +5,7 @@ import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
 /** The number of consecutive failures that cause no delay. Each further failure doubles the delay. */
-const freeFailures = 4;
+const failuresBeforeDelay = 4;
 const delayMsMin = 1_000;
 const delayMsMax = 60_000;
 const forgetAfterMs = 15 * 60_000;
@@ -27,9 +27,9 @@ export class LoginBackOff {
 
   /** `OVERLOADED` while the next attempt must wait, otherwise `undefined`. */
   errorFor(address: string, user: string): KvorumError | undefined {
-    const found = this.failures.get(keyOf(address, user));
-    if (found === undefined || found.count <= freeFailures) return undefined;
-    const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - freeFailures - 1));
+    const found = this.failures.get(failureKey(address, user));
+    if (found === undefined || found.count <= failuresBeforeDelay) return undefined;
+    const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - failuresBeforeDelay - 1));
     const leftMs = found.lastMs + delayMs - this.clock.nowMs();
     if (leftMs <= 0) return undefined;
     const message = `too many failed logins for this user from this address; retry in ${Math.ceil(leftMs / 1_000)} s`;
@@ -37,7 +37,7 @@ export class LoginBackOff {
   }
 
   failed(address: string, user: string): void {
-    const key = keyOf(address, user);
+    const key = failureKey(address, user);
     const lastMs = this.clock.nowMs();
     const before = this.failures.get(key);
     const count = before === undefined || lastMs - before.lastMs > forgetAfterMs ? 1 : before.count + 1;
@@ -48,10 +48,10 @@ export class LoginBackOff {
   }
 
   succeeded(address: string, user: string): void {
-    this.failures.delete(keyOf(address, user));
+    this.failures.delete(failureKey(address, user));
   }
 }
 
-function keyOf(address: string, user: string): string {
+function failureKey(address: string, user: string): string {
   return `${address} ${user}`;
 }

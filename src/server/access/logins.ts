@@ -13,13 +13,13 @@ import type { LoginRequest } from '../../wire/clients/requests.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { errorResponse, type Caller } from '../api/caller.js';
-import { unsupported } from '../api/level-check.js';
+import { unsupportedError } from '../api/level-check.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { unconfirmedMessage } from './confirmations.js';
 import type { AccessGate } from './gate.js';
 import { LoginBackOff } from './login-back-off.js';
 import type { PasswordHasher } from './password-hashers.js';
-import { rightsOf } from './rights.js';
+import { requiredRights } from './rights.js';
 
 interface Login {
   readonly caller: Caller;
@@ -28,7 +28,7 @@ interface Login {
   readonly deadlineMs: number;
 }
 
-interface Proposed extends Login {
+interface ProposedLogin extends Login {
   readonly term: Term;
   readonly token: Token;
   readonly text: string;
@@ -49,7 +49,7 @@ export class Logins {
   private isHashing = false;
   private isHalted = false;
   /** By log index. */
-  private readonly proposed = new Map<LogIndex, Proposed>();
+  private readonly proposed = new Map<LogIndex, ProposedLogin>();
 
   constructor(replica: ReplicaHandle, gate: AccessGate, hasher: PasswordHasher) {
     this.replica = replica;
@@ -64,9 +64,9 @@ export class Logins {
     const login = { caller, frame, address, deadlineMs };
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
     // The ReadIndex round ensures that this node has applied any recent password change or format upgrade.
-    this.gate.confirmations.await(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
+    this.gate.freshness.await(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
       const error = isConfirmed
-        ? this.rejectionOf(login)
+        ? this.findRejection(login)
         : new KvorumError('UNAVAILABLE', unconfirmedMessage);
       if (error !== undefined) return fail(login, error);
       this.waiting.push(login);
@@ -86,7 +86,7 @@ export class Logins {
     }
     const { caller, frame, address, text, token } = login;
     const principal = { name: caller.principal.name, tokenId: token.id };
-    const rights = rightsOf(frame);
+    const rights = requiredRights(frame);
     this.gate.authorizer.observe?.({
       principal,
       address,
@@ -112,9 +112,9 @@ export class Logins {
     this.isHalted = true;
   }
 
-  private rejectionOf({ address, frame }: Login): KvorumError | undefined {
+  private findRejection({ address, frame }: Login): KvorumError | undefined {
     const { formatLevel, software } = this.replica.context;
-    if (formatLevel < software.commandLevels.login) return unsupported('login');
+    if (formatLevel < software.commandLevels.login) return unsupportedError('login');
     const ofAddress = address === '' ? 0 : this.waiting.filter((other) => other.address === address).length;
     if (this.waiting.length >= waitingMax || ofAddress >= addressWaitingMax) {
       const message = `too many logins are waiting (the limit is ${waitingMax}, and ${addressWaitingMax} per address); retry later, and reuse tokens`;
@@ -141,12 +141,12 @@ export class Logins {
       const stored = this.gate.authorizer.table.users.get(frame.user)?.passwordHash;
       this.isHashing = true;
       const done = (hash: ByteString | undefined): void =>
-        void timers.defer(() => this.hashed(login, stored, hash));
+        void timers.defer(() => this.onHashed(login, stored, hash));
       this.hasher(frame.password, saltOf(stored), done, this.waiting.length > 0);
     }
   }
 
-  private hashed(login: Login, stored: ByteString | undefined, hash: ByteString | undefined): void {
+  private onHashed(login: Login, stored: ByteString | undefined, hash: ByteString | undefined): void {
     this.isHashing = false;
     if (this.isHalted) return;
     if (hash === undefined) fail(login, new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
@@ -162,7 +162,7 @@ export class Logins {
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
     const { id, sha256, text } = mintToken(env.entropy);
     const createdMs = Math.floor(env.clock.wallMs());
-    const expiresMs = createdMs + accessLimits.loginLifeMs;
+    const expiresMs = createdMs + accessLimits.loginTtlMs;
     const token = { id, user, sha256, createdMs, expiresMs, note: '', isLogin: true };
     const command = encodeCommand({ kind: 'login', token, passwordHash });
     const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, [command]);
@@ -181,9 +181,9 @@ export class Logins {
       address,
       // A name that is not a user's may be a password that was typed into the wrong field.
       user: authorizer.table.users.has(frame.user) ? frame.user : undefined,
-      rights: rightsOf(frame),
+      rights: requiredRights(frame),
       outcome: 'denied',
-      refusal: { reason: 'user', message: loginFailedMessage },
+      denial: { reason: 'user', message: loginFailedMessage },
     });
     fail(login, new KvorumError('DENIED', loginFailedMessage));
   }

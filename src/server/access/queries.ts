@@ -1,7 +1,7 @@
 // Builds the responses that read the access table: its pages, `whoami` and `explain`.
 
 import { assertNever } from '../../base/assert.js';
-import { overlaps, ownRequestsOf, spansOf } from '../../kv/access/intervals.js';
+import { overlaps, idempotencyRecordSpan, coveredSpans } from '../../kv/access/intervals.js';
 import { rootRole, userNameOf, type AccessView, type User } from '../../kv/access/model.js';
 import { explainedGrantsMax, listedCallersMax, type CallerSummary } from '../../wire/clients/access.js';
 import type { ExplainAccessRequest, ListAccessRequest, WhoamiRequest } from '../../wire/clients/requests.js';
@@ -30,17 +30,17 @@ export function accessResponse(
 ): AccessQueryResponse {
   switch (frame.kind) {
     case 'listAccess':
-      return pageOf(table, frame, callers);
+      return buildPage(table, frame, callers);
     case 'explainAccess':
       return { kind: 'accessExplained', requestId: frame.requestId, ...explain(table, frame, principal) };
     case 'whoami':
-      return { ...identityOf(table, frame, principal), wallTimeMs };
+      return { ...describeIdentity(table, frame, principal), wallTimeMs };
     default:
       return assertNever(frame);
   }
 }
 
-function pageOf(
+function buildPage(
   table: Table,
   { requestId, section, after, user }: ListAccessRequest,
   callers: () => CallerSummary[],
@@ -58,7 +58,7 @@ function pageOf(
   } as const;
   switch (section) {
     case 'users': {
-      const { items, more } = take(table.users, after, ({ roles }) => (12 + 3 * roles.length) * valueBytes);
+      const { items, more } = takePage(table.users, after, ({ roles }) => (12 + 3 * roles.length) * valueBytes);
       const users = items.map(({ passwordHash, ...rest }) => ({
         ...rest,
         hasPassword: passwordHash !== undefined,
@@ -66,7 +66,7 @@ function pageOf(
       return { ...empty, users, more };
     }
     case 'roles': {
-      const { items, more } = take(table.roles, after, ({ grants }) =>
+      const { items, more } = takePage(table.roles, after, ({ grants }) =>
         grants.reduce(
           (sum, { start, end = '' }) => sum + 5 * valueBytes + start.length + end.length,
           8 * valueBytes,
@@ -77,7 +77,7 @@ function pageOf(
     case 'tokens': {
       const ofUser =
         user === undefined ? table.tokens : [...table.tokens].filter(([, one]) => one.user === user);
-      const { items, more } = take(ofUser, after, ({ note }) => 8 * valueBytes + note.length);
+      const { items, more } = takePage(ofUser, after, ({ note }) => 8 * valueBytes + note.length);
       const tokens = items.map(({ sha256: _sha256, ...rest }) => rest);
       return { ...empty, tokens, more };
     }
@@ -95,24 +95,24 @@ function pageOf(
 }
 
 /** The items after the name `after`, in order: as many as fit a page, and at least one. */
-function take<T>(
+function takePage<T>(
   byName: Iterable<readonly [string, T]>,
   after: string | undefined,
-  bytesOf: (item: T) => number,
+  writeSize: (item: T) => number,
 ): { items: T[]; more: boolean } {
   const rest = [...byName].filter(([name]) => after === undefined || name > after);
   rest.sort(([a], [b]) => (a < b ? -1 : 1));
   const items: T[] = [];
   let bytes = 0;
   for (const [, item] of rest) {
-    bytes += bytesOf(item);
+    bytes += writeSize(item);
     if (items.length > 0 && bytes > wireLimits.pageBytesMax) break;
     items.push(item);
   }
   return { items, more: items.length < rest.length };
 }
 
-function identityOf(
+function describeIdentity(
   table: AccessView,
   { requestId }: WhoamiRequest,
   principal: Principal,
@@ -147,8 +147,8 @@ function explain(table: Table, frame: ExplainAccessRequest, principal: Principal
   const rights: Rights = isOnKeys
     ? { operation: right, privilege: 'user', keys: [{ right, start, end }] }
     : { operation: 'the request', privilege: right, keys: [] };
-  const refusal = missingRight(table.permissions.ofUser(user), rights);
-  if (refusal !== undefined) return { isAllowed: false, reason: refusal.message, ...nothing };
+  const denial = missingRight(table.permissions.ofUser(user), rights);
+  if (denial !== undefined) return { isAllowed: false, reason: denial.message, ...nothing };
   if (user.roles.includes(rootRole)) {
     return {
       isAllowed: true,
@@ -170,16 +170,16 @@ function explainGrants(
 ): Explanation {
   const all = user.roles.flatMap((role) =>
     (table.roles.get(role)?.grants ?? [])
-      .filter((grant) => grant[right] && spansOf(grant).some((covered) => overlaps(covered, span)))
+      .filter((grant) => grant[right] && coveredSpans(grant).some((covered) => overlaps(covered, span)))
       .map((grant) => ({ role, ...grant })),
   );
   const grants = all.slice(0, explainedGrantsMax);
   const [first] = grants;
-  const [covered] = first === undefined ? [] : spansOf(first).filter((one) => overlaps(one, span));
+  const [covered] = first === undefined ? [] : coveredSpans(first).filter((one) => overlaps(one, span));
   const others = all.length > 1 ? `; ${all.length} grants apply in all` : '';
   const reason =
     first === undefined || covered === undefined
-      ? `no grant is needed for an empty range or for ${describeSpan(ownRequestsOf(user.name))}`
+      ? `no grant is needed for an empty range or for ${describeSpan(idempotencyRecordSpan(user.name))}`
       : `the role "${first.role}" grants ${right} access to ${describeSpan(covered)}${others}`;
   return { isAllowed: true, reason, roles: [...new Set(all.map(({ role }) => role))], grants };
 }

@@ -9,14 +9,14 @@ import type { KeySpan, PrincipalName } from '../../kv/commands.js';
 import type { Principal } from '../api/caller.js';
 import type { Rights } from './rights.js';
 
-export interface Refusal {
+export interface Denial {
   /** `token`: the token is unknown, revoked or expired. `user`: the principal is not a user. `right`: it lacks one. */
   readonly reason: 'token' | 'user' | 'right';
   readonly message: string;
 }
 
 /** The same for every bad token, so that it reveals nothing about which tokens exist. */
-export const badToken: Refusal = {
+export const badToken: Denial = {
   reason: 'token',
   message: 'the token is not valid (unknown, revoked or expired); log in again or create a new token',
 };
@@ -35,7 +35,7 @@ export function hasValidToken(
   // Every request passes here, so a token that never expires does not read the clock.
   return (
     token !== undefined &&
-    isPrincipalOf(token, name) &&
+    tokenBelongsTo(token, name) &&
     (token.expiresMs === 0 || !isExpired(token, wallMs()))
   );
 }
@@ -43,7 +43,7 @@ export function hasValidToken(
 /** The last principal that each token was found to belong to, which spares parsing it for each request. */
 const principals = new WeakMap<Token, PrincipalName>();
 
-function isPrincipalOf(token: Token, name: PrincipalName): boolean {
+function tokenBelongsTo(token: Token, name: PrincipalName): boolean {
   if (principals.get(token) === name) return true;
   const isOwn = token.user === userNameOf(name);
   if (isOwn) principals.set(token, name);
@@ -51,7 +51,7 @@ function isPrincipalOf(token: Token, name: PrincipalName): boolean {
 }
 
 /** The refusal for a principal that is not a user. */
-export function unknownUser({ name }: Pick<Principal, 'name'>): Refusal {
+export function unknownUser({ name }: Pick<Principal, 'name'>): Denial {
   const user = userNameOf(name);
   const message =
     user === anonymousUser
@@ -61,33 +61,33 @@ export function unknownUser({ name }: Pick<Principal, 'name'>): Refusal {
 }
 
 /** The first right that the user lacks, or `undefined` if it has them all. */
-export function missingRight(permissions: UserPermissions, rights: Rights): Refusal | undefined {
+export function missingRight(permissions: UserPermissions, rights: Rights): Denial | undefined {
   if (permissions.isRoot) return undefined;
   const { privilege, operation } = rights;
-  if (privilege === 'root') return lacks(permissions, `the role "root", which ${operation} needs`);
+  if (privilege === 'root') return permissionDenial(permissions, `the role "root", which ${operation} needs`);
   if (privilege !== 'anyone' && privilege !== 'user' && !permissions.verbs.has(privilege)) {
-    return lacks(permissions, `the verb "${privilege}", which ${operation} needs`);
+    return permissionDenial(permissions, `the verb "${privilege}", which ${operation} needs`);
   }
   for (const needed of rights.keys) {
     const granted = needed.right === 'read' ? permissions.read : permissions.write;
     if (!(needed.isKey === true ? granted.has(needed.start) : granted.covers(needed)))
-      return lacks(permissions, `${needed.right} access to ${describeSpan(needed)}`);
+      return permissionDenial(permissions, `${needed.right} access to ${describeSpan(needed)}`);
   }
   return undefined;
 }
 
 export function describeSpan({ start, end }: KeySpan): string {
-  if (end === undefined) return start === '' ? 'all keys' : `the keys from ${shown(start)} on`;
-  if (end === `${start}\0`) return `the key ${shown(start)}`;
-  if (end === prefixEnd(start)) return `the prefix ${shown(start)}`;
-  return `the range from ${shown(start)} to ${shown(end)}`;
+  if (end === undefined) return start === '' ? 'all keys' : `the keys from ${formatKey(start)} on`;
+  if (end === `${start}\0`) return `the key ${formatKey(start)}`;
+  if (end === prefixEnd(start)) return `the prefix ${formatKey(start)}`;
+  return `the range from ${formatKey(start)} to ${formatKey(end)}`;
 }
 
-function lacks({ user }: UserPermissions, what: string): Refusal {
+function permissionDenial({ user }: UserPermissions, what: string): Denial {
   return { reason: 'right', message: `the user "${user.name}" lacks ${what}; a root user can grant it` };
 }
 
-function shown(key: ByteString): string {
+function formatKey(key: ByteString): string {
   const text = decoder.decode(fromByteString(key.slice(0, shownKeyBytesMax)));
   return visibleJson(JSON.stringify(key.length > shownKeyBytesMax ? `${text}…` : text));
 }

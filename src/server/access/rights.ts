@@ -1,4 +1,4 @@
-// `rightsOf` computes the rights that a request or stream requires, regardless of its protocol and its
+// `requiredRights` computes the rights that a request or stream requires, regardless of its protocol and its
 // caller. The result depends only on the request, so a transaction requires the rights of both branches.
 // Anything that reveals a key's value or metadata requires read access, even as part of a write.
 
@@ -39,7 +39,7 @@ export type AccessRequest = RequestFrame | StreamRequest | ClientCommand;
 const noKeys: readonly KeyRight[] = [];
 
 /** Throws a `KvorumError` for a malformed command, transaction or watch. */
-export function rightsOf(request: AccessRequest): Rights {
+export function requiredRights(request: AccessRequest): Rights {
   const operation = request.kind;
   switch (request.kind) {
     case 'client':
@@ -50,11 +50,11 @@ export function rightsOf(request: AccessRequest): Rights {
       return rightsOfStream(request);
     case 'get':
     case 'history':
-      return { operation, privilege: 'user', keys: [onKey('read', request.key)] };
+      return { operation, privilege: 'user', keys: [keyRight('read', request.key)] };
     case 'range':
     case 'count':
     case 'changes':
-      return { operation, privilege: 'user', keys: [onSpan('read', request)] };
+      return { operation, privilege: 'user', keys: [spanRight('read', request)] };
     case 'readTransaction':
       return { operation, privilege: 'user', keys: addStep([], decodeTransaction(request.transaction)) };
     // These need no grant on keys. Access to a lease and its keys is checked when the request is served.
@@ -83,7 +83,7 @@ export function rightsOf(request: AccessRequest): Rights {
 
 function rightsOfStream({ topic: operation, argument }: StreamRequest): Rights {
   if (operation === watchTopic) {
-    const keys = decodeWatchRequest(argument).ranges.map((range) => onSpan('read', range));
+    const keys = decodeWatchRequest(argument).ranges.map((range) => spanRight('read', range));
     return { operation, privilege: 'user', keys };
   }
   if (operation === backupTopic) return { operation, privilege: 'backup', keys: noKeys };
@@ -93,7 +93,7 @@ function rightsOfStream({ topic: operation, argument }: StreamRequest): Rights {
 
 function rightsOfCommand({ operation, guard }: ClientCommand): Rights {
   const keys: KeyRight[] = [];
-  if (guard !== undefined) keys.push(onKey('read', guard.key));
+  if (guard !== undefined) keys.push(keyRight('read', guard.key));
   return { operation: operation.kind, privilege: addOperation(keys, operation), keys };
 }
 
@@ -129,31 +129,31 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
   switch (step.kind) {
     case 'put':
     case 'delete':
-      keys.push(onKey('write', step.key));
+      keys.push(keyRight('write', step.key));
       // A failed condition returns the entry.
-      if (step.condition !== undefined) keys.push(onKey('read', step.key));
+      if (step.condition !== undefined) keys.push(keyRight('read', step.key));
       break;
     case 'mutate':
       // The result holds the new value. Without a read check, an empty append would reveal the value.
-      keys.push(onKey('write', step.key), onKey('read', step.key));
+      keys.push(keyRight('write', step.key), keyRight('read', step.key));
       break;
     case 'putStamped':
       keys.push({ right: 'write', start: step.prefix, end: prefixEnd(step.prefix) });
       break;
     case 'deleteRange':
-      keys.push(onSpan('write', step));
+      keys.push(spanRight('write', step));
       break;
     case 'get':
-      keys.push(onKey('read', step.key));
+      keys.push(keyRight('read', step.key));
       break;
     case 'range':
-      keys.push(onSpan('read', step));
+      keys.push(spanRight('read', step));
       break;
     case 'readable':
       break;
     case 'transaction':
       for (const { of } of step.compare)
-        keys.push(typeof of === 'string' ? onKey('read', of) : onSpan('read', of));
+        keys.push(typeof of === 'string' ? keyRight('read', of) : spanRight('read', of));
       for (const inner of step.success) addStep(keys, inner);
       for (const inner of step.failure) addStep(keys, inner);
       break;
@@ -163,10 +163,10 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
   return keys;
 }
 
-function onKey(right: KeyRight['right'], key: ByteString): KeyRight {
+function keyRight(right: KeyRight['right'], key: ByteString): KeyRight {
   return { right, start: key, end: `${key}\0`, isKey: true };
 }
 
-function onSpan(right: KeyRight['right'], { start, end }: KeySpan): KeyRight {
+function spanRight(right: KeyRight['right'], { start, end }: KeySpan): KeyRight {
   return { right, start, end, isKey: false };
 }

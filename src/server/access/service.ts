@@ -9,7 +9,7 @@ import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import type { Principal } from '../api/caller.js';
 import { notRunningMessage } from '../api/dispatcher.js';
-import type { Contain } from '../error-boundary.js';
+import type { ErrorBoundary } from '../error-boundary.js';
 import type { Requester } from './authorizer.js';
 import type { AccessGate } from './gate.js';
 import type { Rights } from './rights.js';
@@ -22,12 +22,12 @@ export class AccessService {
   readonly rates: UserRates;
   private readonly gate: () => AccessGate | undefined;
   private readonly marker: AccessMarker;
-  private readonly contain: Contain;
+  private readonly runGuarded: ErrorBoundary;
 
-  constructor(gate: () => AccessGate | undefined, marker: AccessMarker, contain: Contain, clock: Clock) {
+  constructor(gate: () => AccessGate | undefined, marker: AccessMarker, runGuarded: ErrorBoundary, clock: Clock) {
     this.gate = gate;
     this.marker = marker;
-    this.contain = contain;
+    this.runGuarded = runGuarded;
     const table = () => gate()?.authorizer.table;
     this.connections = new UserSlots('connections', table);
     this.rates = new UserRates(table, clock);
@@ -47,14 +47,14 @@ export class AccessService {
   authenticate(token: string, address: string, done: Authenticated): void {
     const gate = this.gate();
     if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
-    else this.contain(() => gate.tokens.authenticate(token, address, done));
+    else this.runGuarded(() => gate.tokens.authenticate(token, address, done));
   }
 
   /** See `AccessGate.authorize`. */
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
     const gate = this.gate();
     if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
-    else this.contain(() => gate.authorize(requester, rights, done));
+    else this.runGuarded(() => gate.authorize(requester, rights, done));
   }
 
   /** Reports to the observer that this node has created the principal's token to recover from a lock-out. */
@@ -70,9 +70,9 @@ export class AccessService {
   }
 
   /**
-   * See `Tokens.hold`. The registration ends with the replica, as do the holder's connections and streams.
+   * See `Tokens.watchToken`. The registration ends with the replica, as do the holder's connections and streams.
    */
-  hold(principal: Principal, ended: () => void): () => void {
-    return this.gate()?.tokens.hold(principal, ended) ?? (() => undefined);
+  watchToken(principal: Principal, ended: () => void): () => void {
+    return this.gate()?.tokens.watchToken(principal, ended) ?? (() => undefined);
   }
 }

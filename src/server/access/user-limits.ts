@@ -32,7 +32,7 @@ export class UserSlots {
     const { counts, limit } = this;
     const name = userNameOf(principal.name);
     const count = counts.get(name) ?? 0;
-    const user = limitedUserOf(this.table, principal);
+    const user = findLimitedUser(this.table, principal);
     if (user !== undefined && count >= (user.limits[limit] ?? Infinity))
       return limitError(user, limit, 'close some');
     counts.set(name, count + 1);
@@ -48,18 +48,18 @@ export class UserSlots {
 }
 
 /** Two token buckets that each hold one second's allowance. A bucket without a limit is infinite. */
-interface Allowance {
+interface RateBuckets {
   requests: number;
   /** May be negative: a write that is larger than the limit passes, and delays the next ones. */
   bytes: number;
-  filledMs: Millis;
+  refilledAtMs: Millis;
 }
 
 export class UserRates {
   private readonly table: TableSource;
   private readonly clock: Clock;
   /** Stored users are immutable, so an entry ends when its user is changed or removed. */
-  private readonly allowances = new WeakMap<User, Allowance>();
+  private readonly bucketsByUser = new WeakMap<User, RateBuckets>();
 
   constructor(table: TableSource, clock: Clock) {
     this.table = table;
@@ -68,45 +68,45 @@ export class UserRates {
 
   /** Charges the request to its user. At a limit, it charges nothing and returns `OVERLOADED`. */
   charge(principal: Principal, frame: RequestFrame): KvorumError | undefined {
-    const user = limitedUserOf(this.table, principal);
-    const allowance = user && this.allowanceOf(user);
-    if (user === undefined || allowance === undefined || isExempt(frame)) return undefined;
-    const error = errorOf(user, allowance, frame.kind === 'write');
+    const user = findLimitedUser(this.table, principal);
+    const buckets = user && this.bucketsFor(user);
+    if (user === undefined || buckets === undefined || isExempt(frame)) return undefined;
+    const error = rateLimitError(user, buckets, frame.kind === 'write');
     if (error !== undefined) return error;
-    allowance.requests--;
-    if (frame.kind === 'write') allowance.bytes -= frame.command.length;
+    buckets.requests--;
+    if (frame.kind === 'write') buckets.bytes -= frame.command.length;
     return undefined;
   }
 
   /** The error that `charge` would return now. */
   peek(principal: Principal, isWrite: boolean): KvorumError | undefined {
-    const user = limitedUserOf(this.table, principal);
-    const allowance = user && this.allowanceOf(user);
-    return user && allowance && errorOf(user, allowance, isWrite);
+    const user = findLimitedUser(this.table, principal);
+    const buckets = user && this.bucketsFor(user);
+    return user && buckets && rateLimitError(user, buckets, isWrite);
   }
 
-  private allowanceOf(user: User): Allowance | undefined {
+  private bucketsFor(user: User): RateBuckets | undefined {
     const { requestsPerSecond: requests = Infinity, writeBytesPerSecond: bytes = Infinity } = user.limits;
     if (requests === Infinity && bytes === Infinity) return undefined;
     const nowMs = this.clock.nowMs();
-    let allowance = this.allowances.get(user);
-    if (allowance === undefined)
-      this.allowances.set(user, (allowance = { requests, bytes, filledMs: nowMs }));
-    const seconds = (nowMs - allowance.filledMs) / 1_000;
-    if (seconds <= 0) return allowance;
-    allowance.requests = Math.min(requests, allowance.requests + seconds * requests);
-    allowance.bytes = Math.min(bytes, allowance.bytes + seconds * bytes);
-    allowance.filledMs = nowMs;
-    return allowance;
+    let buckets = this.bucketsByUser.get(user);
+    if (buckets === undefined)
+      this.bucketsByUser.set(user, (buckets = { requests, bytes, refilledAtMs: nowMs }));
+    const seconds = (nowMs - buckets.refilledAtMs) / 1_000;
+    if (seconds <= 0) return buckets;
+    buckets.requests = Math.min(requests, buckets.requests + seconds * requests);
+    buckets.bytes = Math.min(bytes, buckets.bytes + seconds * bytes);
+    buckets.refilledAtMs = nowMs;
+    return buckets;
   }
 }
 
-function limitedUserOf(source: TableSource, { name }: Principal): User | undefined {
+function findLimitedUser(source: TableSource, { name }: Principal): User | undefined {
   const table = source();
   return table?.state.isEnabled === true ? table.permissions.of(name)?.user : undefined;
 }
 
-function errorOf(user: User, { requests, bytes }: Allowance, isWrite: boolean): KvorumError | undefined {
+function rateLimitError(user: User, { requests, bytes }: RateBuckets, isWrite: boolean): KvorumError | undefined {
   if (requests < 1) return limitError(user, 'requestsPerSecond', 'slow down');
   return isWrite && bytes <= 0 ? limitError(user, 'writeBytesPerSecond', 'slow down') : undefined;
 }

@@ -4,7 +4,7 @@
 
 import type { Identity } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { uriOf } from '../../certificates/identity.js';
+import { identityUri } from '../../certificates/identity.js';
 import type { PrincipalName } from '../../kv/commands.js';
 import type { ErrorResponse, ResponseFrame } from '../../wire/clients/responses.js';
 
@@ -22,12 +22,12 @@ export interface Principal {
 export const anonymous: Principal = { name: 'anonymous' };
 
 /** `identity` is `undefined` for an unauthenticated connection. */
-export function principalOf(identity: Identity | undefined): Principal {
-  return identity === undefined ? anonymous : { name: uriOf(identity) };
+export function toPrincipal(identity: Identity | undefined): Principal {
+  return identity === undefined ? anonymous : { name: identityUri(identity) };
 }
 
 /** The name that the log records for the principal's commands. Anonymous commands have none. */
-export function loggedNameOf(principal: Principal): Principal['name'] | undefined {
+export function loggedName(principal: Principal): Principal['name'] | undefined {
   return principal === anonymous ? undefined : principal.name;
 }
 
@@ -53,9 +53,9 @@ export interface Caller {
    * Whether the caller can decode a session slot (a short id that replaces the session id in later writes) in
    * a response. An older client would close its connection.
    */
-  readonly knowsSlots: boolean;
+  readonly supportsSlots: boolean;
   /** Whether the caller can decode the health field of a status response. Default false. */
-  readonly knowsHealth?: boolean;
+  readonly supportsHealth?: boolean;
   /** Whether the caller cannot decode values above `kvLimits.valueBytesMax`. Default false. */
   readonly isProtocol3?: boolean;
   /** The caller has disconnected. Responses to it are dropped. */

@@ -23,7 +23,7 @@ import {
   errorResponse,
   isStorageFailure,
   PendingRequests,
-  principalOf,
+  toPrincipal,
   type ResponseFrame,
   type Caller,
   type CallerLimits,
@@ -38,7 +38,7 @@ import type { StreamCaller } from './streams.js';
 /** The part of `Network` that client connections use. */
 export type ClientLinks = Omit<Network, 'dial' | 'stopDialing'>;
 
-export interface ClientsOptions {
+export interface ClientConnectionsOptions {
   readonly network: ClientLinks;
   readonly report: Report<NodeEvent>;
   readonly timers: Timers;
@@ -52,7 +52,7 @@ export interface ClientsOptions {
     /** Calls `done` once, possibly before it returns. */
     authenticate(token: string, address: string, done: (result: Principal | KvorumError) => void): void;
     /** Calls `ended` when the principal's token is revoked or expires. Returns a function that cancels this. */
-    hold(principal: Principal, ended: () => void): () => void;
+    watchToken(principal: Principal, ended: () => void): () => void;
   };
   /** `charge` returns an error if the principal is over its rate limits. */
   readonly rates?: { charge(principal: Principal, frame: RequestFrame): KvorumError | undefined };
@@ -102,18 +102,18 @@ class Client implements StreamCaller {
    * The client speaks protocol 2. Its requests are refused until the handshake timeout closes the connection.
    */
   isOutdated = false;
-  knowsSlots = false;
-  knowsHealth = false;
+  supportsSlots = false;
+  supportsHealth = false;
   isProtocol3 = false;
   /** The client cannot reach the leader, and has asked this node to relay its requests. */
   isRelayed = false;
   isGone = false;
   /** The client has sent no request since the current search for idle clients started. */
-  isQuiet = false;
+  isIdleCandidate = false;
   outbox: ServerFrame[] = [];
-  private readonly clients: Clients;
+  private readonly clients: ClientConnections;
 
-  constructor(link: LinkId, principal: Principal, limits: CallerLimits, clients: Clients) {
+  constructor(link: LinkId, principal: Principal, limits: CallerLimits, clients: ClientConnections) {
     this.link = link;
     this.principal = principal;
     this.limits = limits;
@@ -144,8 +144,8 @@ class Client implements StreamCaller {
   }
 }
 
-export class Clients {
-  private readonly options: ClientsOptions;
+export class ClientConnections {
+  private readonly options: ClientConnectionsOptions;
   private readonly byLink = new Map<LinkId, Client>();
   private readonly scheduler: RequestScheduler<Client>;
   private dirty: Client[] = [];
@@ -153,15 +153,15 @@ export class Clients {
    * Eviction candidates, found while the node was at its connection limit. The last element is evicted first.
    */
   private idle: Client[] = [];
-  private isFindingIdle = false;
+  private isIdleScanRunning = false;
 
-  constructor(options: ClientsOptions) {
+  constructor(options: ClientConnectionsOptions) {
     this.options = options;
     const { timers, network } = options;
     this.scheduler = new RequestScheduler({
       timers,
       handle: (client, frame) => this.dispatch(client, frame),
-      failed: (client, error) => this.failed(client, error),
+      failed: (client, error) => this.onError(client, error),
       pause: ({ link }, waitingBytes) => network.pause(link, waitingBytes),
       resume: ({ link }) => network.resume(link),
     });
@@ -178,7 +178,7 @@ export class Clients {
     return bytes;
   }
 
-  accept(link: LinkId, principal = principalOf(this.options.network.identityOf(link))): void {
+  accept(link: LinkId, principal = toPrincipal(this.options.network.identityOf(link))): void {
     const client = new Client(link, principal, this.options.limits, this);
     this.byLink.set(link, client);
     this.options.timers.set(handshakeTimeoutMs, () => {
@@ -221,7 +221,7 @@ export class Clients {
       );
       if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
     } catch (error) {
-      this.failed(client, error);
+      this.onError(client, error);
     }
   }
 
@@ -257,7 +257,7 @@ export class Clients {
   }
 
   /** A `KvorumError` is the client's fault and closes its connection. Disk errors and bugs are rethrown. */
-  private failed(client: Client, error: unknown): void {
+  private onError(client: Client, error: unknown): void {
     if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
     this.disconnect(client, error.code, error.message);
   }
@@ -307,7 +307,7 @@ export class Clients {
   }
 
   private request(client: Client, frame: RequestFrame): void {
-    client.isQuiet = false;
+    client.isIdleCandidate = false;
     const excess = this.options.rates?.charge(client.principal, frame);
     if (excess !== undefined)
       return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
@@ -333,16 +333,16 @@ export class Clients {
         this.acceptToken(client, result);
         this.completeHandshake(client, hello);
       } catch (error) {
-        this.failed(client, error);
+        this.onError(client, error);
       }
     });
   }
 
   /** A token wins over a certificate, and a bad token throws instead of falling back to it. */
   private acceptToken(client: Client, result: Principal | KvorumError): void {
-    if (result instanceof KvorumError) this.refuse(client, result);
+    if (result instanceof KvorumError) this.rejectHandshake(client, result);
     client.principal = result;
-    client.releaseToken = this.options.tokens.hold(result, () => {
+    client.releaseToken = this.options.tokens.watchToken(result, () => {
       // Flush first, so that a client whose own logout revoked the token still gets the response.
       this.flushOne(client);
       this.disconnect(client, 'DENIED', 'the token of this connection was revoked or has expired');
@@ -350,7 +350,7 @@ export class Clients {
   }
 
   /** Throws the error, after sending it in a frame that tells the client whether a retry can help. */
-  private refuse(client: Client, error: KvorumError): never {
+  private rejectHandshake(client: Client, error: KvorumError): never {
     const frames = [errorResponse(0, error.code, error.message)];
     for (const message of encodeServerMessages(frames)) this.options.network.send(client.link, message);
     throw error;
@@ -367,15 +367,15 @@ export class Clients {
       );
     }
     const slot = this.options.connections?.take(client.principal);
-    if (slot instanceof KvorumError) this.refuse(client, slot);
+    if (slot instanceof KvorumError) this.rejectHandshake(client, slot);
     client.freeSlot = slot;
     let rejection = this.options.network.admit(client.link);
     if (rejection?.details['isFull'] === true && this.evictIdle())
       rejection = this.options.network.admit(client.link);
     if (rejection !== undefined) throw rejection;
     client.isHandshakeDone = true;
-    client.knowsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
-    client.knowsHealth = hello.formatLevelMax >= healthLevel;
+    client.supportsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
+    client.supportsHealth = hello.formatLevelMax >= healthLevel;
     this.enqueue(client, own);
   }
 
@@ -393,11 +393,11 @@ export class Clients {
       );
       return true;
     }
-    if (this.isFindingIdle) return false;
-    this.isFindingIdle = true;
-    for (const client of this.byLink.values()) client.isQuiet = client.isHandshakeDone;
+    if (this.isIdleScanRunning) return false;
+    this.isIdleScanRunning = true;
+    for (const client of this.byLink.values()) client.isIdleCandidate = client.isHandshakeDone;
     this.options.timers.set(idleAfterMs, () => {
-      this.isFindingIdle = false;
+      this.isIdleScanRunning = false;
       // The oldest connections are evicted first.
       this.idle = [...this.byLink.values()].filter((client) => this.isIdle(client)).reverse();
     });
@@ -406,7 +406,7 @@ export class Clients {
 
   private isIdle(client: Client): boolean {
     const hasNothing = client.requests.count === 0 && !this.options.streams.has(client);
-    return client.isQuiet && !client.isGone && hasNothing;
+    return client.isIdleCandidate && !client.isGone && hasNothing;
   }
 
   /** Queues a frame for the client. It is sent at the end of the tick. */
@@ -470,11 +470,11 @@ export class Clients {
     try {
       return encodeServerMessages(frames);
     } catch {
-      return frames.flatMap((frame) => this.encodeAlone(client, frame));
+      return frames.flatMap((frame) => this.encodeSingleFrame(client, frame));
     }
   }
 
-  private encodeAlone(client: Client, frame: ServerFrame): Uint8Array[] {
+  private encodeSingleFrame(client: Client, frame: ServerFrame): Uint8Array[] {
     try {
       return encodeServerMessages([frame]);
     } catch (error) {
@@ -487,7 +487,7 @@ export class Clients {
       }
       const message = `cannot encode the response: ${reason}`;
       return encodeServerMessages([
-        errorResponse(frame.requestId, code, message, outcomeWithout(frame.kind)),
+        errorResponse(frame.requestId, code, message, outcomeIfUnsent(frame.kind)),
       ]);
     }
   }
@@ -511,7 +511,7 @@ export class Clients {
 }
 
 /** The outcome to report for a request whose response cannot be sent. */
-function outcomeWithout(kind: ServerFrame['kind']): Outcome {
+function outcomeIfUnsent(kind: ServerFrame['kind']): Outcome {
   // A mutation may have taken effect already.
   const changes = kind === 'written' || kind === 'transacted';
   return changes || kind === 'formatRaised' || kind === 'error' ? 'unknown' : 'none';

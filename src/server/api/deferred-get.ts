@@ -23,7 +23,7 @@ export interface DeferredGet {
 }
 
 /** Query options for a range of one key. */
-const onePage = {
+const singleKeyQuery = {
   limit: 1,
   reverse: false,
   keysOnly: false,
@@ -31,7 +31,7 @@ const onePage = {
   pageBytesMax: wireLimits.pageBytesMax,
 } as const;
 
-export function heavyReadOf(
+export function toHeavyRead(
   request: DeferredGet,
   stateMachine: Pick<StateMachine, 'revision' | 'getCached' | 'range'>,
   isHalted: () => boolean,
@@ -41,7 +41,7 @@ export function heavyReadOf(
     const known = stateMachine.getCached(key, revision);
     if (known !== undefined)
       return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
-    const query = { ...onePage, start: key, end: `${key}\x00`, revision };
+    const query = { ...singleKeyQuery, start: key, end: `${key}\x00`, revision };
     stateMachine.range(query, (error, page) => deliver(error, page.revision, page.records[0]), pace);
   };
   return {

@@ -10,7 +10,7 @@ import { errorResponse, type Caller } from './caller.js';
 import {
   Streams,
   type StreamCaller,
-  type StreamOut,
+  type StreamSink,
   type StreamsOptions,
   type StreamSource,
   type StreamTopic,
@@ -40,13 +40,13 @@ export function isMutation(kind: ClientFrame['kind']): boolean {
   return kind === 'write' || kind === 'raiseFormat' || kind === 'changeMember' || kind === 'join';
 }
 
-/** Flow control for streams that are open. A stream is opened only by `Dispatcher.openStream`. */
+/** Flow control for streams that are open. A stream is opened only by `RequestDispatcher.openStream`. */
 export type OpenStreams = Omit<Streams, 'open'>;
 
 /** A stream that waits to be authorized. */
-export interface StreamOpening extends Pick<OpenStream, 'kind' | 'topic' | 'argument'> {
+export interface PendingStreamOpen extends Pick<OpenStream, 'kind' | 'topic' | 'argument'> {
   readonly caller: Caller;
-  readonly out: StreamOut;
+  readonly out: StreamSink;
   /** Opens the topic's source. Throws as `StreamTopic.open` does. */
   open(): StreamSource;
 }
@@ -55,33 +55,33 @@ export interface DispatchTargets {
   /** Access control, which passes the allowed requests and streams on to the services. */
   readonly access: {
     request(caller: Caller, frame: RequestFrame): void;
-    openStream(opening: StreamOpening): StreamSource;
+    openStream(opening: PendingStreamOpen): StreamSource;
   };
   readonly watches: StreamTopic;
   readonly backups: StreamTopic;
 }
 
 /** The inherited `topics` are the stream topics that belong to the node rather than to its replica. */
-export interface DispatcherOptions extends StreamsOptions {
+export interface RequestDispatcherOptions extends StreamsOptions {
   /** The services of the current replica; `undefined` until the node has one. */
   services(): DispatchTargets | undefined;
 }
 
 export const notRunningMessage = 'this node is not a running member now; try another node';
 
-export class Dispatcher {
-  private readonly options: DispatcherOptions;
+export class RequestDispatcher {
+  private readonly options: RequestDispatcherOptions;
   private readonly allStreams: Streams;
 
-  constructor(options: DispatcherOptions) {
+  constructor(options: RequestDispatcherOptions) {
     this.options = options;
     const ofNode = Object.entries(options.topics).map(
-      ([name, topic]) => [name, this.guarded(name, () => topic)] as const,
+      ([name, topic]) => [name, this.guardTopic(name, () => topic)] as const,
     );
     const topics = {
       ...Object.fromEntries(ofNode),
-      [watchTopic]: this.guarded(watchTopic, (services) => services.watches),
-      [backupTopic]: this.guarded(backupTopic, (services) => services.backups),
+      [watchTopic]: this.guardTopic(watchTopic, (services) => services.watches),
+      [backupTopic]: this.guardTopic(backupTopic, (services) => services.backups),
     };
     this.allStreams = new Streams({ ...options, topics });
   }
@@ -103,14 +103,14 @@ export class Dispatcher {
     this.allStreams.open(caller, frame);
   }
 
-  private guarded(topic: string, topicOf: (services: DispatchTargets) => StreamTopic): StreamTopic {
+  private guardTopic(topic: string, requireTopic: (services: DispatchTargets) => StreamTopic): StreamTopic {
     return {
       open: (received, out, caller) => {
         const services = this.options.services();
         if (services === undefined) throw new KvorumError('UNAVAILABLE', notRunningMessage);
         // The stream keeps its argument for later access checks, and a view would keep the whole message alive.
         const argument = copyBytes(received);
-        const open = (): StreamSource => topicOf(services).open(argument, out, caller);
+        const open = (): StreamSource => requireTopic(services).open(argument, out, caller);
         return services.access.openStream({ kind: 'openStream', topic, argument, caller, out, open });
       },
     };

@@ -95,8 +95,8 @@ export class FormatUpgrade {
   private check(level: number): void {
     const { nodeId, software, formatLevel, raft } = this.context;
     if (raft.role !== 'leader' || raft.isTransferring) {
-      const who = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
-      throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${who}`);
+      const leaderHint = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
+      throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${leaderHint}`);
     }
     if (level === formatLevel) return;
     if (level < formatLevel) {

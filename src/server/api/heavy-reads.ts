@@ -45,10 +45,10 @@ export const callerHeavyWaitingMax = 32_768;
 /** How often the deadlines of queued reads are checked. */
 const waitCheckMs = 50;
 
-interface Piece {
+interface ReadSlice {
   readonly read: HeavyRead;
   readonly bytes: number;
-  readonly goOn: Done;
+  readonly proceed: Done;
 }
 
 /** One caller's queued and running reads. */
@@ -60,9 +60,9 @@ interface CallerQueue {
 
 // Shared instances: all reads of a connection may be rejected in one tick, and capturing a stack trace for
 // each would block the event loop.
-const cancelled = new KvorumError('ABORTED', 'the client cancelled the request');
-const timedOut = new KvorumError('TIMEOUT', 'the read did not finish in time; request less data at a time');
-const readTooSlowly = new KvorumError(
+const cancelledError = new KvorumError('ABORTED', 'the client cancelled the request');
+const timeoutError = new KvorumError('TIMEOUT', 'the read did not finish in time; request less data at a time');
+const slowReaderError = new KvorumError(
   'OVERLOADED',
   'the client reads its responses too slowly: its send buffer stayed full until the deadline; request less data at a time',
 );
@@ -74,9 +74,9 @@ export class HeavyReads {
   private runningCount = 0;
   private waitingCount = 0;
   private readingBytes = 0;
-  private pieces: Piece[] = [];
-  private isPieceDue = false;
-  private isBeginDue = false;
+  private slices: ReadSlice[] = [];
+  private isSliceScheduled = false;
+  private isStartScheduled = false;
   private checkTimer: TimerHandle | undefined;
   private halted = false;
 
@@ -105,13 +105,13 @@ export class HeavyReads {
     }
     queue.waiting.push(read);
     this.waitingCount++;
-    this.scheduleBegin();
+    this.scheduleStart();
     this.armDeadlineTimer();
   }
 
   /** Retries the queued reads. Called at the end of a tick and when a connection has drained. */
   retryQueued(): void {
-    if (this.waitingCount > 0) this.scheduleBegin();
+    if (this.waitingCount > 0) this.scheduleStart();
   }
 
   halt(): void {
@@ -123,17 +123,17 @@ export class HeavyReads {
    * Starts queued reads in a new tick, so that earlier responses have been sent and count against the send
    * buffers.
    */
-  private scheduleBegin(): void {
-    if (this.isBeginDue || this.halted) return;
-    this.isBeginDue = true;
+  private scheduleStart(): void {
+    if (this.isStartScheduled || this.halted) return;
+    this.isStartScheduled = true;
     this.options.timers.defer(() => {
-      this.isBeginDue = false;
-      if (!this.halted) this.beginSome();
+      this.isStartScheduled = false;
+      if (!this.halted) this.startQueuedReads();
     });
   }
 
   /** Starts one read per caller, round-robin, until `runningMax` is reached. */
-  private beginSome(): void {
+  private startQueuedReads(): void {
     let begun: number;
     do {
       begun = 0;
@@ -161,33 +161,33 @@ export class HeavyReads {
     const releaseBytes = (): void => {
       this.readingBytes -= readingBytes;
       readingBytes = 0;
-      this.schedulePiece();
+      this.scheduleSlice();
     };
-    const pace: Pace = (goOn, bytes) => {
+    const pace: Pace = (proceed, bytes) => {
       const begin: Done = (error) => {
         if (error === undefined) {
           readingBytes = bytes;
           this.readingBytes += bytes;
         }
-        goOn(error);
+        proceed(error);
       };
-      this.pieces.push({ read, bytes, goOn: begin });
+      this.slices.push({ read, bytes, proceed: begin });
       releaseBytes();
     };
     read.begin(pace, () => {
       releaseBytes();
       queue.running--;
       this.runningCount--;
-      this.forgetEmpty(queue);
+      this.dropIfEmpty(queue);
       this.retryQueued();
     });
   }
 
-  private schedulePiece(): void {
-    if (this.isPieceDue || this.halted || this.pieces.length === 0) return;
-    this.isPieceDue = true;
+  private scheduleSlice(): void {
+    if (this.isSliceScheduled || this.halted || this.slices.length === 0) return;
+    this.isSliceScheduled = true;
     this.options.timers.defer(() => {
-      this.isPieceDue = false;
+      this.isSliceScheduled = false;
       if (!this.halted) this.slice();
     });
   }
@@ -196,22 +196,22 @@ export class HeavyReads {
   private slice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
-    const pieces = this.pieces;
-    this.pieces = [];
-    const kept: Piece[] = [];
+    const pieces = this.slices;
+    this.slices = [];
+    const kept: ReadSlice[] = [];
     let at = 0;
     for (let nowMs = startedMs; at < pieces.length && nowMs - startedMs < sliceMs; nowMs = clock.nowMs()) {
-      const piece = pieces[at++] as Piece;
+      const piece = pieces[at++] as ReadSlice;
       const why = abortReason(piece.read, nowMs);
       // Only a zero-byte piece may overtake pieces that wait for the byte budget, so none starves.
       const isNext = piece.bytes === 0 || (kept.length === 0 && this.fitsBudget(piece.bytes));
       if (why === undefined && !isNext) kept.push(piece);
-      else piece.goOn(why);
+      else piece.proceed(why);
     }
     const left = pieces.slice(at);
-    this.pieces = [...kept, ...left, ...this.pieces];
+    this.slices = [...kept, ...left, ...this.slices];
     // Pieces that wait for the byte budget are retried when a store read finishes.
-    if (this.pieces.length > kept.length) this.schedulePiece();
+    if (this.slices.length > kept.length) this.scheduleSlice();
   }
 
   private fitsBudget(bytes: number): boolean {
@@ -227,7 +227,7 @@ export class HeavyReads {
     if (kept === 0) return;
     this.rejectAll(queue, kept < 0 ? queue.waiting : queue.waiting.slice(0, kept), nowMs);
     queue.waiting = kept < 0 ? [] : queue.waiting.slice(kept);
-    this.forgetEmpty(queue);
+    this.dropIfEmpty(queue);
   }
 
   private rejectAll(queue: CallerQueue, reads: readonly HeavyRead[], nowMs: Millis): void {
@@ -237,7 +237,7 @@ export class HeavyReads {
     }
   }
 
-  private forgetEmpty(queue: CallerQueue): void {
+  private dropIfEmpty(queue: CallerQueue): void {
     if (queue.running === 0 && queue.waiting.length === 0) this.queues.delete(queue.caller);
   }
 
@@ -247,7 +247,7 @@ export class HeavyReads {
       this.checkTimer = undefined;
       if (this.halted) return;
       for (const queue of [...this.queues.values()]) this.rejectExpired(queue);
-      this.scheduleBegin();
+      this.scheduleStart();
       this.armDeadlineTimer();
     });
   }
@@ -258,17 +258,17 @@ export class HeavyReads {
     if (late.length === 0) return;
     queue.waiting = queue.waiting.filter((read) => abortReason(read, nowMs) === undefined);
     this.rejectAll(queue, late, nowMs);
-    this.forgetEmpty(queue);
+    this.dropIfEmpty(queue);
   }
 }
 
 function abortReason({ caller, requestId, deadlineMs }: HeavyRead, nowMs: Millis): KvorumError | undefined {
-  if (caller.isGone || caller.isCancelled(requestId)) return cancelled;
+  if (caller.isGone || caller.isCancelled(requestId)) return cancelledError;
   return nowMs >= deadlineMs ? deadlineError(caller) : undefined;
 }
 
 function deadlineError({ writableBytes: freeBytes }: Caller): KvorumError {
-  return freeBytes > 0 ? timedOut : readTooSlowly;
+  return freeBytes > 0 ? timeoutError : slowReaderError;
 }
 
 function rejectQueueFull(read: HeavyRead, max: number, where: string): void {

@@ -2,9 +2,9 @@
 // gateway can run the client engine against its own node without a socket.
 
 import { linkBacklogBytes, type LinkId, type Origin, type Timers } from '../../base/env.js';
-import type { Contain } from '../error-boundary.js';
+import type { ErrorBoundary } from '../error-boundary.js';
 import type { Principal } from './caller.js';
-import type { ClientLinks, Clients } from './client-connections.js';
+import type { ClientLinks, ClientConnections } from './client-connections.js';
 
 /** The client's end of a link. It is called outside the node, in a later tick. */
 export interface InProcessClient {
@@ -33,32 +33,32 @@ export class InProcessLinks implements ClientLinks {
   /** Negative, so that a log line cannot confuse them with a socket's. */
   private lastId = 0;
   private readonly timers: Timers;
-  private readonly contain: Contain;
-  private readonly clients: () => Pick<Clients, 'accept' | 'receive' | 'closed' | 'drained'>;
+  private readonly runGuarded: ErrorBoundary;
+  private readonly clients: () => Pick<ClientConnections, 'accept' | 'receive' | 'closed' | 'drained'>;
 
   /** `timers` must keep running after the node has stopped, to report the closed links. */
   constructor(
     timers: Timers,
-    contain: Contain,
-    clients: () => Pick<Clients, 'accept' | 'receive' | 'closed' | 'drained'>,
+    runGuarded: ErrorBoundary,
+    clients: () => Pick<ClientConnections, 'accept' | 'receive' | 'closed' | 'drained'>,
   ) {
     this.timers = timers;
-    this.contain = contain;
+    this.runGuarded = runGuarded;
     this.clients = clients;
   }
 
   open(principal: Principal, client: InProcessClient): InProcessLink {
     const link = --this.lastId;
     this.links.set(link, { client, messages: [], bytes: 0 });
-    this.contain(() => this.clients().accept(link, principal));
+    this.runGuarded(() => this.clients().accept(link, principal));
     return {
       send: (message) => {
         if (!this.links.has(link)) return false;
-        this.contain(() => this.clients().receive(link, message));
+        this.runGuarded(() => this.clients().receive(link, message));
         return true;
       },
       close: () => {
-        if (this.links.delete(link)) this.contain(() => this.clients().closed(link));
+        if (this.links.delete(link)) this.runGuarded(() => this.clients().closed(link));
       },
     };
   }
@@ -110,6 +110,6 @@ export class InProcessLinks implements ClientLinks {
     state.messages = [];
     state.bytes = 0;
     for (const message of messages) client.onMessage(message);
-    if (bytes > linkBacklogBytes) this.contain(() => this.clients().drained(link));
+    if (bytes > linkBacklogBytes) this.runGuarded(() => this.clients().drained(link));
   }
 }

@@ -40,7 +40,7 @@ export function leasesResponse(
     for (const lease of found) {
       if (!isVisible(lease)) continue;
       if (leases.length === limit) return { kind: 'leases', requestId, leases, more: true };
-      leases.push(leaseInfoOf(state, lease));
+      leases.push(toLeaseSummary(state, lease));
     }
     const last = found.at(-1);
     if (last === undefined) return { kind: 'leases', requestId, leases, more: false };
@@ -82,16 +82,16 @@ export function leaseKeysResponse(
     .filter((key) => (bytes += key.length) <= wireLimits.pageBytesMax)
     .map((key) => ({ key }));
   const more = keys.length < remaining.length;
-  return { kind: 'leaseKeys', requestId, ...leaseInfoOf(state, lease), keys, more };
+  return { kind: 'leaseKeys', requestId, ...toLeaseSummary(state, lease), keys, more };
 }
 
 /** The state of each lease after a renewal was applied. No entry may be partly applied. */
-export function renewalsOf(state: LeaseState, leaseIds: readonly LeaseId[], principal: Principal): Renewal[] {
+export function buildRenewals(state: LeaseState, leaseIds: readonly LeaseId[], principal: Principal): Renewal[] {
   return leaseIds.map((id) => {
     const lease = state.leasesAfter(id - 1, 1)?.[0];
     if (lease?.id !== id) return { state: 'missing', remainingMs: 0 };
     if (!isAccessibleTo(lease, principal)) return { state: 'denied', remainingMs: 0 };
-    return { state: 'alive', remainingMs: leaseInfoOf(state, lease).remainingMs };
+    return { state: 'alive', remainingMs: toLeaseSummary(state, lease).remainingMs };
   });
 }
 
@@ -99,7 +99,7 @@ function isAccessibleTo({ owner }: Lease, principal: Principal): boolean {
   return mayUse(owner, principal === anonymous ? undefined : principal.name);
 }
 
-function leaseInfoOf({ clusterTimeMs }: LeaseState, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {
+function toLeaseSummary({ clusterTimeMs }: LeaseState, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {
   const remainingMs = Math.max(0, deadlineMs - clusterTimeMs);
   return { leaseId: id, ttlMs, remainingMs, keyCount: keys.size };
 }

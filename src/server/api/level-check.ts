@@ -2,11 +2,11 @@
 // machine (kv/execute.ts) checks logged commands against the same levels when it applies them.
 
 import { KvorumError } from '../../base/errors.js';
-import { isBySlot, kvLimits, type ClientCommand } from '../../kv/commands.js';
+import { usesSlot, kvLimits, type ClientCommand } from '../../kv/commands.js';
 import {
   newestFeatureOf,
   type CommandFeature,
-  type LevelledKind,
+  type LevelGatedKind,
   type Software,
 } from '../../kv/format-level.js';
 import { anonymous, type Caller } from './caller.js';
@@ -26,7 +26,7 @@ export function checkCommandLevel(
   // cluster's level has been upgraded and this node is stale. This is true even with `isNewest`, because the
   // node may have been deposed without noticing. The error is retryable, since `UNSUPPORTED` would fail the
   // write permanently.
-  if (formatLevel < commandLevels.sessionSlot && isBySlot(command.session)) {
+  if (formatLevel < commandLevels.sessionSlot && usesSlot(command.session)) {
     return new KvorumError(
       'UNAVAILABLE',
       `short session IDs (session slots) need format level ${commandLevels.sessionSlot}, but this node is still at level ${formatLevel}; retry`,
@@ -35,7 +35,7 @@ export function checkCommandLevel(
   const part = newestFeatureOf(command, commandLevels);
   const needed = commandLevels[part];
   if (needed <= formatLevel) return undefined;
-  if (isNewest) return unsupported(part);
+  if (isNewest) return unsupportedError(part);
   return new KvorumError(
     'UNAVAILABLE',
     `${describePart(part)} needs format level ${needed}, and the new leader has not confirmed the format level yet; retry`,
@@ -60,7 +60,7 @@ export function checkPrincipalLevel(
 /**
  * The error for a command that needs a format upgrade, whether it was detected before proposing or in apply.
  */
-export function unsupported(part: LevelledKind): KvorumError {
+export function unsupportedError(part: LevelGatedKind): KvorumError {
   return new KvorumError(
     'UNSUPPORTED',
     `the cluster's format level does not support ${describePart(part)} yet: run kvorum upgrade once every member runs the newer version`,
@@ -73,7 +73,7 @@ const partDescriptions: Readonly<Record<CommandFeature, string>> = {
   etcdOption: `a value over ${kvLimits.valueBytesMax} bytes or an option of the etcd API`,
 };
 
-function describePart(part: LevelledKind): string {
+function describePart(part: LevelGatedKind): string {
   return part === 'putWithLease' || part === 'guard' || part === 'etcdOption'
     ? partDescriptions[part]
     : `the operation ${part}`;

@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import type { CloseStream, OpenStream, StreamCredit } from '../../wire/clients/requests.js';
-import type { Contain } from '../error-boundary.js';
+import type { ErrorBoundary } from '../error-boundary.js';
 import {
   errorResponse,
   isStorageFailure,
@@ -14,16 +14,16 @@ import {
   type CallerLimits,
   type Principal,
 } from './caller.js';
-import { isMutation, notRunningMessage, type Dispatcher, type RequestFrame } from './dispatcher.js';
+import { isMutation, notRunningMessage, type RequestDispatcher, type RequestFrame } from './dispatcher.js';
 import type { StreamCaller } from './streams.js';
 
 export interface LocalCallersOptions {
-  readonly dispatcher: Dispatcher;
+  readonly dispatcher: RequestDispatcher;
   /** Whether a replica runs and has not been halted. */
   isServing(): boolean;
   /** Resumes the reads that wait for a caller's buffer to drain. */
   drained(): void;
-  readonly contain: Contain;
+  readonly runGuarded: ErrorBoundary;
 }
 
 /** Represents one local caller to the services of one replica. */
@@ -31,8 +31,8 @@ class LocalLink implements StreamCaller {
   readonly principal: Principal;
   readonly limits: CallerLimits;
   readonly address: string;
-  readonly knowsSlots: boolean;
-  readonly knowsHealth: boolean;
+  readonly supportsSlots: boolean;
+  readonly supportsHealth: boolean;
   /**
    * The pending requests. They are keyed by an internal id, so that a caller that reuses an id still gets one
    * response per request.
@@ -48,8 +48,8 @@ class LocalLink implements StreamCaller {
     this.principal = caller.principal;
     this.limits = caller.limits;
     this.address = caller.address;
-    this.knowsSlots = caller.knowsSlots;
-    this.knowsHealth = caller.knowsHealth ?? false;
+    this.supportsSlots = caller.supportsSlots;
+    this.supportsHealth = caller.supportsHealth ?? false;
   }
 
   get isGone(): boolean {
@@ -97,7 +97,7 @@ export class LocalCallers {
       caller.respond(errorResponse(requestId, 'UNAVAILABLE', notRunningMessage));
       return;
     }
-    const link = this.linkOf(caller);
+    const link = this.linkFor(caller);
     if (link.pending.size >= link.limits.requestsMax) {
       const message = `this caller has ${link.pending.size} pending requests, which is its limit; retry later`;
       caller.respond(errorResponse(requestId, 'OVERLOADED', message));
@@ -105,7 +105,7 @@ export class LocalCallers {
     }
     const id = ++link.lastRequestId;
     link.pending.set(id, { kind, requestId });
-    this.options.contain(() => this.options.dispatcher.request(link, { ...frame, requestId: id }));
+    this.options.runGuarded(() => this.options.dispatcher.request(link, { ...frame, requestId: id }));
   }
 
   /** The ids of a caller's streams must ascend. Unless the caller closes it, a stream ends with one `streamEnd`. */
@@ -115,7 +115,7 @@ export class LocalCallers {
       caller.sendFrames([streamEnd(requestId, 'UNAVAILABLE', notRunningMessage)]);
       return;
     }
-    const link = this.linkOf(caller);
+    const link = this.linkFor(caller);
     const wasOpen = link.streamIds.has(requestId);
     link.streamIds.add(requestId);
     this.endOnError(link, requestId, wasOpen, () => this.options.dispatcher.openStream(link, frame));
@@ -132,7 +132,7 @@ export class LocalCallers {
   closeStream(caller: StreamCaller, frame: CloseStream): void {
     const link = this.links.get(caller);
     if (link?.streamIds.delete(frame.requestId) !== true) return;
-    this.options.contain(() => this.options.dispatcher.streams.close(link, frame));
+    this.options.runGuarded(() => this.options.dispatcher.streams.close(link, frame));
   }
 
   /** See `StreamSource.syncedRevision`. */
@@ -145,7 +145,7 @@ export class LocalCallers {
   drained(caller: Caller): void {
     const link = this.links.get(caller);
     if (link === undefined) return;
-    this.options.contain(() => {
+    this.options.runGuarded(() => {
       this.options.dispatcher.streams.drained(link);
       this.options.drained();
     });
@@ -173,7 +173,7 @@ export class LocalCallers {
     }
   }
 
-  private linkOf(caller: Caller): LocalLink {
+  private linkFor(caller: Caller): LocalLink {
     const link = this.links.get(caller) ?? new LocalLink(caller);
     this.links.set(caller, link);
     return link;
@@ -181,7 +181,7 @@ export class LocalCallers {
 
   /** A protocol violation, which would close a remote client's connection, ends only this stream. */
   private endOnError(link: LocalLink, requestId: number, isOpen: boolean, run: () => void): void {
-    this.options.contain(() => {
+    this.options.runGuarded(() => {
       try {
         run();
       } catch (error) {

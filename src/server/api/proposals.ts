@@ -8,7 +8,7 @@ import { clientCommand, type ClientCommand, type CommandResult, type EntryTimes 
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { principalTagBytes } from '../../wire/commands/principal.js';
 import { entryLimits } from '../../wire/limits.js';
-import { loggedNameOf, type Caller } from './caller.js';
+import { loggedName, type Caller } from './caller.js';
 
 /** A validated write, both encoded (for the log) and decoded (for this node's own apply). */
 export interface PendingWrite {
@@ -150,7 +150,7 @@ export class Proposals {
   }
 
   /** The batch of an entry that this node proposed, which saves decoding the entry. */
-  batchOf(index: LogIndex, term: Term): Batch | undefined {
+  findBatch(index: LogIndex, term: Term): Batch | undefined {
     const found = this.inFlight.get(index);
     return found?.term === term ? found.batch : undefined;
   }
@@ -211,7 +211,7 @@ export class Proposals {
 function withPrincipal(write: PendingWrite): PendingWrite {
   const { caller, requestId, bytes, command, growthBytes } = write;
   const { session, operation, guard, authorization } = command;
-  const principal = loggedNameOf(caller.principal);
+  const principal = loggedName(caller.principal);
   if (principal === undefined || authorization !== undefined) return write;
   return {
     caller,

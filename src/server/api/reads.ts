@@ -26,7 +26,7 @@ import {
 } from './caller.js';
 import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
-import { heavyReadOf, type DeferredGet } from './deferred-get.js';
+import { toHeavyRead, type DeferredGet } from './deferred-get.js';
 import { leaseKeysResponse, leasesResponse, type LeaseState } from './lease-responses.js';
 import { runScan, type ScanRequest } from './scans.js';
 import type { RoundTimes, SlowRequests } from './slow-requests.js';
@@ -117,15 +117,15 @@ const waitCheckMs = 50;
 
 export class Reads {
   private readonly options: ReadsOptions;
-  private gathered: Read[] = [];
+  private nextRoundReads: Read[] = [];
   /** Reads for which the leader lease is enough. */
-  private gatheredForLease: Read[] = [];
+  private nextLeaseReads: Read[] = [];
   private readonly rounds = new AscendingMap<Round>();
   private lastRequestId: number;
   /** Confirmed rounds whose read index is not applied yet. */
   private waitingForIndex: ConfirmedRound[] = [];
   private waitingForRevision: Read[] = [];
-  private readonly revisionWaitersOf = new Map<Caller, number>();
+  private readonly revisionWaitersByCaller = new Map<Caller, number>();
   private ready: Read[] = [];
   private readyPosition = 0;
   private readonly heavyReads: HeavyReads;
@@ -175,7 +175,7 @@ export class Reads {
   submit(caller: Caller, frame: ReadFrame): void {
     if (this.pending >= this.options.pendingReadsMax) {
       const message = `this node has more than ${this.options.pendingReadsMax} pending reads; retry or try another node`;
-      caller.respond(failed(frame, 'OVERLOADED', message));
+      caller.respond(errorFrame(frame, 'OVERLOADED', message));
       return;
     }
     this.pending++;
@@ -199,11 +199,11 @@ export class Reads {
       this.schedule();
       return;
     }
-    this.gather(read, frame.consistency.kind === 'leaderLease' ? this.gatheredForLease : this.gathered);
+    this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaseReads : this.nextRoundReads);
   }
 
-  private gather(read: Read, into: Read[]): void {
-    if (this.gathered.length + this.gatheredForLease.length === 0) this.options.wake();
+  private enqueue(read: Read, into: Read[]): void {
+    if (this.nextRoundReads.length + this.nextLeaseReads.length === 0) this.options.wake();
     into.push(read);
   }
 
@@ -212,16 +212,16 @@ export class Reads {
     this.tickBudgetBytes = tickValueBytesMax;
     this.heavyReads.retryQueued();
     if (this.halted) return;
-    const forLease = this.gatheredForLease;
+    const forLease = this.nextLeaseReads;
     if (forLease.length > 0) {
-      this.gatheredForLease = [];
+      this.nextLeaseReads = [];
       if (this.options.holdsLease()) this.beginRound(forLease, true);
-      else this.gathered.push(...forLease);
+      else this.nextRoundReads.push(...forLease);
     }
-    if (this.gathered.length === 0) return;
-    const { gathered } = this;
-    this.gathered = [];
-    this.beginRound(gathered, false);
+    if (this.nextRoundReads.length === 0) return;
+    const { nextRoundReads } = this;
+    this.nextRoundReads = [];
+    this.beginRound(nextRoundReads, false);
   }
 
   private beginRound(reads: Read[], mayUseLease: boolean): void {
@@ -256,7 +256,7 @@ export class Reads {
       for (const read of round.reads) {
         this.finish(
           read,
-          failed(read.frame, 'NOT_LEADER', 'no leader confirmed the read; retry once a leader is elected'),
+          errorFrame(read.frame, 'NOT_LEADER', 'no leader confirmed the read; retry once a leader is elected'),
         );
       }
     }
@@ -275,7 +275,7 @@ export class Reads {
     if (this.waitingForRevision.length > 0) {
       for (const read of this.waitingForRevision) this.ready.push(read);
       this.waitingForRevision = [];
-      this.revisionWaitersOf.clear();
+      this.revisionWaitersByCaller.clear();
     }
     this.schedule();
   }
@@ -328,7 +328,7 @@ export class Reads {
     if (late.length === 0) return false;
     round.reads = round.reads.filter(({ rejectAtMs }) => rejectAtMs > nowMs);
     for (const read of late) {
-      this.finish(read, failed(read.frame, 'UNAVAILABLE', `${reason()}; try another node`));
+      this.finish(read, errorFrame(read.frame, 'UNAVAILABLE', `${reason()}; try another node`));
     }
     return round.reads.length === 0;
   }
@@ -387,7 +387,7 @@ export class Reads {
   private execute(read: Read): void {
     const { frame, caller } = read;
     if (caller.isGone || caller.isCancelled(frame.requestId)) {
-      this.finish(read, failed(frame, 'ABORTED', 'the client cancelled the request'));
+      this.finish(read, errorFrame(frame, 'ABORTED', 'the client cancelled the request'));
       return;
     }
     if (frame.minRevision > this.options.stateMachine.revision) {
@@ -468,15 +468,15 @@ export class Reads {
     const { stateMachine } = this.options;
     const { requestId, wallTimeMs } = frame;
     const revision = stateMachine.revisionAt(wallTimeMs);
-    if (revision !== undefined) return { kind: 'dated', requestId, revision };
+    if (revision !== undefined) return { kind: 'revisionAtResponse', requestId, revision };
     const message = `the revision at ${new Date(wallTimeMs).toISOString()} is unknown: history starts at revision ${stateMachine.compactedRevision}`;
-    return failed(frame, 'COMPACTED', message);
+    return errorFrame(frame, 'COMPACTED', message);
   }
 
   /** Reads a key inline if it fits the size limits. Otherwise returns `'heavy'`. */
   readNow(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
     const bytesMax = Math.min(smallValueBytes, this.tickBudgetBytes);
-    const record = this.options.stateMachine.getWithin(key, revision, bytesMax);
+    const record = this.options.stateMachine.getWithinBudget(key, revision, bytesMax);
     if (record === undefined || record === 'heavy') return record;
     if (this.tickBudgetBytes === tickValueBytesMax) this.options.wake();
     this.tickBudgetBytes -= record.value.length;
@@ -485,7 +485,7 @@ export class Reads {
 
   /** Schedules a single-key read for which `readNow` returned `'heavy'`. */
   readDeferred(request: DeferredGet): void {
-    this.heavyReads.add(heavyReadOf(request, this.options.stateMachine, () => this.halted));
+    this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.halted));
   }
 
   private executeGet(read: Read, frame: GetRequest): void {
@@ -495,12 +495,12 @@ export class Reads {
       const record = this.readNow(key, frame.revision);
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
       if (record !== 'heavy') {
-        this.finish(read, { kind: 'got', requestId, revision, record });
+        this.finish(read, { kind: 'getResponse', requestId, revision, record });
         return;
       }
       const deliver: DeferredGet['deliver'] = (error, at, later) => {
         if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
-        else this.finish(read, { kind: 'got', requestId, revision: at, record: later });
+        else this.finish(read, { kind: 'getResponse', requestId, revision: at, record: later });
       };
       this.readDeferred({ caller, requestId, deadlineMs, key, revision: frame.revision, deliver });
     } catch (error) {
@@ -548,7 +548,7 @@ export class Reads {
       const { revision } = this.options.stateMachine;
       this.finish(
         read,
-        failed(
+        errorFrame(
           read.frame,
           'UNAVAILABLE',
           `this node is at revision ${revision}, but the read needs ${read.frame.minRevision}; try another node`,
@@ -558,15 +558,15 @@ export class Reads {
     }
     if (this.waitingForRevision.length >= revisionWaitersMax) {
       const message = `more than ${revisionWaitersMax} reads are waiting for a revision on this node; try another node`;
-      this.finish(read, failed(read.frame, 'OVERLOADED', message));
+      this.finish(read, errorFrame(read.frame, 'OVERLOADED', message));
       return;
     }
     const { caller } = read;
-    const ofCaller = this.revisionWaitersOf.get(caller) ?? 0;
+    const ofCaller = this.revisionWaitersByCaller.get(caller) ?? 0;
     if (ofCaller >= callerRevisionWaitersMax) {
       this.finish(
         read,
-        failed(
+        errorFrame(
           read.frame,
           'OVERLOADED',
           `more than ${callerRevisionWaitersMax} reads on this connection are waiting for a revision; send fewer at a time or try another node`,
@@ -574,7 +574,7 @@ export class Reads {
       );
       return;
     }
-    this.revisionWaitersOf.set(caller, ofCaller + 1);
+    this.revisionWaitersByCaller.set(caller, ofCaller + 1);
     this.waitingForRevision.push(read);
     this.revisionTimer ??= this.options.timers.set(waitCheckMs, () => {
       this.revisionTimer = undefined;
@@ -596,7 +596,7 @@ export class Reads {
       // the read took. Otherwise repeat the read with a quorum round.
       if (!this.options.holdsLease()) {
         read.isByLease = false;
-        this.gather(read, this.gathered);
+        this.enqueue(read, this.nextRoundReads);
         return;
       }
       this.servedByLease++;
@@ -608,15 +608,15 @@ export class Reads {
 }
 
 function isSmallGet(response: ResponseFrame): boolean {
-  return response.kind === 'got' && (response.record?.value.length ?? 0) <= smallValueBytes;
+  return response.kind === 'getResponse' && (response.record?.value.length ?? 0) <= smallValueBytes;
 }
 
-function failed(frame: ReadFrame, code: string, message: string): ResponseFrame {
+function errorFrame(frame: ReadFrame, code: string, message: string): ResponseFrame {
   return errorResponse(frame.requestId, code, message);
 }
 
 /** Turns a request's error into a response. Bugs and store failures are rethrown and stop the node. */
 function errorResponseFor(frame: ReadFrame, error: unknown): ResponseFrame {
   if (!KvorumError.is(error) || isStorageFailure(error)) throw error;
-  return failed(frame, error.code, error.message);
+  return errorFrame(frame, error.code, error.message);
 }

@@ -11,9 +11,9 @@ import type { OpenMessage } from '../../wire/messages.js';
 /** Frames handled per tick: one or two milliseconds of work on an idle machine. */
 export const tickFramesMax = 1_024;
 /** Frames handled for one connection before moving on to the next. */
-const shareFrames = 128;
+const framesPerConnection = 128;
 /** Decoding this many frames is charged to the tick's budget like handling one frame. */
-const unpackedFrames = 8;
+const decodedFramesPerCharge = 8;
 /** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
 const smallBytesMax = 4_096;
 /**
@@ -66,7 +66,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
 
   receive(from: Connection, message: Uint8Array): void {
     const isFirst = this.inboxes.size === 0 || !this.inboxes.has(from);
-    if (isFirst && this.budget > 0 && message.length <= smallBytesMax) this.handleWhole(from, message);
+    if (isFirst && this.budget > 0 && message.length <= smallBytesMax) this.handleWholeMessage(from, message);
     else this.enqueue(from, message);
   }
 
@@ -83,7 +83,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     if (inbox.frames !== undefined) this.partialCount--;
   }
 
-  private handleWhole(from: Connection, message: Uint8Array): void {
+  private handleWholeMessage(from: Connection, message: Uint8Array): void {
     try {
       const frames = openClientMessage(message);
       for (let at = 0; at < frames.length && !from.isGone; at++) {
@@ -143,7 +143,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     for (const [from, inbox] of [...this.inboxes]) {
       if (this.budget <= 0) return;
       if ((inbox.messages[0]?.length ?? 0) <= smallBytesMax !== isSmall) continue;
-      this.drainInbox(from, inbox, Math.max(0, this.budget - shareFrames));
+      this.drainInbox(from, inbox, Math.max(0, this.budget - framesPerConnection));
       // Move this connection to the end of the round-robin order.
       if (this.inboxes.delete(from)) this.inboxes.set(from, inbox);
     }
@@ -155,8 +155,8 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
       while (this.budget > budgetFloor && !from.isGone) {
         const message = inbox.messages[0];
         if (message === undefined) return this.finish(from, inbox);
-        if (message.length <= smallBytesMax) this.handleWhole(from, message);
-        else if (!this.handleSome(from, inbox, message, budgetFloor)) return;
+        if (message.length <= smallBytesMax) this.handleWholeMessage(from, message);
+        else if (!this.handleWithinBudget(from, inbox, message, budgetFloor)) return;
         inbox.messages.shift();
         inbox.bytes -= message.length;
       }
@@ -166,13 +166,13 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   }
 
   /** Returns whether the message was handled completely. */
-  private handleSome(from: Connection, inbox: Inbox, message: Uint8Array, budgetFloor: number): boolean {
+  private handleWithinBudget(from: Connection, inbox: Inbox, message: Uint8Array, budgetFloor: number): boolean {
     if (inbox.frames === undefined) {
       if (this.partialCount >= partialMessagesMax) return false;
       inbox.frames = openClientMessage(message);
       inbox.at = 0;
       this.partialCount++;
-      this.budget -= Math.floor(inbox.frames.length / unpackedFrames);
+      this.budget -= Math.floor(inbox.frames.length / decodedFramesPerCharge);
     }
     const { frames } = inbox;
     while (inbox.at < frames.length) {

@@ -123,7 +123,7 @@ export class RequestService {
       return;
     }
     const error =
-      result?.reason === 'tooMuch'
+      result?.reason === 'uncommittedLimit'
         ? new KvorumError(
             'OVERLOADED',
             'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time',

@@ -7,7 +7,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Clock } from '../../base/env.js';
 import {
-  isBySlot,
+  usesSlot,
   kvLimits,
   type ClientCommand,
   type ClientOperation,
@@ -23,7 +23,7 @@ import {
 import { newestFeatureOf } from '../../kv/format-level.js';
 import type { Heavy } from '../../kv/state-machine.js';
 import { soleKeyOf } from '../../kv/operations/index.js';
-import { stepsOn } from '../../kv/operations/transactions/walk.js';
+import { executedSteps } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { ErrorResponse, WriteResponse } from '../../wire/clients/responses.js';
@@ -41,8 +41,8 @@ import { accessChangeError } from './access-errors.js';
 import { errorResponse, isStorageFailure, type ResponseFrame, type Caller } from './caller.js';
 import type { RequestFrame } from './dispatcher.js';
 import type { PendingWrite, Proposals } from './proposals.js';
-import { renewalsOf } from './lease-responses.js';
-import { unsupported } from './level-check.js';
+import { buildRenewals } from './lease-responses.js';
+import { unsupportedError } from './level-check.js';
 import type { DeferredGet } from './deferred-get.js';
 import type { Reads } from './reads.js';
 import type { SessionLimiter } from './session-limiter.js';
@@ -94,7 +94,7 @@ const reauthorizeMs = 5_000;
 export class Requests {
   private readonly options: RequestsOptions;
   /** Writes refused for lack of capacity, by error code. */
-  readonly refusedWrites = { NO_SPACE: 0, OVERLOADED: 0 };
+  readonly rejectedWrites = { NO_SPACE: 0, OVERLOADED: 0 };
   private upgradeCount = 0;
   private upgradeWindowStartMs = -Infinity;
 
@@ -165,7 +165,7 @@ export class Requests {
   }
 
   private reject(caller: Caller, requestId: number, error: KvorumError): void {
-    if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.refusedWrites[error.code]++;
+    if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.rejectedWrites[error.code]++;
     caller.respond(errorToResponse(requestId, error));
   }
 
@@ -196,7 +196,7 @@ export class Requests {
       const rejection = this.options.checkWrite(command, caller);
       if (rejection !== undefined) throw rejection;
       const { session } = command;
-      if (session.sequence === 1 && !isBySlot(session))
+      if (session.sequence === 1 && !usesSlot(session))
         this.options.sessionLimiter.claim(caller, session.sessionId);
       const growthBytes = this.options.growthBound?.(command);
       const first = !this.options.proposals.hasQueued;
@@ -247,7 +247,7 @@ export class Requests {
     response: ResponseFrame | undefined,
   ): ResponseFrame | undefined {
     const { session } = command;
-    if (isBySlot(session) || !caller.knowsSlots) return response;
+    if (usesSlot(session) || !caller.supportsSlots) return response;
     if (response?.kind !== 'written' && response?.kind !== 'transacted') return response;
     const sessionSlot = this.options.slotOf(session.sessionId);
     return sessionSlot === undefined ? response : { ...response, sessionSlot };
@@ -273,7 +273,7 @@ export class Requests {
     const key = 'condition' in operation ? soleKeyOf(operation) : undefined;
     // The store was empty at revision 0, and a read at 0 would mean the latest revision.
     const isAbsent = key === undefined || revision === 0;
-    const current = isAbsent ? undefined : this.currentAt(key, revision);
+    const current = isAbsent ? undefined : this.readKeyAt(key, revision);
     const code = 'CONFLICT' as const;
     if (current !== 'heavy') return { kind: 'written', requestId, code, revision, count, current };
     const deliver: DeferredGet['deliver'] = (error, _at, record) => {
@@ -299,7 +299,7 @@ export class Requests {
   }
 
   /** Returns `undefined` if the revision has been compacted. */
-  private currentAt(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
+  private readKeyAt(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
     try {
       return this.options.reads.readNow(key, revision);
     } catch (error) {
@@ -350,7 +350,7 @@ export class Requests {
         if (command.operation.kind === 'transaction') return this.transactionResponse(write, result);
         if (command.operation.kind === 'keepLeases') {
           const { leaseState } = this.options.reads;
-          const leases = renewalsOf(leaseState, command.operation.leaseIds, write.caller.principal);
+          const leases = buildRenewals(leaseState, command.operation.leaseIds, write.caller.principal);
           return { kind: 'written', requestId, code, revision, count, current: undefined, leases };
         }
         return { kind: 'written', requestId, code, revision, count, current: undefined };
@@ -379,7 +379,7 @@ export class Requests {
       case 'GUARD_FAILED':
         return errorResponse(requestId, code, guardFailedMessage(command));
       case 'DENIED':
-        return denied(requestId, command.operation, result);
+        return deniedResponse(requestId, command.operation, result);
       case 'SESSION_LIMIT': {
         const message = `session limit reached (${kvLimits.sessionsMax} sessions or ${kvLimits.sessionTableBytesMax} bytes per cluster, ${kvLimits.sessionWindow} open writes per session, and with access control a user's limit of sessions); reuse one client for many calls, and close unused clients`;
         return errorResponse(requestId, code, message);
@@ -399,7 +399,7 @@ export class Requests {
       case 'UNAVAILABLE':
         return errorResponse(requestId, code, 'the access rules changed before the write was applied; retry');
       case 'UNSUPPORTED':
-        return errorResponse(requestId, code, unsupported(newestFeatureOf(command)).message);
+        return errorResponse(requestId, code, unsupportedError(newestFeatureOf(command)).message);
       default:
         return assertNever(code);
     }
@@ -428,8 +428,8 @@ function tooLargeMessage({ operation }: ClientCommand, count: number): string {
 }
 
 /** The lease that caused the operation to be rejected. */
-function leaseOf(operation: ClientOperation, { count, path = '' }: CommandResult): LeaseId {
-  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : operation;
+function rejectedLeaseId(operation: ClientOperation, { count, path = '' }: CommandResult): LeaseId {
+  const step = operation.kind === 'transaction' ? executedSteps(operation, path)[count] : operation;
   return step !== undefined && 'leaseId' in step ? (step.leaseId ?? 0) : 0;
 }
 
@@ -437,7 +437,7 @@ function leaseOf(operation: ClientOperation, { count, path = '' }: CommandResult
  * Builds the error for a session or lease that belongs to another principal. For a session the outcome is
  * `unknown`, because only its owner may learn what happened to earlier attempts.
  */
-function denied(requestId: number, operation: ClientOperation, result: CommandResult): ErrorResponse {
+function deniedResponse(requestId: number, operation: ClientOperation, result: CommandResult): ErrorResponse {
   const isPlanned = result.path !== undefined;
   const usesLease =
     operation.kind === 'revokeLease' || (operation.kind === 'put' && operation.leaseId !== undefined);
@@ -449,7 +449,7 @@ function denied(requestId: number, operation: ClientOperation, result: CommandRe
       'unknown',
     );
   }
-  const what = `lease ${leaseOf(operation, result)}${isPlanned ? '' : ', or the session,'}`;
+  const what = `lease ${rejectedLeaseId(operation, result)}${isPlanned ? '' : ', or the session,'}`;
   return errorResponse(
     requestId,
     'DENIED',
@@ -463,7 +463,7 @@ function leaseErrorMessage(
   code: 'LEASE_NOT_FOUND' | 'LEASE_LIMIT',
   result: CommandResult,
 ): string {
-  const id = leaseOf(operation, result);
+  const id = rejectedLeaseId(operation, result);
   if (code === 'LEASE_NOT_FOUND') {
     return `lease ${id} not found (expired, revoked or never granted); nothing was changed`;
   }
@@ -480,7 +480,7 @@ function guardFailedMessage({ guard }: ClientCommand): string {
 }
 
 function unreadableMessage(operation: ClientOperation, { code, count, path = '' }: CommandResult): string {
-  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : undefined;
+  const step = operation.kind === 'transaction' ? executedSteps(operation, path)[count] : undefined;
   const revision = step?.kind === 'readable' ? step.revision : 0;
   const reason = code === 'COMPACTED' ? 'was compacted' : 'is in the future';
   return `the transaction reads revision ${revision}, which ${reason}; nothing was changed`;
@@ -488,7 +488,7 @@ function unreadableMessage(operation: ClientOperation, { code, count, path = '' 
 
 /** The error message for a transaction step that cannot be executed. */
 function invalidStepMessage(operation: ClientOperation, { count, path = '' }: CommandResult): string {
-  const step = operation.kind === 'transaction' ? stepsOn(operation, path)[count] : operation;
+  const step = operation.kind === 'transaction' ? executedSteps(operation, path)[count] : operation;
   if (step?.kind === 'put') {
     return `cannot keep the value or lease of the key ${JSON.stringify(step.key.slice(0, 100))}: it does not exist; nothing was changed`;
   }

@@ -45,7 +45,7 @@ export function runScan(
       const { key, limit } = frame;
       stateMachine.keyHistory(
         { key, revision, limit: Math.min(limit, pageRecordsMax), bytesMax: pageBytesMax },
-        (error, page) => done(error, { kind: 'changed', requestId, ...page }),
+        (error, page) => done(error, { kind: 'changesResponse', requestId, ...page }),
         pace,
       );
       return;
@@ -55,7 +55,7 @@ export function runScan(
       const after = { revision: afterRevision, sub: afterSub };
       stateMachine.changes(
         { start, end, after, revision, limit: Math.min(limit, pageRecordsMax), bytesMax: pageBytesMax },
-        (error, page) => done(error, { kind: 'changed', requestId, ...page }),
+        (error, page) => done(error, { kind: 'changesResponse', requestId, ...page }),
         pace,
       );
       return;

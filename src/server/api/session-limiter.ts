@@ -21,8 +21,8 @@ export class SessionLimiter {
   private readonly addressMax: number;
   /** The start of the counting window, which lasts one session TTL. */
   private sinceMs = -Infinity;
-  private ofConnection = new WeakMap<Caller, Set<SessionId>>();
-  private readonly ofAddress = new Map<string, number>();
+  private sessionsByConnection = new WeakMap<Caller, Set<SessionId>>();
+  private readonly countByAddress = new Map<string, number>();
 
   constructor({ clock, addressPercent }: SessionLimiterOptions) {
     this.clock = clock;
@@ -35,29 +35,29 @@ export class SessionLimiter {
    */
   claim(caller: Caller, sessionId: SessionId): void {
     const nowMs = this.clock.nowMs();
-    if (nowMs - this.sinceMs >= kvLimits.sessionLifeMs) {
+    if (nowMs - this.sinceMs >= kvLimits.sessionTtlMs) {
       this.sinceMs = nowMs;
-      this.ofConnection = new WeakMap();
-      this.ofAddress.clear();
+      this.sessionsByConnection = new WeakMap();
+      this.countByAddress.clear();
     }
     const { address } = caller;
-    const own = this.ofConnection.get(caller) ?? new Set();
+    const own = this.sessionsByConnection.get(caller) ?? new Set();
     if (own.has(sessionId)) return;
-    const seconds = kvLimits.sessionLifeMs / 1_000;
+    const seconds = kvLimits.sessionTtlMs / 1_000;
     if (own.size >= connectionSessionsMax) {
       throw new KvorumError(
         'OVERLOADED',
         `this connection has opened ${connectionSessionsMax} sessions within ${seconds} s; reuse one session for all writes`,
       );
     }
-    const ofAddress = this.ofAddress.get(address) ?? 0;
-    if (address !== '' && ofAddress >= this.addressMax) {
+    const countByAddress = this.countByAddress.get(address) ?? 0;
+    if (address !== '' && countByAddress >= this.addressMax) {
       throw new KvorumError(
         'OVERLOADED',
         `${address} has opened ${this.addressMax} sessions within ${seconds} s; use one client for many calls, or raise limits.addressClientsPercent`,
       );
     }
-    this.ofConnection.set(caller, own.add(sessionId));
-    if (address !== '') this.ofAddress.set(address, ofAddress + 1);
+    this.sessionsByConnection.set(caller, own.add(sessionId));
+    if (address !== '') this.countByAddress.set(address, countByAddress + 1);
   }
 }

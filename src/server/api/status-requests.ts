@@ -63,7 +63,7 @@ export class StatusRequests {
       if (caller.isGone) continue;
       status ??= this.options.status();
       // Send the health field only to clients that can decode it. An older client would close its connection.
-      const later = caller.knowsHealth === true ? { health: (health ??= this.options.health()) } : {};
+      const later = caller.supportsHealth === true ? { health: (health ??= this.options.health()) } : {};
       caller.respond({ kind: 'status', requestId, status, ...later });
       sent++;
     }

@@ -35,7 +35,7 @@ export interface StreamSource {
  * A source's handle on its stream. Both methods may be called at any time, and do nothing after the stream
  * has ended.
  */
-export interface StreamOut {
+export interface StreamSink {
   /** Signals that `next` has a frame to return. */
   wake(): void;
   /** Ends the stream after the frames returned so far, including one that `next` is about to return. */
@@ -45,7 +45,7 @@ export interface StreamOut {
 /** A kind of stream, such as watches or backups. */
 export interface StreamTopic {
   /** Throwing a `KvorumError` ends the stream before its first frame. */
-  open(argument: Uint8Array, out: StreamOut, caller: Caller): StreamSource;
+  open(argument: Uint8Array, out: StreamSink, caller: Caller): StreamSource;
 }
 
 /** Topics by the name that clients use. */
@@ -71,7 +71,7 @@ const streamSliceBytes = 16_384;
 /** The maximum framing overhead per payload. */
 const frameBytes = 32;
 
-class Stream implements StreamOut {
+class Stream implements StreamSink {
   readonly id: number;
   readonly topic: string;
   readonly reader: Reader;
@@ -83,7 +83,7 @@ class Stream implements StreamOut {
   /** The source has no frames until it calls `wake`. */
   isEmpty = false;
   /** A call into the source is in progress, so it must not be released now. */
-  isInSource = false;
+  isCallingSource = false;
   ending: StreamEnd | undefined;
   /** The stream is in its reader's queue. */
   isQueued = false;
@@ -108,7 +108,7 @@ class Stream implements StreamOut {
   }
 
   end(code: string, message: string): void {
-    if (this.ending !== undefined || (this.source === undefined && !this.isInSource)) return;
+    if (this.ending !== undefined || (this.source === undefined && !this.isCallingSource)) return;
     this.ending = { kind: 'streamEnd', requestId: this.id, code, message };
     this.changed(this);
   }
@@ -322,7 +322,7 @@ export class Streams {
   }
 
   private poll(stream: Stream): Uint8Array | undefined {
-    stream.isInSource = true;
+    stream.isCallingSource = true;
     // Set before the call, because the source may call `wake` from within `next`.
     stream.isEmpty = true;
     try {
@@ -338,26 +338,26 @@ export class Streams {
       this.fail(stream, error);
       return undefined;
     } finally {
-      stream.isInSource = false;
+      stream.isCallingSource = false;
     }
   }
 
   private openSource(stream: Stream, { topic, argument }: OpenStream): void {
-    stream.isInSource = true;
+    stream.isCallingSource = true;
     try {
-      stream.source = this.topicOf(stream, topic).open(argument, stream, stream.reader.caller);
+      stream.source = this.requireTopic(stream, topic).open(argument, stream, stream.reader.caller);
       this.openCount++;
       stream.reader.openCount++;
     } catch (error) {
       this.fail(stream, error);
     } finally {
-      stream.isInSource = false;
+      stream.isCallingSource = false;
     }
     this.changed(stream);
   }
 
   /** Throws if the topic is unknown or a stream limit is reached. */
-  private topicOf({ reader }: Stream, name: string): StreamTopic {
+  private requireTopic({ reader }: Stream, name: string): StreamTopic {
     const { topics, streamsMax } = this.options;
     const topic = Object.hasOwn(topics, name) ? topics[name] : undefined;
     if (topic === undefined) {
@@ -426,7 +426,7 @@ export class Streams {
 
   /** Queues the stream if it is ready to send. */
   private readonly changed = (stream: Stream): void => {
-    if (stream.isInSource) return;
+    if (stream.isCallingSource) return;
     if (stream.ending !== undefined) this.releaseSource(stream);
     if (stream.isQueued || !stream.isReady) return;
     stream.isQueued = true;

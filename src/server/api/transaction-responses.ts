@@ -10,8 +10,8 @@ import type { Pace, RangeQuery, StateMachine } from '../../kv/state-machine.js';
 import {
   readStepResults,
   readTransaction,
-  type Reading,
-  type ReadNow,
+  type ReadCoroutine,
+  type SyncRead,
   type StepResult,
 } from '../../kv/reading/transactions.js';
 import type { ReadTransactionRequest } from '../../wire/clients/requests.js';
@@ -22,7 +22,7 @@ import type { HeavyRead } from './heavy-reads.js';
 export interface TransactionResponsesOptions {
   readonly stateMachine: StateMachine;
   readonly clock: Clock;
-  readonly readNow: ReadNow;
+  readonly readNow: SyncRead;
   addHeavy(read: HeavyRead): void;
   /** Once halted, no responses are sent. */
   isHalted(): boolean;
@@ -114,7 +114,7 @@ export class TransactionResponses {
   private read<T>(
     { caller, requestId }: Requester,
     deadlineMs: number,
-    reading: Reading<T>,
+    reading: ReadCoroutine<T>,
     deliver: (error: Error | undefined, result?: T) => void,
   ): void {
     const first = reading.next();

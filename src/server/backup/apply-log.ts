@@ -3,10 +3,10 @@
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { thisSoftware } from '../../kv/format-level.js';
+import { currentSoftware } from '../../kv/format-level.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
-import { containTimers, type Contain } from '../error-boundary.js';
+import { guardTimers, type ErrorBoundary } from '../error-boundary.js';
 import type { OpenedStore } from '../lifecycle/storage.js';
 import { systemClock, systemTimers } from '../platform.js';
 import { Applier } from '../replica/applier.js';
@@ -18,12 +18,12 @@ const pageBytes = 8 * 1_048_576;
 /**
  * Applies every entry after the store's applied index, committed or not, and writes the result to the store.
  * `done` receives `CORRUPT`, `FORMAT` or `DISK` on failure. Exceptions thrown in timer callbacks go to
- * `contain`.
+ * `runGuarded`.
  */
 export function applyLog(
   { store, stateMachine }: OpenedStore,
   log: ReadOnlyWal,
-  contain: Contain,
+  runGuarded: ErrorBoundary,
   done: Done,
 ): void {
   if (log.baseIndex > stateMachine.appliedIndex) {
@@ -32,9 +32,9 @@ export function applyLog(
     return;
   }
   const context = {
-    env: { clock: systemClock, timers: containTimers(systemTimers, contain) },
+    env: { clock: systemClock, timers: guardTimers(systemTimers, runGuarded) },
     config: defaultNodeConfig,
-    software: thisSoftware,
+    software: currentSoftware,
     stateMachine,
     store,
     fail: done,
@@ -42,10 +42,10 @@ export function applyLog(
   const writer: StoreWriter = new StoreWriter(context, {
     mayFreeze: () => !applier.isMidEntry,
     onProgress: () => applier.resume(),
-    mayRemove: () => false,
+    mayCollectGarbage: () => false,
   });
   const applier: Applier = new Applier(context, {
-    ownEntries: { batchOf: () => undefined },
+    proposedEntries: { findBatch: () => undefined },
     mustWait: () => writer.isBehind,
     applied: () => undefined,
     reached: (index) => {

@@ -38,7 +38,7 @@ export type Step = () => Promise<void>;
  * the Raft log.
  */
 const checkpointBytes = 8 * mebibyte;
-const nameEnd = /^\d{8}T\d{9}Z\.backup$/;
+const nameSuffixPattern = /^\d{8}T\d{9}Z\.backup$/;
 
 export class BackupDirectory {
   private readonly options: BackupDirectoryOptions;
@@ -51,10 +51,10 @@ export class BackupDirectory {
 
   /** The newest backup that was saved by `untilMs` and is still intact. */
   async newest(untilMs: number, step: Step): Promise<StoredBackup | undefined> {
-    for (const name of await this.namesThrough(this.nameAt(untilMs))) {
+    for (const name of await this.listNamesUpTo(this.fileNameFor(untilMs))) {
       const file = join(this.options.directory, name);
       const header = await this.verify(file, step).catch(ignoreInvalid);
-      if (header !== undefined && this.isOwn(name, header)) return { file, header };
+      if (header !== undefined && this.isOwnBackup(name, header)) return { file, header };
     }
     return undefined;
   }
@@ -69,7 +69,7 @@ export class BackupDirectory {
       await this.write(partial, source, step);
       const header = await this.verify(partial, step);
       await markVerified(partial, header);
-      const file = join(directory, this.nameAt(header.savedMs));
+      const file = join(directory, this.fileNameFor(header.savedMs));
       await rename(partial, file);
       await syncDirectory(directory);
       return { file, header };
@@ -87,14 +87,14 @@ export class BackupDirectory {
    * neither count nor are deleted.
    */
   async prune(newest: StoredBackup, keep: number, step: Step): Promise<void> {
-    const names = await this.namesThrough(this.nameAt(newest.header.savedMs));
+    const names = await this.listNamesUpTo(this.fileNameFor(newest.header.savedMs));
     if (names.length <= keep) return;
     let count = 0;
     for (const name of names) {
       const file = join(this.options.directory, name);
       await step();
       const header = await readHeader(file).catch(ignoreInvalid);
-      if (header === undefined || !this.isOwn(name, header)) continue;
+      if (header === undefined || !this.isOwnBackup(name, header)) continue;
       if (count >= keep) await rm(file, { force: true });
       else if (file === newest.file || (await this.isRestorable(file, header, step))) count++;
     }
@@ -158,7 +158,7 @@ export class BackupDirectory {
   }
 
   /** The names of this node's backups up to `last`, newest first. */
-  private async namesThrough(last: string): Promise<string[]> {
+  private async listNamesUpTo(last: string): Promise<string[]> {
     const entries = await readdir(this.options.directory, { withFileTypes: true }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
       throw error;
@@ -166,18 +166,18 @@ export class BackupDirectory {
     return entries
       .filter((entry) => entry.isFile())
       .map(({ name }) => name)
-      .filter((name) => name.startsWith(this.prefix) && nameEnd.test(name.slice(this.prefix.length)))
+      .filter((name) => name.startsWith(this.prefix) && nameSuffixPattern.test(name.slice(this.prefix.length)))
       .filter((name) => name <= last)
       .sort()
       .reverse();
   }
 
-  private nameAt(savedMs: number): string {
+  private fileNameFor(savedMs: number): string {
     return `${this.prefix}${new Date(savedMs).toISOString().replace(/[-:.]/g, '')}.backup`;
   }
 
-  private isOwn(name: string, { clusterId, savedMs }: BackupHeader): boolean {
-    return clusterId === this.options.clusterId && name === this.nameAt(savedMs);
+  private isOwnBackup(name: string, { clusterId, savedMs }: BackupHeader): boolean {
+    return clusterId === this.options.clusterId && name === this.fileNameFor(savedMs);
   }
 }
 

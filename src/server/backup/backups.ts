@@ -10,12 +10,12 @@ import { BackupStateReader, backupTables } from '../../kv/backup/reader.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { decodeBackupRequest } from '../../wire/clients/backups.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
+import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
 import type { ReplicaContext } from '../replica/context.js';
 import type { ReadBarrier } from '../replica/read-barrier.js';
 import type { StoreWriter } from '../replica/store-writer.js';
 
-export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'formation' | 'fail'> {
+export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'bootstrap' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
   readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>;
 }
@@ -25,7 +25,7 @@ type Writer = Pick<StoreWriter, 'flushSoon' | 'openView'>;
 /** The limit on concurrent backups. Each backup suspends the removal of compacted history. */
 const backupsMax = 2;
 /** Frames that may be buffered while the next page is read. */
-const aheadFrames = 2;
+const readAheadFrames = 2;
 const haltMessage = 'the node is stopping or replacing its data; restart the backup';
 
 export class Backups implements StreamTopic {
@@ -51,7 +51,7 @@ export class Backups implements StreamTopic {
   /**
    * Throws `UNAVAILABLE` or `OVERLOADED` if no backup can start now, and `PROTOCOL` for a malformed request.
    */
-  open(argument: Uint8Array, out: StreamOut): StreamSource {
+  open(argument: Uint8Array, out: StreamSink): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     if (this.active.size >= backupsMax) {
@@ -89,7 +89,7 @@ class OpenBackup implements StreamSource {
   private readonly context: BackupsContext;
   private readonly writer: Writer;
   private readonly options: BackupOptions;
-  private readonly out: StreamOut;
+  private readonly out: StreamSink;
   private readonly closed: () => void;
   private readonly encoder = new BackupEncoder();
   private cancelStart: () => void = () => undefined;
@@ -99,14 +99,14 @@ class OpenBackup implements StreamSource {
   /** Frames that the stream has not pulled yet. */
   private buffered: Uint8Array[] = [];
   /** `busy`: a page is being read, or the backup is pausing after one. */
-  private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'over' = 'starting';
+  private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'done' = 'starting';
   private pauseTimer: TimerHandle | undefined;
 
   constructor(
     context: BackupsContext,
     writer: Writer,
     options: BackupOptions,
-    out: StreamOut,
+    out: StreamSink,
     closed: () => void,
   ) {
     this.writer = writer;
@@ -133,7 +133,7 @@ class OpenBackup implements StreamSource {
   }
 
   close(): void {
-    this.state = 'over';
+    this.state = 'done';
     this.cancelStart();
     if (this.pauseTimer !== undefined) this.context.env.timers.clear(this.pauseTimer);
     this.reader?.close();
@@ -156,19 +156,19 @@ class OpenBackup implements StreamSource {
     const reader = new BackupStateReader(this.writer.openView(backupTables), this.options.currentOnly);
     this.reader = reader;
     reader.readState((error, state) => {
-      if (this.state === 'over') return;
+      if (this.state === 'done') return;
       if (state === undefined) return this.failRead(error);
-      this.buffered.push(this.encoder.begin(this.headerOf(state)));
+      this.buffered.push(this.encoder.begin(this.buildHeader(state)));
       this.state = 'idle';
       this.out.wake();
       this.readNext();
     });
   }
 
-  private headerOf(state: SavedState): BackupHeader {
-    const { nodeId, formation, env } = this.context;
+  private buildHeader(state: SavedState): BackupHeader {
+    const { nodeId, bootstrap, env } = this.context;
     const { currentOnly, name } = this.options;
-    const { clusterId, earlierIds = [] } = formation;
+    const { clusterId, earlierIds = [] } = bootstrap;
     // A member's store contains only committed entries.
     const source = { source: 'member', commitIndex: state.index } as const;
     const savedMs = Math.round(env.clock.wallMs());
@@ -177,10 +177,10 @@ class OpenBackup implements StreamSource {
 
   /** Reads the next page while the previous one is being sent. */
   private readNext(): void {
-    if (this.state !== 'idle' || this.buffered.length >= aheadFrames) return;
+    if (this.state !== 'idle' || this.buffered.length >= readAheadFrames) return;
     this.state = 'busy';
     this.reader?.next((error, part) => {
-      if (this.state === 'over') return;
+      if (this.state === 'done') return;
       if (error !== undefined) return this.failRead(error);
       const { clock } = this.context.env;
       const startedMs = clock.nowMs();

@@ -6,7 +6,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { corruptBackup, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { checkKnownLevel, thisSoftware } from '../../kv/format-level.js';
+import { checkKnownLevel, currentSoftware } from '../../kv/format-level.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
@@ -54,12 +54,12 @@ export async function openBackupFile(
   signal: AbortSignal,
   acceptDataLoss = false,
 ): Promise<BackupFile> {
-  const file = await open(path).catch(unreadable(path));
+  const file = await open(path).catch(throwUnreadable(path));
   try {
-    const stats = await file.stat().catch(unreadable(path));
+    const stats = await file.stat().catch(throwUnreadable(path));
     // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
-    const chunks = (): AsyncGenerator<Uint8Array, void> => chunksOf(file, path, isPipe, signal);
+    const chunks = (): AsyncGenerator<Uint8Array, void> => readChunks(file, path, isPipe, signal);
     if (!isPipe) await checkFrames(chunks(), acceptDataLoss);
     return { [Symbol.asyncIterator]: chunks, close: () => file.close() };
   } catch (error) {
@@ -75,18 +75,18 @@ export async function openBackupFile(
 async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: boolean): Promise<void> {
   const frames = new FrameReader();
   for await (const chunk of chunks) {
-    for (const { kind, packing, body, offset } of frames.push(chunk)) {
-      if (kind !== 'header' || packing !== 'plain') continue;
+    for (const { kind, compression, body, offset } of frames.push(chunk)) {
+      if (kind !== 'header' || compression !== 'plain') continue;
       const header = decodeHeader(body);
       if (typeof header === 'string') throw corruptBackup(offset, header);
-      checkKnownLevel(header.formatLevel, thisSoftware, 'the backup has');
+      checkKnownLevel(header.formatLevel, currentSoftware, 'the backup has');
       checkComplete(header, acceptDataLoss);
     }
   }
   frames.end();
 }
 
-async function* chunksOf(
+async function* readChunks(
   file: FileHandle,
   path: string,
   isPipe: boolean,
@@ -94,7 +94,7 @@ async function* chunksOf(
 ): AsyncGenerator<Uint8Array, void> {
   const buffer = Buffer.allocUnsafe(chunkBytes);
   for (let at = 0; ;) {
-    const { bytesRead } = await file.read(buffer, 0, chunkBytes, isPipe ? null : at).catch(unreadable(path));
+    const { bytesRead } = await file.read(buffer, 0, chunkBytes, isPipe ? null : at).catch(throwUnreadable(path));
     // Check this before trusting the end of the file: Ctrl-C also kills the process that writes to a pipe.
     if (signal.aborted) {
       throw new KvorumError('ABORTED', 'the restore was interrupted: run the same command to start it again');
@@ -105,7 +105,7 @@ async function* chunksOf(
   }
 }
 
-function unreadable(path: string): (cause: unknown) => never {
+function throwUnreadable(path: string): (cause: unknown) => never {
   return (cause) => {
     const message = `the backup ${path} cannot be read: ${(cause as Error).message}`;
     throw new KvorumError('CONFIG', message, { cause });

@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { encodeBackupRequest } from '../../wire/clients/backups.js';
-import type { StreamOut, StreamSource } from '../api/streams.js';
+import type { StreamSink, StreamSource } from '../api/streams.js';
 import type { Backups } from './backups.js';
 
 /**
@@ -23,7 +23,7 @@ export async function* readLocalBackup(
     source = undefined;
     wake();
   };
-  const out: StreamOut = {
+  const out: StreamSink = {
     wake: () => wake(),
     end: (code, message) => close(code === 'OK' ? undefined : new KvorumError(code, message)),
   };

@@ -1,7 +1,7 @@
 // Connects a `BackupScheduler` to a node that runs on real files.
 
 import type { Report } from '../../base/env.js';
-import { backupScheduleOf, type BackupConfig } from '../config/backup.js';
+import { resolveBackupSchedule, type BackupConfig } from '../config/backup.js';
 import type { ClusterConfig } from '../config/cluster-file.js';
 import type { NodeEvent } from '../events.js';
 import type { ServerNode } from '../node.js';
@@ -29,7 +29,7 @@ export function nodeBackupScheduler(
   { nodeId: nodeName, dataDirectory, cluster, backup }: NodeSchedulerOptions,
   report: Report<NodeEvent>,
 ): BackupScheduler | undefined {
-  const schedule = backupScheduleOf(backup, cluster.backup);
+  const schedule = resolveBackupSchedule(backup, cluster.backup);
   if (schedule === undefined) return undefined;
   const reservedBytes = reservedSegments * cluster.node.wal.segmentBytes;
   const options = { directory: schedule.directory, nodeName, dataDirectory, reservedBytes };

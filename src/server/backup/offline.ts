@@ -10,7 +10,7 @@ import type { BackupHeader } from '../../backup/header.js';
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { viewOfIdleStore } from '../../kv/pinned-view.js';
+import { openIdleStoreView } from '../../kv/pinned-view.js';
 import { BackupStateReader, backupTables } from '../../kv/backup/reader.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart } from '../../kv/backup/types.js';
@@ -19,11 +19,11 @@ import { LegacyState } from '../../legacy/state.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
 import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
-import { identityOf } from '../../storage/data-dir/identity.js';
+import { readIdentity } from '../../storage/data-dir/identity.js';
 import { LevelStores } from '../../storage/leveldb/stores.js';
 import { openReadOnlyWal, type ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
-import { containStores } from '../error-boundary.js';
+import { guardStores } from '../error-boundary.js';
 import { readClusterRecord } from '../cluster/cluster-record.js';
 import { systemClock, systemEntropy } from '../platform.js';
 import { applyLog } from './apply-log.js';
@@ -71,7 +71,7 @@ export async function openOfflineBackup(options: OfflineBackupOptions): Promise<
     return {
       header,
       isBehind,
-      [Symbol.asyncIterator]: () => bytesOf(parts, header),
+      [Symbol.asyncIterator]: () => encodeBackup(parts, header),
       [Symbol.asyncDispose]: () => copy.close(),
     };
   } catch (error) {
@@ -113,7 +113,7 @@ class DataDirCopy {
     const { dataDirectory } = this.options;
     const member = this.isLegacy
       ? { ...readLegacyMember(dataDirectory), earlierIds: [] }
-      : memberOf(this.disk, dataDirectory);
+      : readMember(this.disk, dataDirectory);
     const guard = await guardForReading(dataDirectory);
     this.cleanups.push(() => guard.release());
     this.member = member;
@@ -187,27 +187,27 @@ export async function replayOntoStore(
   openLog: (appliedIndex: number, appliedTerm: number) => ReadOnlyWal,
 ): Promise<Contents> {
   let settle: Done = () => undefined;
-  const contain = (run: () => void): void => {
+  const runGuarded = (run: () => void): void => {
     try {
       run();
     } catch (error) {
       settle(error as Error);
     }
   };
-  const opened = await openScratchStore(containStores(stores, contain), name);
+  const opened = await openScratchStore(guardStores(stores, runGuarded), name);
   const { appliedIndex, appliedTerm } = opened.stateMachine;
   const log = openLog(appliedIndex, appliedTerm);
   await new Promise<void>((resolve, reject) => {
     settle = (error) => (error === undefined ? resolve() : reject(error));
-    applyLog(opened, log, contain, settle);
+    applyLog(opened, log, runGuarded, settle);
   });
   const begin = async (): Promise<[BackupStateReader, SavedState]> => {
-    const reader = new BackupStateReader(viewOfIdleStore(opened.store, backupTables), currentOnly);
+    const reader = new BackupStateReader(openIdleStoreView(opened.store, backupTables), currentOnly);
     const readState = promisify<SavedState | undefined>((done) => reader.readState(done));
     return [reader, defined(await readState(), 'the state of the store')];
   };
   const parts = async function* (): AsyncGenerator<SavedPart, void> {
-    yield* partsOf((await begin())[0]);
+    yield* readParts((await begin())[0]);
   };
   const [, state] = await begin();
   const commitIndex = Math.max(log.hardState.commitIndex, appliedIndex);
@@ -231,12 +231,12 @@ function reportStoreGap<T>(store: string, openLog: () => T): T {
 }
 
 /** Throws `CONFIG` if the directory does not identify a member. */
-export function memberOf(disk: NodeDisk, dataDirectory: string): Member {
+export function readMember(disk: NodeDisk, dataDirectory: string): Member {
   const directory = readOnlyDisk(disk);
-  const identity = identityOf(directory);
+  const identity = readIdentity(directory);
   const record = identity === undefined ? undefined : readClusterRecord(directory);
   if (identity !== undefined && record !== undefined) {
-    const { clusterId, earlierIds = [] } = record.formation;
+    const { clusterId, earlierIds = [] } = record.bootstrap;
     return { nodeId: identity.nodeId, clusterId, earlierIds };
   }
   const what =
@@ -244,13 +244,13 @@ export function memberOf(disk: NodeDisk, dataDirectory: string): Member {
   throw new KvorumError('CONFIG', `${dataDirectory} ${what}: there is nothing to save`);
 }
 
-async function* partsOf(reader: BackupStateReader): AsyncGenerator<SavedPart, void> {
+async function* readParts(reader: BackupStateReader): AsyncGenerator<SavedPart, void> {
   const next = promisify<SavedPart | undefined>((done) => reader.next(done));
   for (let part = await next(); part !== undefined; part = await next()) yield part;
 }
 
 /** Encodes a backup file. */
-export async function* bytesOf(
+export async function* encodeBackup(
   parts: AsyncIterable<SavedPart>,
   header: BackupHeader,
 ): AsyncGenerator<Uint8Array, void> {

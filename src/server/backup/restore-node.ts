@@ -8,7 +8,7 @@
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { thisSoftware } from '../../kv/format-level.js';
+import { currentSoftware } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
 import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
 import { openDataDirectory } from '../../storage/data-dir/identity.js';
@@ -80,9 +80,9 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   const { formatLevel, header } = await restoreFirstStore(stores, backup, options.acceptDataLoss);
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
-  const formation = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
-  const secret = ClusterSecret.draw(entropy);
-  writeClusterRecord(disk, { state: 'forming', formation, secret, admits: others });
+  const bootstrap = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
+  const secret = ClusterSecret.generate(entropy);
+  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: others });
   unmarkRestore(disk);
 }
 
@@ -101,7 +101,7 @@ export function restoreFirstStore(
         (error: unknown) => setImmediate(done, error as Error, undefined),
       );
     };
-    const options = { stores, storeName: firstCurrent.store, software: thisSoftware, wallTimeMs, read };
+    const options = { stores, storeName: firstCurrent.store, software: currentSoftware, wallTimeMs, read };
     restoreStore({ ...options, acceptDataLoss }, (error, restored) => {
       if (restored === undefined) reject(error ?? new Error('nothing was restored'));
       else resolve(restored);

@@ -3,7 +3,7 @@
 
 import { visitTouches } from '../../kv/operations/index.js';
 import type { ByteString } from '../../base/bytes.js';
-import { thisSoftware } from '../../kv/format-level.js';
+import { currentSoftware } from '../../kv/format-level.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import type { SalvagedLog } from '../../storage/wal/salvage.js';
@@ -53,7 +53,7 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
       listed.add(what + key);
       report.key('uncertain', key, `log entry ${index}, which is not applied, may write ${what}`);
     };
-    for (const command of kind === 'command' ? decodeEntryPayload(payload, thisSoftware).commands : []) {
+    for (const command of kind === 'command' ? decodeEntryPayload(payload, currentSoftware).commands : []) {
       if (command.kind !== 'client') continue;
       changesAccess ||= command.operation.kind === 'changeAccess';
       visitTouches(command.operation, {

@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import { readSavedAccess, type SavedAccess } from '../../kv/backup/access.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
-import { accessLevel, checkKnownLevel, isLarge, thisSoftware } from '../../kv/format-level.js';
+import { accessLevel, checkKnownLevel, isLarge, currentSoftware } from '../../kv/format-level.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
 import {
@@ -64,7 +64,7 @@ export async function salvageStore(
   report.corruptFiles([...ofMain, ...ofHistory]);
   const appliedBytes = records.get(appliedKey);
   const applied = appliedBytes && unlessCorrupt(() => decodeApplied(appliedBytes));
-  if (applied !== undefined) checkKnownLevel(applied.formatLevel, thisSoftware, 'the store has');
+  if (applied !== undefined) checkKnownLevel(applied.formatLevel, currentSoftware, 'the store has');
   const { revision, isValid } = await findNewest(records, applied?.revision ?? 0);
   if (applied === undefined && revision === 0) {
     throw new KvorumError(
@@ -86,7 +86,7 @@ export async function salvageStore(
     term: Math.max(1, applied?.term ?? 0),
     revision,
     compactedRevision: revision,
-    formatLevel: applied?.formatLevel ?? thisSoftware.formatLevelMax,
+    formatLevel: applied?.formatLevel ?? currentSoftware.formatLevelMax,
     clusterTimeMs: applied?.clusterTimeMs ?? 0,
     wallTimeMs: applied?.wallTimeMs ?? 0,
     supersededBytes: applied?.supersededBytes ?? 0,
@@ -108,7 +108,7 @@ async function findNewest(
     [tombstonePrefix]: recordKinds.tombstone,
   };
   for (const [prefix, kind] of Object.entries(kinds)) {
-    for await (const record of records.under(prefix)) {
+    for await (const record of records.scanPrefix(prefix)) {
       const head = unlessCorrupt(() => kind.decode(record.key, record.value));
       found.isValid &&= head !== undefined;
       if (head === undefined) continue;
@@ -135,7 +135,7 @@ async function selectVersions(
 ): Promise<Pick<SavedState, 'contentHash' | 'hasLargeValues'>> {
   const content = new ContentHash();
   let hasLargeValues = false;
-  for await (const record of records.under(newestPrefix)) {
+  for await (const record of records.scanPrefix(newestPrefix)) {
     const key = withoutPrefix(record.key);
     const [revision, sub, isDeleted] = decodeNewest(record.value);
     const hasHead = (records.get(liveKey(key)) ?? records.get(tombstoneKey(key))) !== undefined;
@@ -161,7 +161,7 @@ async function selectVersions(
 async function* savedVersions(records: SalvagedRecords): AsyncGenerator<SavedPart, void> {
   let versions: SavedVersion[] = [];
   let bytes = 0;
-  for await (const { key } of records.under(savedPrefix)) {
+  for await (const { key } of records.scanPrefix(savedPrefix)) {
     const found = versionAt(records, withoutPrefix(key));
     if (found === undefined) throw new KvorumError('DISK', 'the scratch copy of the store is unreadable');
     versions.push({ ...found, revision: found.modRevision });
@@ -185,7 +185,7 @@ async function verifiedAccess(
   const hash = new ContentHash();
   const items: StoreRecord[] = [];
   for (const prefix of tablePrefixes(tableKinds)) {
-    for await (const record of records.under(prefix.slice(0, 2))) {
+    for await (const record of records.scanPrefix(prefix.slice(0, 2))) {
       const { key, value } = record;
       if (unlessCorrupt(() => recordKindOf(key)?.decode(key, value)) === undefined) return undefined;
       hash.add(...hashTableRecord(key, value));

@@ -19,7 +19,7 @@ import { scrubStore } from '../../storage/leveldb/scrub.js';
 import { LevelStores } from '../../storage/leveldb/stores.js';
 import { salvageLog, type SalvagedLog } from '../../storage/wal/salvage.js';
 import { systemClock } from '../platform.js';
-import { bytesOf, memberOf, openOfflineBackup, replayOntoStore } from './offline.js';
+import { encodeBackup, readMember, openOfflineBackup, replayOntoStore } from './offline.js';
 import type { Contents, Member, OfflineBackup, OfflineBackupOptions } from './offline.js';
 import { guardForReading } from './read-guard.js';
 import { applicableLog, reportUnapplied } from './salvage-log.js';
@@ -41,7 +41,7 @@ export interface SalvagedBackup extends OfflineBackup {
  * be lost without `mayLoseAccess`.
  */
 export async function openSalvagedBackup(options: SalvageOptions): Promise<SalvagedBackup> {
-  const problem = await problemOfOrdinaryBackup(options);
+  const problem = await findPlainBackupProblem(options);
   if (problem === undefined) return { ...(await openOfflineBackup(options)), findings: [] };
   const salvage = new Salvage(options);
   try {
@@ -53,14 +53,14 @@ export async function openSalvagedBackup(options: SalvageOptions): Promise<Salva
 }
 
 /** Reads a whole ordinary backup and discards it, because some corruption shows only then. */
-async function problemOfOrdinaryBackup(options: SalvageOptions): Promise<KvorumError | undefined> {
+async function findPlainBackupProblem(options: SalvageOptions): Promise<KvorumError | undefined> {
   const { dataDirectory } = options;
   const isLegacy = isLegacyDirectory(dataDirectory);
   try {
     await using backup = await openOfflineBackup(options);
     const problem = isLegacy
       ? undefined
-      : await scrubStore(join(dataDirectory, namesIn(dataDirectory).store), {});
+      : await scrubStore(join(dataDirectory, findStoreAndLog(dataDirectory).store), {});
     if (problem !== undefined) return new KvorumError('CORRUPT', problem);
     const chunks = backup[Symbol.asyncIterator]();
     while ((await chunks.next()).done !== true);
@@ -91,7 +91,7 @@ class Salvage {
       () => guard.release(),
       () => removeDirectory(scratchDirectory),
     );
-    const names = namesIn(dataDirectory);
+    const names = findStoreAndLog(dataDirectory);
     const log = await salvageLog(join(dataDirectory, names.log), 0);
     const member = identify(dataDirectory, log);
     if (member === undefined) throw problem;
@@ -115,7 +115,7 @@ class Salvage {
       header,
       findings,
       isBehind: names.catchingUp,
-      [Symbol.asyncIterator]: () => bytesOf(parts, header),
+      [Symbol.asyncIterator]: () => encodeBackup(parts, header),
       [Symbol.asyncDispose]: () => this.close(),
     };
   }
@@ -193,7 +193,7 @@ class Salvage {
  */
 function identify(dataDirectory: string, { owner }: SalvagedLog): Member | undefined {
   try {
-    return memberOf(new NodeDisk(dataDirectory), dataDirectory);
+    return readMember(new NodeDisk(dataDirectory), dataDirectory);
   } catch (error) {
     if (!KvorumError.is(error, 'CORRUPT') && !KvorumError.is(error, 'CONFIG')) throw error;
     return owner && { nodeId: owner.nodeId, clusterId: owner.clusterId, earlierIds: [] };
@@ -201,7 +201,7 @@ function identify(dataDirectory: string, { owner }: SalvagedLog): Member | undef
 }
 
 /** The store and the log in use. Without a valid current.json, there must be only one of each. */
-function namesIn(dataDirectory: string): Current {
+function findStoreAndLog(dataDirectory: string): Current {
   const current = unlessCorrupt(() => readCurrent(readOnlyDisk(new NodeDisk(dataDirectory))));
   if (current !== undefined) return current;
   const only = (first: string): string => {

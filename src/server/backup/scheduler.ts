@@ -87,7 +87,7 @@ export class BackupScheduler {
       const ended = this.run(aborter)
         .catch((error: unknown) => {
           // A stall was reported when it was detected, and a stop is no failure.
-          if (!aborter.signal.aborted) this.failed(error);
+          if (!aborter.signal.aborted) this.onFailure(error);
           return this.nextRetryMs();
         })
         .then((nextMs) => {
@@ -106,10 +106,10 @@ export class BackupScheduler {
     const step = this.watchProgress(aborter);
     if (!this.hasReadDirectory) {
       const found = await directory.newest(clock.wallMs() + clockSkewMsMax, step);
-      if (found !== undefined) this.noteNewest(found);
+      if (found !== undefined) this.setNewest(found);
       this.hasReadDirectory = true;
       if (found !== undefined && this.dueInMs() > 0) {
-        this.succeeded();
+        this.onSuccess();
         return this.dueInMs();
       }
     }
@@ -117,17 +117,17 @@ export class BackupScheduler {
     if (source === undefined) return pollMs;
     const startedMs = clock.nowMs();
     const saved = await directory.save(source, step);
-    this.noteNewest(saved);
+    this.setNewest(saved);
     const tookMs = Math.round(clock.nowMs() - startedMs);
     report({ kind: 'backupSaved', file: saved.file, revision: saved.header.revision, tookMs });
     try {
       await directory.prune(saved, schedule.keep, step);
-      this.succeeded();
+      this.onSuccess();
     } catch (error) {
       // Do not retry early: a retry would save another backup, and the extra backups would displace the older
       // ones ahead of time.
       if (!aborter.signal.aborted)
-        this.failed(error, 'it was saved, but an old backup could not be deleted: ');
+        this.onFailure(error, 'it was saved, but an old backup could not be deleted: ');
     }
     // If backups take longer than the interval, still pause between them, so that the node is not saving
     // backups all the time.
@@ -140,7 +140,7 @@ export class BackupScheduler {
       this.setTimer(stallMs, () => {
         const message = `no progress for ${stallMs} ms: the directory does not respond, or the node has no quorum`;
         const error = new KvorumError('TIMEOUT', message);
-        this.failed(error);
+        this.onFailure(error);
         aborter.abort(error);
       });
     arm();
@@ -151,7 +151,7 @@ export class BackupScheduler {
     };
   }
 
-  private noteNewest({ header: { savedMs } }: StoredBackup): void {
+  private setNewest({ header: { savedMs } }: StoredBackup): void {
     const { clock } = this.options;
     this.savedMs = savedMs;
     this.sinceMs = clock.nowMs() - Math.max(0, clock.wallMs() - savedMs);
@@ -161,12 +161,12 @@ export class BackupScheduler {
     return this.options.schedule.intervalMs - this.stats.ageMs;
   }
 
-  private succeeded(): void {
+  private onSuccess(): void {
     this.failure = undefined;
     this.retryMs = retryMsMin;
   }
 
-  private failed(cause: unknown, prefix = ''): void {
+  private onFailure(cause: unknown, prefix = ''): void {
     const { directory } = this.options.schedule;
     const error = prefix + (cause instanceof Error ? cause.message : String(cause));
     this.failure = `the scheduled backup to ${directory} failed: ${error}`;

@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 /** LevelDB never modifies its table files, so they can be hard-linked and take no extra space. */
 const tableName = /\.(ldb|sst)$/;
 /** Files that the copy does not need and must not share. */
-const excluded = new Set(['LOCK', 'LOG', 'LOG.old']);
+const excludedFiles = new Set(['LOCK', 'LOG', 'LOG.old']);
 
 export async function copyStore(from: string, to: string): Promise<void> {
   if (!existsSync(from)) {
@@ -31,7 +31,7 @@ async function copyDirectory(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true, mode: 0o700 });
   for (const entry of await readdir(from, { withFileTypes: true })) {
     const [source, target] = [join(from, entry.name), join(to, entry.name)];
-    if (excluded.has(entry.name)) continue;
+    if (excludedFiles.has(entry.name)) continue;
     if (entry.isDirectory()) await copyDirectory(source, target);
     else if (!tableName.test(entry.name) || !(await tryHardLink(source, target))) {
       await copyFile(source, target, constants.COPYFILE_FICLONE);

@@ -20,26 +20,26 @@ const recordFormatVersion = 3;
 
 export interface ClusterRecord {
   readonly state: 'forming' | 'formed';
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly secret: ClusterSecret;
   /**
    * True if `current.json` has existed since bootstrap, so that its absence is corruption. Not set in
    * directories that earlier builds bootstrapped.
    */
-  readonly namesPair?: boolean;
+  readonly hasCurrentFile?: boolean;
   /** The member id of a node that joined an existing cluster. */
   readonly memberId?: NodeId | undefined;
   /** The last applied membership. A node that has just joined, or whose store is corrupt, starts from it. */
-  readonly members?: MembersAt | undefined;
+  readonly members?: IndexedMembers | undefined;
   /**
    * In a restored cluster: the nodes that may join without a token, provided that they are empty and respond
    * at their address.
    */
-  readonly admits?: readonly NodeId[] | undefined;
+  readonly admittedNodes?: readonly NodeId[] | undefined;
 }
 
 /** What a member knows about its cluster independently of its log. */
-export type Membership = Pick<ClusterRecord, 'formation' | 'secret' | 'memberId' | 'members' | 'admits'>;
+export type Membership = Pick<ClusterRecord, 'bootstrap' | 'secret' | 'memberId' | 'members' | 'admittedNodes'>;
 
 /** What a joining node receives from the leader. */
 export interface JoinedMembership extends Membership {
@@ -50,7 +50,7 @@ export interface JoinedMembership extends Membership {
   readonly isAccessEnabled?: boolean;
 }
 
-export interface MembersAt {
+export interface IndexedMembers {
   readonly index: LogIndex;
   readonly payload: Uint8Array;
 }
@@ -76,14 +76,14 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
       `${recordPath} is corrupt: restore the data directory, or replace the member`,
     );
   }
-  const { state, formation: bootstrap, memberId, members, admits } = json;
+  const { state, formation: bootstrap, memberId, members, admits: admittedNodes } = json;
   return {
     state,
-    formation: bootstrap,
+    bootstrap,
     secret,
-    namesPair: json.namesPair === true,
+    hasCurrentFile: json.namesPair === true,
     ...(memberId === undefined ? {} : { memberId }),
-    ...(admits === undefined ? {} : { admits }),
+    ...(admittedNodes === undefined ? {} : { admittedNodes }),
     ...(members === undefined
       ? {}
       : { members: { index: members.index, payload: new Uint8Array(Buffer.from(members.payload, 'hex')) } }),
@@ -96,11 +96,11 @@ export function writeClusterRecord(disk: Disk, record: ClusterRecord & JoinedMem
   const { state, memberId, members } = record;
   const stored: StoredClusterRecord = {
     state,
-    formation: record.formation,
-    namesPair: record.namesPair,
+    formation: record.bootstrap,
+    namesPair: record.hasCurrentFile,
     memberId,
     members: members && { index: members.index, payload: toHex(members.payload) },
-    admits: record.admits,
+    admits: record.admittedNodes,
   };
   writeJsonFile(disk, recordPath, recordFormatVersion, { ...stored, secret: record.secret.forRecord() });
 }

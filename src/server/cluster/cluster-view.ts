@@ -12,12 +12,12 @@ import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import {
   decodeMembers,
   encodeMembers,
-  membersOf,
-  votersOf,
+  initialMembers,
+  toRaftConfiguration,
   type ClusterMember,
   type ClusterMembers,
 } from '../../wire/commands/members.js';
-import type { MembersAt } from './cluster-record.js';
+import type { IndexedMembers } from './cluster-record.js';
 
 /** A change of a member's address. */
 export interface Move {
@@ -53,8 +53,8 @@ export class ClusterView {
   /** The addresses in the cluster file. */
   private readonly addresses: Map<NodeId, string>;
   /** The membership in effect; `undefined` before bootstrap. */
-  private known: ClusterMembers | undefined;
-  private knownIndex: LogIndex = 0;
+  private effectiveMembers: ClusterMembers | undefined;
+  private effectiveIndex: LogIndex = 0;
   /** The membership of the last applied configuration entry, if any. */
   private applied: ClusterMembers | undefined;
   private appliedIndex: LogIndex = 0;
@@ -76,24 +76,24 @@ export class ClusterView {
   constructor(nodeId: NodeId, members: readonly Member[], name: string = nodeId) {
     this.nodeId = nodeId;
     this.name = name;
-    const listed = this.listedIn(members);
+    const listed = this.resolveListedMembers(members);
     this.memberIds = listed.map((member) => member.nodeId).sort();
     this.addresses = new Map(listed.map((member) => [member.nodeId, member.address]));
   }
 
   /** The membership in effect. Only valid once the node belongs to a cluster. */
   get current(): ClusterMembers {
-    return defined(this.known, 'the members of the cluster');
+    return defined(this.effectiveMembers, 'the members of the cluster');
   }
 
   get members(): Member[] {
-    const ids = this.known?.members.map((member) => member.nodeId).sort() ?? this.memberIds;
+    const ids = this.effectiveMembers?.members.map((member) => member.nodeId).sort() ?? this.memberIds;
     return ids.map((nodeId) => ({ nodeId, address: defined(this.addressOf(nodeId), 'address') }));
   }
 
   /** The members advertised to clients: all except those still catching up after a join and those leaving. */
-  get serving(): Member[] {
-    const roleOf = new Map(this.known?.members.map(({ nodeId, role }) => [nodeId, role]));
+  get servingMembers(): Member[] {
+    const roleOf = new Map(this.effectiveMembers?.members.map(({ nodeId, role }) => [nodeId, role]));
     return this.members.filter(({ nodeId }) => {
       const role = roleOf.get(nodeId);
       return role !== 'newcomer' && role !== 'leaving';
@@ -117,14 +117,14 @@ export class ClusterView {
     });
     // A replacement often reuses the address of the lost member: dial only the newer of the two.
     const newest = new Map<string | undefined, NodeId>();
-    for (const members of [this.known, this.isReportedNewer ? this.reported?.members : undefined]) {
+    for (const members of [this.effectiveMembers, this.isReportedNewer ? this.reported?.members : undefined]) {
       for (const { nodeId } of members?.members ?? []) newest.set(this.addressOf(nodeId), nodeId);
     }
     return others.filter(({ nodeId, address }) => (newest.get(address) ?? nodeId) === nodeId);
   }
 
   addressOf(nodeId: NodeId): string | undefined {
-    const usesPreviousAddress = this.unreachable.has(nodeId) && this.knownIndex > this.appliedIndex;
+    const usesPreviousAddress = this.unreachable.has(nodeId) && this.effectiveIndex > this.appliedIndex;
     const member = usesPreviousAddress
       ? this.applied?.members.find((candidate) => candidate.nodeId === nodeId)
       : this.memberOf(nodeId);
@@ -149,7 +149,7 @@ export class ClusterView {
    * directory distinguishes it from other nodes with the same name.
    */
   mayJoin(nodeId: NodeId, instanceId: string): boolean {
-    const member = this.known?.members.find((candidate) => candidate.nodeId === nodeId);
+    const member = this.effectiveMembers?.members.find((candidate) => candidate.nodeId === nodeId);
     if (member !== undefined) return member.isMoved && member.instanceId === instanceId;
     return this.admitted.includes(nodeId) && !this.isRemoved(nodeId);
   }
@@ -159,7 +159,7 @@ export class ClusterView {
    * has the list of admitted nodes; the others infer it from the shared cluster file.
    */
   mayBeAdmitted(nodeId: NodeId): boolean {
-    const isMember = this.known?.members.some((member) => member.nodeId === nodeId) ?? false;
+    const isMember = this.effectiveMembers?.members.some((member) => member.nodeId === nodeId) ?? false;
     const isElsewhere = this.admitted.length === 0;
     return isElsewhere && this.memberIds.includes(nodeId) && !isMember && !this.isRemoved(nodeId);
   }
@@ -176,18 +176,18 @@ export class ClusterView {
 
   /** Decodes a configuration entry for the Raft core. Throws `CORRUPT`. */
   readConfiguration(payload: Uint8Array): Configuration {
-    return this.configurationOf(decodeMembers(payload));
+    return this.toConfiguration(decodeMembers(payload));
   }
 
   /** The configuration at the start of the log. `payload` is the last applied configuration entry, if any. */
   firstConfiguration(bootstrap: BootstrapRecord, payload: Uint8Array | undefined): Configuration {
     return payload === undefined
-      ? this.configurationOf(membersOf(bootstrap))
+      ? this.toConfiguration(initialMembers(bootstrap))
       : this.readConfiguration(payload);
   }
 
   /** Records an applied configuration entry. */
-  apply({ index, payload }: MembersAt): void {
+  apply({ index, payload }: IndexedMembers): void {
     this.applied = decodeMembers(payload);
     this.appliedIndex = index;
     this.unreachable.clear();
@@ -222,7 +222,7 @@ export class ClusterView {
    */
   markUnreachable(nodeId: NodeId): boolean {
     if (this.suspectReported(nodeId)) return true;
-    if (this.knownIndex <= this.appliedIndex) return false;
+    if (this.effectiveIndex <= this.appliedIndex) return false;
     const before = this.addressOf(nodeId);
     if (!this.unreachable.delete(nodeId)) this.unreachable.add(nodeId);
     return this.addressOf(nodeId) !== before;
@@ -244,9 +244,9 @@ export class ClusterView {
    * Makes a configuration decoded by this view the one in effect. `index` is that of its entry, or 0 for the
    * bootstrap configuration.
    */
-  follow(configuration: Configuration, index: LogIndex): void {
-    this.known = defined(this.readFrom.get(configuration), 'the members of a configuration');
-    this.knownIndex = index;
+  setConfiguration(configuration: Configuration, index: LogIndex): void {
+    this.effectiveMembers = defined(this.readFrom.get(configuration), 'the members of a configuration');
+    this.effectiveIndex = index;
     this.unreachable.clear();
   }
 
@@ -255,9 +255,9 @@ export class ClusterView {
    * changed since bootstrap.
    */
   get claim(): MembersClaim | undefined {
-    if (this.known === undefined || this.knownIndex === 0) return undefined;
-    const areMembersDecided = this.appliedIndex >= this.knownIndex;
-    return { members: encodeMembers(this.known), membersIndex: this.knownIndex, areMembersDecided };
+    if (this.effectiveMembers === undefined || this.effectiveIndex === 0) return undefined;
+    const areMembersDecided = this.appliedIndex >= this.effectiveIndex;
+    return { members: encodeMembers(this.effectiveMembers), membersIndex: this.effectiveIndex, areMembersDecided };
   }
 
   /**
@@ -267,14 +267,14 @@ export class ClusterView {
    * committed.
    */
   get voters(): readonly (readonly NodeId[])[] {
-    const own = { index: this.knownIndex, members: this.current, isSuspect: false };
+    const own = { index: this.effectiveIndex, members: this.current, isSuspect: false };
     const committed = this.committed === undefined || this.committed.index < own.index ? own : this.committed;
     const { removed } = committed.members;
     const later = [...this.uncommitted.values()].filter(({ index, members: { members } }) => {
       return index > committed.index && !members.some(({ nodeId }) => removed.includes(nodeId));
     });
     return [committed, ...later].flatMap(({ members }) => {
-      const { voters, outgoingVoters } = votersOf(members);
+      const { voters, outgoingVoters } = toRaftConfiguration(members);
       return outgoingVoters === undefined ? [voters] : [voters, outgoingVoters];
     });
   }
@@ -284,7 +284,7 @@ export class ClusterView {
    * nothing if the file lists different nodes, since a file cannot add or remove members.
    */
   move(given: readonly Member[]): Move[] {
-    const members = this.listedIn(given);
+    const members = this.resolveListedMembers(given);
     const listed = members.map((member) => member.nodeId).sort();
     if (listed.join() !== this.memberIds.join()) {
       throw new KvorumError(
@@ -313,17 +313,17 @@ export class ClusterView {
 
   /** Whether a reported membership is newer than the one in the local log. */
   private get isReportedNewer(): boolean {
-    return (this.reported?.index ?? 0) > this.knownIndex;
+    return (this.reported?.index ?? 0) > this.effectiveIndex;
   }
 
   /** The members of a cluster file, with this node's name replaced by its id. */
-  private listedIn(members: readonly Member[]): Member[] {
+  private resolveListedMembers(members: readonly Member[]): Member[] {
     const { nodeId, name } = this;
     return members.map((member) => (member.nodeId === name ? { ...member, nodeId } : member));
   }
 
   private memberOf(nodeId: NodeId): ClusterMember | undefined {
-    const newestFirst = [this.isReportedNewer ? this.reported?.members : undefined, this.known, this.applied];
+    const newestFirst = [this.isReportedNewer ? this.reported?.members : undefined, this.effectiveMembers, this.applied];
     for (const members of [...newestFirst, this.reported?.members]) {
       const found = members?.members.find((member) => member.nodeId === nodeId);
       if (found !== undefined) return found;
@@ -331,8 +331,8 @@ export class ClusterView {
     return undefined;
   }
 
-  private configurationOf(members: ClusterMembers): Configuration {
-    const configuration = votersOf(members);
+  private toConfiguration(members: ClusterMembers): Configuration {
+    const configuration = toRaftConfiguration(members);
     this.readFrom.set(configuration, members);
     return configuration;
   }

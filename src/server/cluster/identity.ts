@@ -69,7 +69,7 @@ export function checkPeer(
   if (member === undefined || view.isRemoved(member.nodeId)) {
     return reject(
       'noMember',
-      `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}: stop it, or ${howToJoin}`,
+      `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}: stop it, or ${joinAdvice}`,
     );
   }
   return hello.instanceId === member.instanceId
@@ -123,7 +123,7 @@ export function checkPeerLevel(
 /**
  * Returns a `FORMAT` error if this node's software is too old for the peer's store; otherwise `undefined`.
  */
-export function outdatedBy(
+export function outdatedSoftwareError(
   { nodeId, formatLevelMax }: LocalIdentity,
   peer: { readonly nodeId: NodeId; readonly formatLevel: number },
 ): KvorumError | undefined {
@@ -151,15 +151,15 @@ export function checkBootstrap(
   if (member === undefined) {
     return new KvorumError(
       'IDENTITY',
-      `the cluster was bootstrapped without node ${own.nodeId}: ${howToJoin}`,
+      `the cluster was bootstrapped without node ${own.nodeId}: ${joinAdvice}`,
     );
   }
   if (member.instanceId !== own.instanceId) return new KvorumError('IDENTITY', otherDataMessage(own.nodeId));
-  return outdatedBy(own, peer);
+  return outdatedSoftwareError(own, peer);
 }
 
 /** The error to stop with when a member rejects this empty node; `undefined` if it may keep retrying. */
-export function fatalErrorOf({ code, message }: PeerRejection): KvorumError | undefined {
+export function toFatalError({ code, message }: PeerRejection): KvorumError | undefined {
   switch (code) {
     case 'otherData':
     case 'noMember':
@@ -183,12 +183,12 @@ export function removedRejection(nodeId: NodeId): PeerRejection {
 export function removedError(nodeId: NodeId): KvorumError {
   return new KvorumError(
     'IDENTITY',
-    `node ${nodeId} was removed from the cluster and its data is obsolete: remove its data directory, then, if it is still needed, ${howToJoin}`,
+    `node ${nodeId} was removed from the cluster and its data is obsolete: remove its data directory, then, if it is still needed, ${joinAdvice}`,
     { details: { isRemoved: true } },
   );
 }
 
-const howToJoin = 'add it by starting it with --join and a token from `kvorum member token`';
+const joinAdvice = 'add it by starting it with --join and a token from `kvorum member token`';
 
 function otherDataMessage(nodeId: NodeId): string {
   return `node ${nodeId} is a member, but was started with a different data directory: restore that directory, or replace the member (kvorum start --join, with --replace)`;

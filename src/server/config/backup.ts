@@ -41,7 +41,7 @@ export const backupFields = z.strictObject({
 });
 
 /** Merges the options over the cluster file. Returns `undefined` if backups are off. Throws `CONFIG`. */
-export function backupScheduleOf(
+export function resolveBackupSchedule(
   options: BackupConfig = {},
   file: BackupConfig = {},
 ): BackupSchedule | undefined {

@@ -34,14 +34,14 @@ export function cgroupMemoryLimit(read: ReadText = readText): number {
   const groups = read('/proc/self/cgroup').split('\n');
   const mounts = read('/proc/self/mountinfo').split('\n');
   const limits = hierarchies
-    .flatMap((hierarchy) => limitFilesOf(hierarchy, groups, mounts))
+    .flatMap((hierarchy) => limitFilePaths(hierarchy, groups, mounts))
     .map((path) => Number(read(path)))
     // "No limit" is `max` in v2, and a number near 2^63 in v1.
     .filter((bytes) => Number.isSafeInteger(bytes) && bytes > 0);
   return Math.min(...limits);
 }
 
-function limitFilesOf(hierarchy: Hierarchy, groups: readonly string[], mounts: readonly string[]): string[] {
+function limitFilePaths(hierarchy: Hierarchy, groups: readonly string[], mounts: readonly string[]): string[] {
   const group = groups
     .map((line) => /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [])
     .find(([, controllers]) => controllers !== undefined && hierarchy.hasControllers(controllers.split(',')));

@@ -11,7 +11,7 @@ import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, ValuesOf } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
-import { identityAt, isName, nameRule } from '../../certificates/identity.js';
+import { parseIdentityPath, isName, nameRule } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
@@ -57,20 +57,20 @@ export interface ClusterConfig {
 }
 
 /** The schema of a settings group, with every setting optional. Bounds are checked later. */
-function fieldsOf<S extends Settings>(settings: S): z.ZodType<Partial<ValuesOf<S>>> {
+function settingsSchema<S extends Settings>(settings: S): z.ZodType<Partial<ValuesOf<S>>> {
   const fields = Object.keys(settings).map((name) => [name, z.number().optional()] as const);
   return z.strictObject(Object.fromEntries(fields)) as unknown as z.ZodType<Partial<ValuesOf<S>>>;
 }
 
 const groups = {
-  raft: fieldsOf(nodeSettings.raft).optional(),
-  wal: fieldsOf(nodeSettings.wal).optional(),
-  limits: fieldsOf(nodeSettings.limits).optional(),
-  store: fieldsOf(nodeSettings.store).optional(),
-  history: fieldsOf(nodeSettings.history).optional(),
-  snapshot: fieldsOf(nodeSettings.snapshot).optional(),
-  memory: fieldsOf(nodeSettings.memory).optional(),
-  scrub: fieldsOf(nodeSettings.scrub).optional(),
+  raft: settingsSchema(nodeSettings.raft).optional(),
+  wal: settingsSchema(nodeSettings.wal).optional(),
+  limits: settingsSchema(nodeSettings.limits).optional(),
+  store: settingsSchema(nodeSettings.store).optional(),
+  history: settingsSchema(nodeSettings.history).optional(),
+  snapshot: settingsSchema(nodeSettings.snapshot).optional(),
+  memory: settingsSchema(nodeSettings.memory).optional(),
+  scrub: settingsSchema(nodeSettings.scrub).optional(),
 } satisfies Record<SettingGroup, z.ZodType>;
 
 const address = z.string().superRefine((text, context) => {
@@ -78,9 +78,9 @@ const address = z.string().superRefine((text, context) => {
   if (fault !== undefined) context.addIssue({ code: 'custom', message: fault });
 });
 
-const mapped = z.record(
+const addressMapSchema = z.record(
   z.string(),
-  z.string().refine((path) => identityAt('x', path) !== undefined, 'must be node/<id> or user/<name>'),
+  z.string().refine((path) => parseIdentityPath('x', path) !== undefined, 'must be node/<id> or user/<name>'),
 );
 
 const tlsFields = z.strictObject({
@@ -90,7 +90,7 @@ const tlsFields = z.strictObject({
   key: z.string().min(1).optional(),
   denied: z.string().min(1).optional(),
   clients: z.enum(['required', 'none']).optional(),
-  names: mapped.optional(),
+  names: addressMapSchema.optional(),
 });
 
 /** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
@@ -125,7 +125,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
     case 'invalid_type': {
       const expected = withArticle(issue.expected);
       if (issue.input === undefined) return `is missing: it must be ${expected}`;
-      return `must be ${expected}, not ${typeOf(issue.input)}`;
+      return `must be ${expected}, not ${describeType(issue.input)}`;
     }
     case 'unrecognized_keys': {
       const unknown = issue.keys.map((key) => JSON.stringify(key)).join(', ');
@@ -158,7 +158,7 @@ function fieldsAt(path: readonly PropertyKey[]): string[] {
   return settings === undefined ? [] : Object.keys(settings);
 }
 
-function typeOf(value: unknown): string {
+function describeType(value: unknown): string {
   if (value === null) return 'null';
   return withArticle(Array.isArray(value) ? 'array' : typeof value);
 }
@@ -243,7 +243,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
   }
   let node: NodeConfig;
   try {
-    node = nodeConfigOf(parsed.data, memoryBudgetBytes);
+    node = resolveNodeConfig(parsed.data, memoryBudgetBytes);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
     const flag = memoryBudgetBytes === undefined ? '' : ' with --memory-budget';
@@ -257,7 +257,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     listenOf: given('listen'),
     healthOf: given('health'),
     node,
-    tls: tlsOf(parsed.data, source),
+    tls: resolveTlsConfig(parsed.data, source),
     http: parsed.data.http,
     etcd: parsed.data.etcd,
     audit: parsed.data.audit,
@@ -272,7 +272,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
 const memoryLimitBytes = cgroupMemoryLimit();
 
 /** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
-function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
+function resolveNodeConfig(file: z.infer<typeof clusterFile>, memoryBudgetBytes: number | undefined): NodeConfig {
   const { leaderLease, raft, wal, limits, store, history, snapshot, memory, scrub } = file;
   const walConfig = { ...defaultNodeConfig.wal, ...wal };
   const logBytesMax = Math.min(defaultNodeConfig.snapshot.logBytesMax, Math.floor(walConfig.quotaBytes / 2));
@@ -302,7 +302,7 @@ function nodeConfigOf(file: z.infer<typeof clusterFile>, memoryBudgetBytes: numb
   return node;
 }
 
-function tlsOf({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsConfig | undefined {
+function resolveTlsConfig({ name, tls }: z.infer<typeof clusterFile>, source: string): TlsConfig | undefined {
   if (tls === undefined) return undefined;
   if (name === undefined) {
     throw new KvorumError(

@@ -33,7 +33,7 @@ export const etcdFields = z.strictObject({
   listen: z
     .string()
     .refine(
-      (text) => addressProblem(withHostOf('localhost:1', text)) === undefined,
+      (text) => addressProblem(withListenHost('localhost:1', text)) === undefined,
       'must be host:port or :port, with a port of 1 to 65535',
     )
     .optional(),
@@ -42,12 +42,12 @@ export const etcdFields = z.strictObject({
 });
 
 /** The second address that a node listening on `listen` binds, if there is one. */
-export function etcdListenOf(config: EtcdConfig | undefined, listen: string): string | undefined {
+export function etcdListenAddress(config: EtcdConfig | undefined, listen: string): string | undefined {
   if (config?.listen === undefined || config.enabled === false) return undefined;
-  const address = withHostOf(listen, config.listen);
+  const address = withListenHost(listen, config.listen);
   return address === listen ? undefined : address;
 }
 
-function withHostOf(listen: string, address: string): string {
+function withListenHost(listen: string, address: string): string {
   return address.startsWith(':') ? listen.slice(0, listen.lastIndexOf(':')) + address : address;
 }

@@ -23,7 +23,7 @@ export type MemoryOptions = { readonly [Name in keyof MemoryBounds]?: number | u
  * The memory that memtables can take, as a multiple of `groupBytesMax`. One memtable is being flushed while
  * the next one fills, and on a slow disk both grow to the backlog limit.
  */
-const memtablesHeld = 2 * flushBacklogFactor;
+const memtableMemoryFactor = 2 * flushBacklogFactor;
 /** The minimum for a derived limit. With less, the node would read and write its disk constantly. */
 const derivedBytesMin = mebibyte;
 
@@ -47,15 +47,15 @@ const { entryCacheBytesMax: entries } = nodeSettings.raft;
 export function divideMemory(options: MemoryOptions, limitBytes = Infinity): MemoryBounds {
   const { budgetBytes } = options;
   if (budgetBytes !== undefined) checkSettings('memory.', { budgetBytes }, nodeSettings.memory);
-  const share = budgetBytes === undefined ? shareWithin(limitBytes) : shareOfDefaults(options, budgetBytes);
+  const share = budgetBytes === undefined ? fractionUnderLimit(limitBytes) : fractionUnderBudget(options, budgetBytes);
   const derived = (bytes: number): number => Math.max(derivedBytesMin, Math.floor(bytes));
   const groupBytesMax = options.groupBytesMax ?? derived(share * group.default);
   // Memtables at their minimum size may have taken more than their share.
   const leftBytes =
-    (budgetBytes ?? Infinity) - memtablesHeld * groupBytesMax - (options.cacheBytesMax ?? derivedBytesMin);
+    (budgetBytes ?? Infinity) - memtableMemoryFactor * groupBytesMax - (options.cacheBytesMax ?? derivedBytesMin);
   const entryCacheBytesMax =
     options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
-  const otherBytes = memtablesHeld * groupBytesMax + entryCacheBytesMax;
+  const otherBytes = memtableMemoryFactor * groupBytesMax + entryCacheBytesMax;
   const restBytes = budgetBytes === undefined ? share * cache.default : budgetBytes - otherBytes;
   const cacheBytesMax = options.cacheBytesMax ?? derived(Math.min(restBytes, cache.max));
   const sumBytes = otherBytes + cacheBytesMax;
@@ -69,24 +69,24 @@ export function divideMemory(options: MemoryOptions, limitBytes = Infinity): Mem
 export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, number> {
   return {
     keys: store.cacheBytesMax,
-    groups: memtablesHeld * store.groupBytesMax,
+    groups: memtableMemoryFactor * store.groupBytesMax,
     entries: raft.entryCacheBytesMax,
   };
 }
 
 /** The fraction of their defaults, at most 1, that all parts get under a memory limit and without a budget. */
-function shareWithin(limitBytes: number): number {
+function fractionUnderLimit(limitBytes: number): number {
   return Math.min(1, Math.max(budget.min, limitBytes * limitFraction) / budget.default);
 }
 
 /**
  * The fraction of their defaults, at most 1, that memtables and the entry cache get when they are not set.
  */
-function shareOfDefaults(options: MemoryOptions, budgetBytes: number): number {
+function fractionUnderBudget(options: MemoryOptions, budgetBytes: number): number {
   const { cacheBytesMax = derivedBytesMin, groupBytesMax, entryCacheBytesMax } = options;
-  const takenBytes = cacheBytesMax + memtablesHeld * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
+  const takenBytes = cacheBytesMax + memtableMemoryFactor * (groupBytesMax ?? 0) + (entryCacheBytesMax ?? 0);
   const wantedBytes =
-    (groupBytesMax === undefined ? memtablesHeld * group.default : 0) +
+    (groupBytesMax === undefined ? memtableMemoryFactor * group.default : 0) +
     (entryCacheBytesMax === undefined ? entries.default : 0);
   return Math.min(1, budgetBytes / budget.default, (budgetBytes - takenBytes) / Math.max(1, wantedBytes));
 }
@@ -96,7 +96,7 @@ function overBudget(options: MemoryOptions, bounds: MemoryBounds, sumBytes: numb
     `${formatBytes(bounds[name])} (${options[name] === undefined ? 'not set' : 'set'})`;
   return new KvorumError(
     'CONFIG',
-    `the memory budget is ${formatBytes(bounds.budgetBytes)}, but its parts take ${formatBytes(sumBytes)}: store.cacheBytesMax ${describePart('cacheBytesMax')}, ${memtablesHeld} times store.groupBytesMax ${describePart('groupBytesMax')}, raft.entryCacheBytesMax ${describePart('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
+    `the memory budget is ${formatBytes(bounds.budgetBytes)}, but its parts take ${formatBytes(sumBytes)}: store.cacheBytesMax ${describePart('cacheBytesMax')}, ${memtableMemoryFactor} times store.groupBytesMax ${describePart('groupBytesMax')}, raft.entryCacheBytesMax ${describePart('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
   );
 }
 

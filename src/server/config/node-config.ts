@@ -5,7 +5,7 @@ import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import {
   checkSettings,
-  defaultsOf,
+  defaultValues,
   gibibyte,
   kibibyte,
   mebibyte,
@@ -25,14 +25,14 @@ const walSettings = {
     min: 64 * kibibyte,
     max: gibibyte,
     unit: 'bytes',
-    words: 'size of one preallocated WAL segment',
+    description: 'size of one preallocated WAL segment',
   },
   quotaBytes: {
     default: 8 * gibibyte,
     min: 256 * kibibyte,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'bytes',
-    words: 'log size above which writes are rejected; at least four segments',
+    description: 'log size above which writes are rejected; at least four segments',
   },
 } as const satisfies Settings;
 
@@ -42,42 +42,42 @@ const limitsSettings = {
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'limit on the number of writes received and not yet applied, whether or not they are in the log',
+    description: 'limit on the number of writes received and not yet applied, whether or not they are in the log',
   },
   pendingCommandBytesMax: {
     default: 64 * mebibyte,
     min: 1,
     max: 4 * gibibyte,
     unit: 'bytes',
-    words: 'total size of the writes received and not yet applied',
+    description: 'total size of the writes received and not yet applied',
   },
   pendingReadsMax: {
     default: 65_536,
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'reads awaiting a response',
+    description: 'reads awaiting a response',
   },
   clientsMax: {
     default: 10_000,
     min: 1,
     max: 1_000_000,
     unit: 'count',
-    words: 'client connections; lowered if `ulimit -n` is too small, as logged at startup',
+    description: 'client connections; lowered if `ulimit -n` is too small, as logged at startup',
   },
   addressClientsPercent: {
     default: 25,
     min: 1,
     max: 100,
     unit: 'count',
-    words: 'percentage of client connections allowed from one remote address (or IPv6 /64)',
+    description: 'percentage of client connections allowed from one remote address (or IPv6 /64)',
   },
   bufferedBytesMax: {
     default: 256 * mebibyte,
     min: 32 * mebibyte,
     max: 64 * gibibyte,
     unit: 'bytes',
-    words:
+    description:
       'memory for messages to and from all clients; above it the connections with the largest buffers are closed',
   },
   connectionRequestsMax: {
@@ -85,28 +85,28 @@ const limitsSettings = {
     min: 1,
     max: requestsMax,
     unit: 'count',
-    words: 'requests awaiting a response on one connection',
+    description: 'requests awaiting a response on one connection',
   },
   connectionStreamsMax: {
     default: 1_000,
     min: 1,
     max: streamsMax,
     unit: 'count',
-    words: 'streams open on one connection',
+    description: 'streams open on one connection',
   },
   streamsMax: {
     default: 100_000,
     min: 1,
     max: streamsMax,
     unit: 'count',
-    words: 'streams open on this node',
+    description: 'streams open on this node',
   },
   slowRequestMs: {
     default: 500,
     min: 0,
     max: millisMax,
     unit: 'ms',
-    words: 'requests that take at least this long are logged with their phases; 0 turns that off',
+    description: 'requests that take at least this long are logged with their phases; 0 turns that off',
   },
 } as const satisfies Settings;
 
@@ -122,14 +122,14 @@ const storeSettings = {
     min: 1,
     max: gibibyte,
     unit: 'bytes',
-    words: 'memtable size at which applied state is flushed to the store',
+    description: 'memtable size at which applied state is flushed to the store',
   },
   groupIntervalMs: {
     default: 2_000,
     min: 1,
     max: millisMax,
     unit: 'ms',
-    words: 'longest time that applied state waits before it is flushed to the store',
+    description: 'longest time that applied state waits before it is flushed to the store',
   },
   cacheBytesMax: {
     default: 48 * mebibyte,
@@ -137,14 +137,14 @@ const storeSettings = {
     // The cache addresses its records by 31-bit offsets.
     max: 2 * gibibyte,
     unit: 'bytes',
-    words: 'size of the in-memory cache of keys and their values',
+    description: 'size of the in-memory cache of keys and their values',
   },
   quotaBytes: {
     default: 0,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'bytes',
-    words:
+    description:
       'size of the live keys and values at which writes that add data are rejected; 0 turns the quota off',
   },
   quotaWarningPercent: {
@@ -152,7 +152,7 @@ const storeSettings = {
     min: 1,
     max: 100,
     unit: 'count',
-    words: 'percentage of `store.quotaBytes` from which the node warns',
+    description: 'percentage of `store.quotaBytes` from which the node warns',
   },
 } as const satisfies Settings;
 
@@ -162,14 +162,14 @@ const historySettings = {
     min: 60_000,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'ms',
-    words: 'how long history is retained, in cluster time',
+    description: 'how long history is retained, in cluster time',
   },
   revisionsMin: {
     default: 10_000,
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'count',
-    words:
+    description:
       'number of recent revisions retained regardless of age; both limits shrink if history makes up most of a large store',
   },
 } as const satisfies Settings;
@@ -180,21 +180,21 @@ const snapshotSettings = {
     min: 1,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'count',
-    words: 'number of entries above which the log is compacted',
+    description: 'number of entries above which the log is compacted',
   },
   logBytesMax: {
     default: 256 * mebibyte,
     min: 64 * kibibyte,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'bytes',
-    words: 'size above which the log is compacted; the default is capped at half of `wal.quotaBytes`',
+    description: 'size above which the log is compacted; the default is capped at half of `wal.quotaBytes`',
   },
   chunkBytes: {
     default: 200 * kibibyte,
     min: 4 * kibibyte,
     max: mebibyte,
     unit: 'bytes',
-    words: 'size of one chunk of a snapshot transfer',
+    description: 'size of one chunk of a snapshot transfer',
   },
 } as const satisfies Settings;
 
@@ -204,7 +204,7 @@ const memorySettings = {
     min: 16 * mebibyte,
     max: 8 * gibibyte,
     unit: 'bytes',
-    words:
+    description:
       'limit on the sum of `store.cacheBytesMax`, four times `store.groupBytesMax` and `raft.entryCacheBytesMax`',
   },
 } as const satisfies Settings;
@@ -215,14 +215,14 @@ const scrubSettings = {
     min: 0,
     max: 21 * 86_400_000,
     unit: 'ms',
-    words: 'time between background scrubs, which verify all stored data; 0 turns them off',
+    description: 'time between background scrubs, which verify all stored data; 0 turns them off',
   },
   rateBytesMax: {
     default: 32 * mebibyte,
     min: 64 * kibibyte,
     max: gibibyte,
     unit: 'bytes',
-    words: 'maximum bytes that a scrub reads per second',
+    description: 'maximum bytes that a scrub reads per second',
   },
 } as const satisfies Settings;
 
@@ -245,7 +245,7 @@ const sliceMs = {
   min: 1,
   max: millisMax,
   unit: 'ms',
-  words: 'longest time spent applying or reading before yielding to the event loop',
+  description: 'longest time spent applying or reading before yielding to the event loop',
 } as const satisfies Setting;
 
 export type WalConfig = ValuesOf<typeof walSettings>;
@@ -268,14 +268,14 @@ export type NodeConfig = {
 
 /** The default value of every node setting. */
 export const defaultNodeConfig: NodeConfig = {
-  raft: defaultsOf(nodeSettings.raft),
-  wal: defaultsOf(nodeSettings.wal),
-  limits: defaultsOf(nodeSettings.limits),
-  store: defaultsOf(nodeSettings.store),
-  history: defaultsOf(nodeSettings.history),
-  snapshot: defaultsOf(nodeSettings.snapshot),
-  memory: defaultsOf(nodeSettings.memory),
-  scrub: defaultsOf(nodeSettings.scrub),
+  raft: defaultValues(nodeSettings.raft),
+  wal: defaultValues(nodeSettings.wal),
+  limits: defaultValues(nodeSettings.limits),
+  store: defaultValues(nodeSettings.store),
+  history: defaultValues(nodeSettings.history),
+  snapshot: defaultValues(nodeSettings.snapshot),
+  memory: defaultValues(nodeSettings.memory),
+  scrub: defaultValues(nodeSettings.scrub),
   leaderLease: false,
   sliceMs: sliceMs.default,
 };

@@ -3,9 +3,9 @@
 
 import { raftSettings, type RaftConfig } from '../../raft/config.js';
 
-const names = ['heartbeatIntervalMs', 'electionTimeoutMsMin', 'electionTimeoutMsMax'] as const;
+const timeoutNames = ['heartbeatIntervalMs', 'electionTimeoutMsMin', 'electionTimeoutMsMax'] as const;
 
-export type RaftTimeouts = Pick<RaftConfig, (typeof names)[number]>;
+export type RaftTimeouts = Pick<RaftConfig, (typeof timeoutNames)[number]>;
 
 /** An election timeout is at least this many heartbeats (`validateRaftConfig`). */
 const heartbeatsPerElection = 3;
@@ -53,7 +53,7 @@ export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts
  * built as `{ ...defaultNodeConfig.raft, electionTimeoutMsMax: 900 }`.
  */
 export function fitChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
-  const changed = names.filter((name) => given[name] !== raftSettings[name].default);
+  const changed = timeoutNames.filter((name) => given[name] !== raftSettings[name].default);
   return fitRaftTimeouts(Object.fromEntries(changed.map((name) => [name, given[name]])));
 }
 

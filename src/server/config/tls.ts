@@ -8,9 +8,9 @@ import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Chain } from '../../certificates/chain.js';
 import { Credentials } from '../../certificates/credentials.js';
-import { deniedIn, parseDenyList } from '../../certificates/deny-list.js';
+import { checkDenyList, parseDenyList } from '../../certificates/deny-list.js';
 import { commonFiles, identityFiles } from '../../certificates/file-names.js';
-import { uriOf } from '../../certificates/identity.js';
+import { identityUri } from '../../certificates/identity.js';
 import { verifyCertificate, type IdentityRules } from '../../certificates/verify.js';
 import { decodeText, type NamedText } from '../../certificates/pem.js';
 import type { TlsPolicy } from '../../transport/tls-policy.js';
@@ -47,11 +47,11 @@ export interface TlsConfig {
  * A string that changes whenever a file that `loadTlsPolicy` reads changes or becomes inaccessible. Never
  * throws.
  */
-export function versionOf(tls: TlsConfig, nodeId: NodeId): string {
-  return Object.values(filesOf(tls, nodeId)).map(versionOfFile).join();
+export function tlsFilesVersion(tls: TlsConfig, nodeId: NodeId): string {
+  return Object.values(tlsFilePaths(tls, nodeId)).map(fileVersion).join();
 }
 
-function versionOfFile(path: string): string {
+function fileVersion(path: string): string {
   try {
     const { ino, size, mtimeMs, ctimeMs } = statSync(path);
     return `${ino} ${size} ${mtimeMs} ${ctimeMs}`;
@@ -71,7 +71,7 @@ export function loadTlsPolicy(
   passphrase: string | undefined,
   earlyMs = 0,
 ): TlsPolicy {
-  const files = filesOf(tls, nodeId);
+  const files = tlsFilePaths(tls, nodeId);
   const { cert: certificate } = files;
   const text = (field: FileField): NamedText => read(files[field], field);
   const texts = { ca: text('ca'), certificate: text('cert'), key: text('key'), passphrase };
@@ -80,14 +80,14 @@ export function loadTlsPolicy(
   const rules: IdentityRules = {
     cluster: tls.cluster,
     names: tls.names,
-    denied: deniedIn(readDenyList(tls, nodeId), tls.cluster),
+    denied: checkDenyList(readDenyList(tls, nodeId), tls.cluster),
   };
   if (credentials.chain !== undefined) {
-    const identity = identityOf(credentials.chain, rules, certificate);
+    const identity = checkOwnIdentity(credentials.chain, rules, certificate);
     if (identity.kind !== 'node' || identity.name !== nodeId) {
       throw new KvorumError(
         'CONFIG',
-        `${certificate} belongs to ${uriOf(identity)}, but this is node ${nodeId}: install this node's certificate, or remove the file and its key and run kvorum cert node ${nodeId}`,
+        `${certificate} belongs to ${identityUri(identity)}, but this is node ${nodeId}: install this node's certificate, or remove the file and its key and run kvorum cert node ${nodeId}`,
       );
     }
   }
@@ -105,7 +105,7 @@ export function loadDenied(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string> 
 }
 
 function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
-  const path = filesOf(tls, nodeId).denied;
+  const path = tlsFilePaths(tls, nodeId).denied;
   // A mistyped name or a dangling link must not count as an empty list, or denied peers would be admitted.
   const isAbsent = tls.files?.denied === undefined && !lstatSync(path, { throwIfNoEntry: false });
   return isAbsent ? { source: path, text: '' } : read(path, 'denied');
@@ -113,15 +113,15 @@ function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
 
 type FileField = keyof TlsFiles;
 
-function filesOf(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
-  const { authorities, denied } = commonFiles(tls.folder);
+function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
+  const { caFile, denied } = commonFiles(tls.folder);
   const { certificate, key } = identityFiles(tls.folder, { kind: 'node', name: nodeId });
   const pathOf = (field: FileField): string | undefined => {
     const name = tls.files?.[field]?.replaceAll('{id}', nodeId);
     return name === undefined || isAbsolute(name) ? name : join(tls.folder, name);
   };
   return {
-    ca: pathOf('ca') ?? authorities,
+    ca: pathOf('ca') ?? caFile,
     cert: pathOf('cert') ?? certificate,
     key: pathOf('key') ?? key,
     denied: pathOf('denied') ?? denied,
@@ -134,7 +134,7 @@ function filesOf(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
  */
 function checkOpenSslAccepts(credentials: Credentials, path: string): void {
   try {
-    createSecureContext(credentials.forTls());
+    createSecureContext(credentials.toTlsMaterial());
   } catch (cause) {
     throw new KvorumError('CONFIG', `${path} was rejected by OpenSSL: ${(cause as Error).message}`, {
       cause,
@@ -143,7 +143,7 @@ function checkOpenSslAccepts(credentials: Credentials, path: string): void {
 }
 
 /** The identity that peers will derive from this node's certificate. */
-function identityOf(chain: Chain, rules: IdentityRules, path: string): Identity {
+function checkOwnIdentity(chain: Chain, rules: IdentityRules, path: string): Identity {
   try {
     return verifyCertificate(chain.leaf, rules, chain);
   } catch (cause) {

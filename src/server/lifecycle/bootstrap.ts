@@ -58,14 +58,14 @@ export class Bootstrapper {
   }
 
   /** The peer reported at its address that it is empty. */
-  peerEmpty({ nodeId, instanceId, formatLevelMax }: PeerHello): BootstrapStep {
+  onEmptyPeer({ nodeId, instanceId, formatLevelMax }: PeerHello): BootstrapStep {
     if (instanceId === undefined) return { kind: 'wait' };
     this.emptyPeers.set(nodeId, { instanceId, formatLevelMax });
     return this.bootstrapIfComplete();
   }
 
   /** The peer disconnected. It may return wiped, or as a member of a cluster. */
-  peerGone(peer: NodeId): void {
+  onPeerDisconnected(peer: NodeId): void {
     this.emptyPeers.delete(peer);
   }
 
@@ -75,7 +75,7 @@ export class Bootstrapper {
    */
   receiveMembership(nodeId: NodeId, frame: PeerBootstrap): BootstrapStep {
     const { own } = this.options;
-    const bootstrap = decodeBootstrap(frame.formation);
+    const bootstrap = decodeBootstrap(frame.bootstrap);
     const { formatLevel, members: payload, membersIndex: index = 0 } = frame;
     const members = payload && { index, payload: new Uint8Array(payload) };
     const known = payload === undefined ? bootstrap : decodeMembers(payload);
@@ -84,7 +84,7 @@ export class Bootstrapper {
       formatLevel: Math.max(formatLevel, bootstrap.formatLevel),
     });
     if (error !== undefined) return { kind: 'stop', error };
-    const membership = { formation: bootstrap, secret: new ClusterSecret(frame.secret) };
+    const membership = { bootstrap, secret: new ClusterSecret(frame.secret) };
     return {
       kind: 'join',
       membership: members === undefined ? membership : { ...membership, memberId: own.nodeId, members },
@@ -99,10 +99,10 @@ export class Bootstrapper {
       instanceId: nodeId === own.nodeId ? own.instanceId : (this.emptyPeers.get(nodeId)?.instanceId ?? ''),
       address: view.addressOf(nodeId) ?? '',
     }));
-    const peerEmpty = [...this.emptyPeers.values()].map((peer) => peer.formatLevelMax);
-    const formatLevel = Math.min(own.formatLevelMax, ...peerEmpty);
+    const onEmptyPeer = [...this.emptyPeers.values()].map((peer) => peer.formatLevelMax);
+    const formatLevel = Math.min(own.formatLevelMax, ...onEmptyPeer);
     assert(formatLevel >= formatLevels.min, `cannot bootstrap at format level ${formatLevel}`);
     const bootstrap = { clusterId: this.options.newClusterId(), members, formatLevel };
-    return { kind: 'join', membership: { formation: bootstrap, secret: this.options.newSecret() } };
+    return { kind: 'join', membership: { bootstrap, secret: this.options.newSecret() } };
   }
 }

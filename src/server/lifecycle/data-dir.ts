@@ -40,7 +40,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { Diverged } from '../replica/divergence.js';
 import { checkLogLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
-import { spareSegmentsMaxOf } from '../resources/log-retention.js';
+import { spareSegmentLimit } from '../resources/log-retention.js';
 
 /** The metadata of the data directory, without the store and the log. */
 export interface DataDirMetadata {
@@ -49,7 +49,7 @@ export interface DataDirMetadata {
   readonly record: ClusterRecord | undefined;
   readonly current: Current;
   /** Corruption recorded by an earlier process of this node. */
-  readonly damage: Corruption | undefined;
+  readonly corruption: Corruption | undefined;
 }
 
 /** A member's log, opened. */
@@ -84,7 +84,7 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
   const { disk, entropy } = env;
   const { instanceId } = openDataDirectory({ disk, nodeId: name, entropy });
   const record = readClusterRecord(disk);
-  const isFounder = record?.formation.members.some((member) => member.instanceId === instanceId);
+  const isFounder = record?.bootstrap.members.some((member) => member.instanceId === instanceId);
   if (record !== undefined && record.memberId === undefined && isFounder === false) {
     throw new KvorumError(
       'CORRUPT',
@@ -92,29 +92,29 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
     );
   }
   if (record !== undefined) {
-    checkKnownLevel(record.formation.formatLevel, software, 'the cluster was bootstrapped at');
+    checkKnownLevel(record.bootstrap.formatLevel, software, 'the cluster was bootstrapped at');
   }
   const inUse = readCurrent(disk);
   // Without `current.json` the log in use is unknown. A wrong guess would remove the real log as unused, and
   // peers may rely on that log.
-  if (inUse === undefined && record?.namesPair === true)
+  if (inUse === undefined && record?.hasCurrentFile === true)
     throw missingError('current.json', 'cluster.json', undefined);
   const current = inUse ?? firstCurrent;
   const marker = readCorruptionMarker(disk, current);
   if (marker === undefined) clearCorruptionMarker(disk);
-  const corruption = markedCorruption(disk, current, marker);
+  const corruption = readMarkedCorruption(disk, current, marker);
   clearLog(disk, nextLogName(current));
   // Remove the spare WAL segments now, not when the log is opened: the store opens first, and on a full disk
   // it needs their space.
   removeSpares(disk, current.log);
-  return { instanceId, record, current, damage: corruption };
+  return { instanceId, record, current, corruption };
 }
 
 /**
  * Returns the corruption that the marker records. Throws `DIVERGED` for a member whose history diverged,
  * until the operator has chosen which history to keep.
  */
-function markedCorruption(
+function readMarkedCorruption(
   disk: Disk,
   current: Current,
   marker: CorruptionMarker | undefined,
@@ -155,7 +155,7 @@ export function openDataDirLog(
     return finishBootstrap(options, record, current, stateMachine, hasLog);
   }
   if (!hasLog) throw missingError('the log', 'cluster.json', current.log);
-  return openLog(options, record.formation, current, stateMachine.appliedIndex);
+  return openLog(options, record.bootstrap, current, stateMachine.appliedIndex);
 }
 
 /** Durably initializes an empty node's data directory as that of a member. */
@@ -201,7 +201,7 @@ export function openLog(
     timers: env.timers,
     report: env.report,
     quotaBytes: config.wal.quotaBytes,
-    spareSegmentsMax: spareSegmentsMaxOf(config),
+    spareSegmentsMax: spareSegmentLimit(config),
     recentEntriesBytesMax: config.raft.entryCacheBytesMax,
     appliedIndexFloor,
     onFailure,
@@ -225,7 +225,7 @@ function finishBootstrap(
   stateMachine: StateMachine,
   hasLog: boolean,
 ): OpenedLog {
-  const { formation: bootstrap } = membership;
+  const { bootstrap } = membership;
   if (!hasLog) {
     // After a restore the log begins after the store's applied index and has no bootstrap entry.
     const { appliedIndex: index, appliedTerm: term } = stateMachine;
@@ -245,7 +245,7 @@ function finishBootstrap(
   const opened = openLog(options, bootstrap, current, stateMachine.appliedIndex);
   try {
     writeCurrent(options.env.disk, current);
-    writeClusterRecord(options.env.disk, { ...membership, state: 'formed', namesPair: true });
+    writeClusterRecord(options.env.disk, { ...membership, state: 'formed', hasCurrentFile: true });
   } catch (error) {
     opened.wal.close(() => undefined);
     throw error;
@@ -283,13 +283,13 @@ function missingError(what: string, present: string, file: string | undefined): 
 export function reportDifferences(
   report: Report<NodeEvent>,
   file: readonly Member[],
-  { formation: bootstrap, members, admits }: Pick<ClusterRecord, 'formation' | 'members' | 'admits'>,
+  { bootstrap, members, admittedNodes }: Pick<ClusterRecord, 'bootstrap' | 'members' | 'admittedNodes'>,
 ): void {
   const known = members === undefined ? bootstrap : decodeMembers(members.payload);
   for (const { nodeId, address } of file) {
     const member = known.members.find((candidate) => candidate.nodeId === nodeId);
     if (member === undefined) {
-      if (admits?.includes(nodeId) === true) continue;
+      if (admittedNodes?.includes(nodeId) === true) continue;
       report({ kind: 'fileListsNoMember', nodeId });
     } else if (member.address !== address) {
       report({ kind: 'fileMovesMember', nodeId, file: address, formed: member.address });

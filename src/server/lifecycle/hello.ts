@@ -18,19 +18,19 @@ export function emptyIdentity({
   memberIds,
   formatLevelMax,
 }: LocalIdentity): LocalPeerIdentity {
-  return { kind: 'unformed', nodeId, formatLevelMax, instanceId, memberIds };
+  return { kind: 'empty', nodeId, formatLevelMax, instanceId, memberIds };
 }
 
 export function memberIdentity(
   { nodeId, incarnation, formatLevelMax }: LocalIdentity,
-  { formation: bootstrap, secret }: Membership,
+  { bootstrap, secret }: Membership,
   claim: Omit<PeerClaim, 'incarnation'>,
 ): LocalPeerIdentity {
   return {
     kind: 'member',
     nodeId,
     formatLevelMax,
-    formation: bootstrap,
+    bootstrap,
     secret,
     claim: { incarnation, ...claim },
   };
@@ -38,19 +38,19 @@ export function memberIdentity(
 
 /** The frame that gives an empty member its membership. `echoes` is described in `PeerBootstrap`. */
 export function bootstrapFrame(
-  { formation: bootstrap, secret }: Membership,
+  { bootstrap, secret }: Membership,
   formatLevel: number,
   echoes: readonly Uint8Array[],
   claim: ClusterView['claim'],
 ): PeerBootstrap {
   const bytes = encodeBootstrap(bootstrap);
   const members = claim && { members: claim.members, membersIndex: claim.membersIndex };
-  return { kind: 'formation', formation: bytes, secret: secret.forMember(), formatLevel, echoes, ...members };
+  return { kind: 'bootstrap', bootstrap: bytes, secret: secret.forMember(), formatLevel, echoes, ...members };
 }
 
 /** `view` supplies the members' current addresses. */
-export function serverHelloOf(view: ClusterView, running: Running): ServerHello {
-  const { own, formation: bootstrap, replica, opened } = running;
+export function buildServerHello(view: ClusterView, running: Running): ServerHello {
+  const { own, bootstrap, replica, opened } = running;
   const { compactedRevision } = opened.stateMachine;
   const { earlierIds } = bootstrap;
   const { leaderId, currentTerm: term } = replica.raft;
@@ -62,7 +62,7 @@ export function serverHelloOf(view: ClusterView, running: Running): ServerHello 
     clusterId: bootstrap.clusterId,
     ...(earlierIds === undefined ? {} : { earlierIds, compactedRevision }),
     nodeId: own.nodeId,
-    members: view.serving,
+    members: view.servingMembers,
     leaderId,
     term,
     clusterTimeMs: replica.clusterTimeMs,

@@ -31,7 +31,7 @@ import { StagingSpace } from '../snapshots/staging-space.js';
 
 /** The parts of the running state that an install needs. */
 export interface Installed {
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly current: Current;
   readonly replica: { readonly raft: Raft; readonly hardState: HardState };
 }
@@ -43,7 +43,7 @@ export interface InstallHost {
   running(): Installed;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /** Delays the node's shutdown until `ended`. */
-  begun(): void;
+  onStarted(): void;
   /** Stops the replica and closes its log and store, then passes its final hard state to `done`. */
   endReplica(done: EndDone): void;
   /**
@@ -94,13 +94,13 @@ export class Installer {
     const { host } = this;
     // The node is stopping. The staging store, which holds the received snapshot, is left for the next start.
     if (host.isEnding()) return;
-    host.begun();
-    const { formation: bootstrap, current, replica } = host.running();
+    host.onStarted();
+    const { bootstrap, current, replica } = host.running();
     const replaced: Replaced = {
-      formation: bootstrap,
+      bootstrap,
       current,
       isNeeded: (index: LogIndex, term: Term) => this.isNeeded(index, term),
-      promised: () => replica.hardState,
+      hardState: () => replica.hardState,
       end: (done: EndDone) => {
         this.report('snapshotInstalling', staged);
         host.endReplica(done);
@@ -113,7 +113,7 @@ export class Installer {
       switch (outcome.kind) {
         case 'installed':
           this.report('snapshotInstalled', staged);
-          return host.ended(outcome.pair, released);
+          return host.ended(outcome.storage, released);
         case 'discarded':
           return host.ended(undefined, released);
         case 'noSpace':
@@ -135,12 +135,12 @@ type EndDone = (error: Error | undefined, hardState: HardState | undefined) => v
 
 /** What an install needs of the replica that it replaces. */
 export interface Replaced {
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly current: Current;
   /** Whether the entry with this index and term is neither in the local log nor already committed. */
   isNeeded(index: LogIndex, term: Term): boolean;
   /** The replica's current hard state. */
-  promised(): HardState;
+  hardState(): HardState;
   end(done: EndDone): void;
 }
 
@@ -148,8 +148,8 @@ export interface Replaced {
  * Unless the snapshot was installed, the replica continues unchanged and the staging store has been removed.
  */
 export type InstallOutcome =
-  /** `pair` is the new store and log, which are in use from now on. */
-  | { readonly kind: 'installed'; readonly pair: NewStorage }
+  /** `storage` is the new store and log, which are in use from now on. */
+  | { readonly kind: 'installed'; readonly storage: NewStorage }
   /** The snapshot was not needed or not usable. */
   | { readonly kind: 'discarded' }
   /** The disk has no space for the new log. */
@@ -218,14 +218,14 @@ function replace(
   done: InstallDone,
   onNoSpace: () => void,
 ): void {
-  const { formation: bootstrap, current } = replaced;
+  const { bootstrap, current } = replaced;
   const { disk, report } = options.env;
   const makeLog = (promised: HardState): string => {
     const { hardState } = installedState(promised, { index, term, senderTerm: term });
     return makeNextLog(options, bootstrap, current, hardState, { index, term });
   };
   const next = { store: storeName, log: nextLogName(current), catchingUp: current.catchingUp };
-  const before = replaced.promised();
+  const before = replaced.hardState();
   try {
     makeLog(before);
     prepareCurrent(disk, next);
@@ -242,13 +242,13 @@ function replace(
       return;
     }
     // A stopping replica should not change its hard state. If it did, the new log must preserve the change.
-    if (!isSame(promised, before)) makeLog(promised);
+    if (!isSameHardState(promised, before)) makeLog(promised);
     commitCurrent(disk);
     const storage = { current: next, opened, log: openLog(options, bootstrap, next, index) };
-    done(undefined, { kind: 'installed', pair: storage });
+    done(undefined, { kind: 'installed', storage });
   });
 }
 
-function isSame(a: HardState, b: HardState): boolean {
+function isSameHardState(a: HardState, b: HardState): boolean {
   return a.currentTerm === b.currentTerm && a.votedFor === b.votedFor && a.commitIndex === b.commitIndex;
 }

@@ -5,9 +5,9 @@
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
-import { openDataDirectory, identityOf } from '../../storage/data-dir/identity.js';
+import { openDataDirectory, readIdentity } from '../../storage/data-dir/identity.js';
 import { walExists } from '../../storage/wal/wal.js';
-import { decodeMembers, membersOf, type MemberRole } from '../../wire/commands/members.js';
+import { decodeMembers, initialMembers, type MemberRole } from '../../wire/commands/members.js';
 import type { JoinResponse } from '../../wire/clients/responses.js';
 import { JoinHandshake, type JoiningNode } from '../members/join-handshake.js';
 import type { JoinToken } from '../members/token.js';
@@ -37,11 +37,11 @@ export interface LocalMember {
 export function readLocalMember(disk: Disk): LocalMember | undefined {
   // Read the identity first: a directory without one is not a data directory, and its `cluster.json` may be a
   // cluster file.
-  const identity = identityOf(disk);
+  const identity = readIdentity(disk);
   const record = identity && readClusterRecord(disk);
   if (record === undefined || identity === undefined) return undefined;
   const { memberId: nodeId = identity.nodeId, members } = record;
-  const all = members === undefined ? membersOf(record.formation) : decodeMembers(members.payload);
+  const all = members === undefined ? initialMembers(record.bootstrap) : decodeMembers(members.payload);
   const member = all.members.find((one) => one.nodeId === nodeId);
   const isMoved = member?.isMoved === true;
   const { address, role, replaces } = member ?? {};
@@ -79,7 +79,7 @@ export async function joinCluster(
     );
   }
   // The operator may have changed the node's name after an earlier join attempt found the name taken.
-  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name, isFree: true });
+  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name, isUnassigned: true });
   const attempt = async (replaced: NodeId | undefined): Promise<Membership> => {
     const node = { name, instanceId, ...own, isLearner, replaces: replaced };
     const handshake = new JoinHandshake(node, token, entropy);

@@ -11,7 +11,7 @@ import { memberChangesLevel, type Software } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
 import { clearLog, firstCurrent, nextLogName, writeCurrent } from '../../storage/data-dir/current.js';
 import {
-  corruptionMarkerOf,
+  markerForError,
   readCorruptionMarker,
   writeCorruptionMarker,
 } from '../../storage/data-dir/corruption-marker.js';
@@ -28,18 +28,18 @@ import {
   type OpenedLog,
 } from './data-dir.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
-import type { Contain } from '../error-boundary.js';
+import type { ErrorBoundary } from '../error-boundary.js';
 import type { ServerEnv } from '../events.js';
-import type { Clients } from '../api/client-connections.js';
+import type { ClientConnections } from '../api/client-connections.js';
 import { Bootstrapper, type BootstrapStep } from './bootstrap.js';
-import { bootstrapFrame, memberIdentity, serverHelloOf, emptyIdentity } from './hello.js';
-import type { MembersAt } from '../cluster/cluster-record.js';
+import { bootstrapFrame, memberIdentity, buildServerHello, emptyIdentity } from './hello.js';
+import type { IndexedMembers } from '../cluster/cluster-record.js';
 import {
-  outdatedBy,
+  outdatedSoftwareError,
   checkPeerLevel,
   checkPeer,
   removedRejection,
-  fatalErrorOf,
+  toFatalError,
   type LocalIdentity,
 } from '../cluster/identity.js';
 import { Installer, noSpacePauseMs } from './install.js';
@@ -55,13 +55,13 @@ import {
 import type { LocalPeerIdentity, AuthenticatedPeer } from '../peers/local-identity.js';
 import type { Peers } from '../peers/peers.js';
 import { ClusterSecret } from '../peers/secret.js';
-import { statusOf } from './status.js';
-import { repairStorage, unrepairable, type NewStorage } from './repair.js';
+import { buildStatus } from './status.js';
+import { repairStorage, unrepairableError, type NewStorage } from './repair.js';
 import { RecoveryWait } from './recovery-wait.js';
-import { PendingSwaps } from './pending-swaps.js';
+import { StorageSwaps } from './pending-swaps.js';
 import type { ExpectedNode } from '../members/auto-promotion.js';
 import { Replica, type ReplicaOptions } from '../replica/replica.js';
-import { reportCatchingUp, sentThrough } from '../snapshots/stats.js';
+import { reportCatchingUp, totalSent } from '../snapshots/stats.js';
 import {
   formatLevelOf,
   bootstrapOf,
@@ -89,8 +89,8 @@ export interface LifecycleOptions {
   readonly version: string;
   readonly pid: number;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
-  readonly trouble: () => string;
-  readonly clients: Pick<Clients, 'notifyLeader' | 'resendHello' | 'closeAll'>;
+  readonly warnings: () => string;
+  readonly clients: Pick<ClientConnections, 'notifyLeader' | 'resendHello' | 'closeAll'>;
   readonly peers: Peers;
   /** Called for each new replica. */
   readonly createServices: ReplicaOptions['createServices'];
@@ -101,7 +101,7 @@ export interface LifecycleOptions {
   /** Called when the set of peers or their addresses may have changed. */
   membersChanged(): void;
   /** The error boundary: an error thrown by the callback stops the node. */
-  readonly contain: Contain;
+  readonly runGuarded: ErrorBoundary;
 }
 
 const missingMembersReportMs = 5_000;
@@ -111,7 +111,7 @@ export class Lifecycle {
   private readonly options: LifecycleOptions;
   private readonly env: ServerEnv;
   private readonly disk: StorageOptions;
-  private readonly swaps = new PendingSwaps();
+  private readonly storageSwaps = new StorageSwaps();
   private currentState: LifecycleState = { kind: 'opening', current: firstCurrent };
   private generationCount = 0;
   private readonly record: ClusterRecordWriter;
@@ -123,7 +123,7 @@ export class Lifecycle {
     const onFailure = (error: Error): void => options.fail(error);
     this.disk = { env, nodeId, name, config, software, onFailure, stores };
     const { disk, timers } = env;
-    this.record = new ClusterRecordWriter({ disk, timers, isEnding: () => this.swaps.isEnding });
+    this.record = new ClusterRecordWriter({ disk, timers, isEnding: () => this.storageSwaps.isEnding });
   }
 
   get state(): LifecycleState {
@@ -142,7 +142,7 @@ export class Lifecycle {
 
   /** This node's local status. All callers get it from here. */
   status(): NodeStatus {
-    return statusOf(this.options, this.currentState);
+    return buildStatus(this.options, this.currentState);
   }
 
   /** Opens the data directory and enters the matching state. Calls `opened` once peers may connect. */
@@ -158,7 +158,7 @@ export class Lifecycle {
       openStorage(this.disk, directory, (error, found, current) => {
         if (found === undefined)
           throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
-        if (this.swaps.isEnding) return;
+        if (this.storageSwaps.isEnding) return;
         this.currentState = { kind: 'opening', current };
         this.begin(own, { ...directory, current }, found);
         opened();
@@ -168,7 +168,7 @@ export class Lifecycle {
 
   /** Blocks new storage replacements and calls `done` once none is in progress. */
   settle(done: () => void): void {
-    this.swaps.settle(done);
+    this.storageSwaps.settle(done);
   }
 
   /** Stops the replica, closes its log and the store, then calls `done`. */
@@ -186,7 +186,7 @@ export class Lifecycle {
   markCorruption(error: Error): void {
     const bootstrap = bootstrapOf(this.currentState);
     const { current } = this.currentState;
-    const corruption = corruptionMarkerOf(error, current);
+    const corruption = markerForError(error, current);
     const isAlone = this.options.view.others.length === 0;
     if (corruption === undefined || bootstrap === undefined || isAlone) return;
     const { disk, report } = this.env;
@@ -206,7 +206,7 @@ export class Lifecycle {
     const state = this.currentState;
     switch (state.kind) {
       case 'opening':
-        throw stillOpening();
+        throw stillOpeningError();
       case 'forming':
         return emptyIdentity(state.own);
       case 'recovering':
@@ -224,13 +224,13 @@ export class Lifecycle {
   serverHello(): ServerHello | undefined {
     const { running } = this;
     if (running === undefined || running.replica.isHalted) return undefined;
-    return serverHelloOf(this.options.view, running);
+    return buildServerHello(this.options.view, running);
   }
 
   /** Validates an unauthenticated hello (server/peers/peers.ts). */
   checkHello(hello: PeerHello): PeerRejection | undefined {
     const state = this.currentState;
-    if (state.kind === 'opening') throw stillOpening();
+    if (state.kind === 'opening') throw stillOpeningError();
     const { view } = this.options;
     return checkPeer(state.own, bootstrapOf(state), hello, view);
   }
@@ -245,7 +245,7 @@ export class Lifecycle {
     const least = this.options.view.claim === undefined ? 0 : memberChangesLevel;
     const rejection = checkPeerLevel(own, Math.max(least, formatLevelOf(state)), peer);
     if (rejection !== undefined) return rejection;
-    const error = outdatedBy(own, peer);
+    const error = outdatedSoftwareError(own, peer);
     if (error === undefined) return undefined;
     this.options.fail(error);
     // The rejection does not use `FORMAT`, because that code would stop the peer although its software is new
@@ -256,7 +256,7 @@ export class Lifecycle {
   /** A member has authenticated, so what its handshake says about its term and membership is current. */
   peerAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void {
     const state = this.memberState();
-    this.options.contain(() => {
+    this.options.runGuarded(() => {
       const { nodeId, members, membersIndex = 0, areMembersDecided = false } = peer;
       const claim = members && { members, membersIndex, areMembersDecided };
       if (this.options.view.recordClaim(nodeId, claim)) this.options.membersChanged();
@@ -269,18 +269,18 @@ export class Lifecycle {
   }
 
   /** While this node is empty, a peer reported at its address that it is empty too. */
-  peerEmpty(hello: PeerHello): void {
-    this.whileBootstrapping(({ bootstrapper: firstStart }) => firstStart.peerEmpty(hello));
+  onEmptyPeer(hello: PeerHello): void {
+    this.whileBootstrapping(({ bootstrapper: firstStart }) => firstStart.onEmptyPeer(hello));
   }
 
-  peerEmptyGone(peer: NodeId): void {
-    if (this.currentState.kind === 'forming') this.currentState.bootstrapper.peerGone(peer);
+  onEmptyPeerDisconnected(peer: NodeId): void {
+    if (this.currentState.kind === 'forming') this.currentState.bootstrapper.onPeerDisconnected(peer);
   }
 
   /** The node at a member's address rejected this empty node. */
   rejected(rejection: PeerRejection): void {
     this.whileBootstrapping(() => {
-      const error = fatalErrorOf(rejection);
+      const error = toFatalError(rejection);
       return error === undefined ? { kind: 'wait' } : { kind: 'stop', error };
     });
   }
@@ -302,7 +302,7 @@ export class Lifecycle {
     const state = this.memberState();
     const { view } = this.options;
     const level = formatLevelOf(state);
-    if (state.formation.members.some((member) => member.instanceId === instanceId)) {
+    if (state.bootstrap.members.some((member) => member.instanceId === instanceId)) {
       return bootstrapFrame(this.record.membership, level, echoes, undefined);
     }
     if (view.hasApplied(instanceId)) {
@@ -322,7 +322,7 @@ export class Lifecycle {
     if (forming.kind !== 'forming') return;
     const step = next(forming);
     // A bootstrap failure must stop this node, not just close the link that triggered it.
-    this.options.contain(() => this.takeBootstrapStep(forming, step));
+    this.options.runGuarded(() => this.takeBootstrapStep(forming, step));
   }
 
   private memberState(): Recovering | Running {
@@ -347,18 +347,18 @@ export class Lifecycle {
   // ---- from the data directory to a running replica
 
   private begin(own: LocalIdentity, { record, current }: DataDirMetadata, found: OpenedStorage): void {
-    const bootstrap = record?.formation;
+    const bootstrap = record?.bootstrap;
     if (record !== undefined) this.record.begin(record);
     // A node that has just joined has only this record to find its peers.
     this.useRecordedMembers(record?.members);
-    this.options.view.admit(record?.admits ?? []);
+    this.options.view.admit(record?.admittedNodes ?? []);
     if (record !== undefined) reportDifferences(this.env.report, this.options.view.members, record);
-    if (found.kind === 'damaged') this.recover(own, bootstrap, found);
+    if (found.kind === 'corrupt') this.recover(own, bootstrap, found);
     else if (bootstrap === undefined || found.log === undefined) this.beginBootstrap(own, found.opened);
     else this.run(own, bootstrap, { current, opened: found.opened, log: found.log });
   }
 
-  private useRecordedMembers(noted: MembersAt | undefined): void {
+  private useRecordedMembers(noted: IndexedMembers | undefined): void {
     const { view, nodeId } = this.options;
     if (noted === undefined) return;
     view.recordClaim(nodeId, { members: noted.payload, membersIndex: noted.index, areMembersDecided: true });
@@ -367,7 +367,7 @@ export class Lifecycle {
   private beginBootstrap(own: LocalIdentity, opened: OpenedStore): void {
     const { current } = this.currentState;
     const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
-    const newSecret = (): ClusterSecret => ClusterSecret.draw(this.env.entropy);
+    const newSecret = (): ClusterSecret => ClusterSecret.generate(this.env.entropy);
     const firstStart = new Bootstrapper({ own, view: this.options.view, newClusterId, newSecret });
     const forming: Bootstrapping = { kind: 'forming', own, current, opened, bootstrapper: firstStart };
     this.currentState = forming;
@@ -376,14 +376,14 @@ export class Lifecycle {
   }
 
   private takeBootstrapStep({ own, current, opened }: Bootstrapping, step: BootstrapStep): void {
-    if (this.swaps.isEnding) return;
+    if (this.storageSwaps.isEnding) return;
     switch (step.kind) {
       case 'wait':
         return;
       case 'stop':
         throw step.error;
       case 'join': {
-        const { formation: bootstrap } = step.membership;
+        const { bootstrap } = step.membership;
         const log = bootstrapOnDisk(this.disk, step.membership, current, opened.stateMachine);
         this.record.begin(step.membership);
         this.useRecordedMembers(step.membership.members);
@@ -410,28 +410,28 @@ export class Lifecycle {
   private recover(
     own: LocalIdentity,
     bootstrap: BootstrapRecord | undefined,
-    { damage: corruption, opened }: Extract<OpenedStorage, { kind: 'damaged' }>,
+    { corruption, opened }: Extract<OpenedStorage, { kind: 'corrupt' }>,
   ): void {
     const { nodeId, view } = this.options;
     if (bootstrap !== undefined) this.followKnownMembers(bootstrap, opened);
     if (bootstrap === undefined || view.others.length === 0) {
-      throw unrepairable(corruption, bootstrap !== undefined);
+      throw unrepairableError(corruption, bootstrap !== undefined);
     }
     const { report, timers } = this.env;
     const { current } = this.currentState;
-    const rebuild = (floor: number): void => {
-      if (this.swaps.isEnding) return;
-      this.swaps.begin();
+    const rebuild = (termFloor: number): void => {
+      if (this.storageSwaps.isEnding) return;
+      this.storageSwaps.begin();
       repairStorage(
         this.disk,
-        { formation: bootstrap, current, damage: corruption, opened, floor },
+        { bootstrap, current, corruption, opened, termFloor },
         (error, storage) => {
           if (storage === undefined) {
             if (!isNoSpace(error))
               throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
             report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
-            timers.set(noSpacePauseMs, () => rebuild(floor));
-            this.swaps.end(() => undefined);
+            timers.set(noSpacePauseMs, () => rebuild(termFloor));
+            this.storageSwaps.end(() => undefined);
             return;
           }
           this.replaceStorage(own, bootstrap, storage, () => undefined);
@@ -444,7 +444,7 @@ export class Lifecycle {
     const wait = new RecoveryWait({
       nodeId,
       view,
-      damage: corruption,
+      corruption,
       hasStore,
       report,
       timers,
@@ -452,7 +452,7 @@ export class Lifecycle {
       repeatHandshakes: () =>
         this.options.peers.closeInbound('this node is waiting for the current membership'),
     });
-    this.currentState = { kind: 'recovering', own, formation: bootstrap, current, opened, wait };
+    this.currentState = { kind: 'recovering', own, bootstrap, current, opened, wait };
   }
 
   /** Without a usable log, uses the newer of the memberships in the store and in `cluster.json`. */
@@ -462,7 +462,7 @@ export class Lifecycle {
     const noted = this.record.membership.members;
     const known = (stored?.index ?? 0) > (noted?.index ?? 0) ? stored : noted;
     if (known !== undefined) view.apply(known);
-    view.follow(view.firstConfiguration(bootstrap, known?.payload), known?.index ?? 0);
+    view.setConfiguration(view.firstConfiguration(bootstrap, known?.payload), known?.index ?? 0);
   }
 
   private run(own: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
@@ -477,14 +477,14 @@ export class Lifecycle {
     const running: Running = {
       kind: 'running',
       own,
-      formation: bootstrap,
+      bootstrap,
       current,
       opened,
       wal: log.wal,
       replica,
       installer: before?.installer ?? this.createInstaller(),
       isInstalling: false,
-      sentBefore: sentThrough(before),
+      earlierSnapshotStats: totalSent(before),
     };
     this.currentState = running;
     for (const { nodeId } of this.options.view.others) if (peers.isUp(nodeId)) replica.peerUp(nodeId);
@@ -503,7 +503,7 @@ export class Lifecycle {
       nodeId,
       config,
       software,
-      formation: bootstrap,
+      bootstrap,
       ...opened,
       wal,
       recovered,
@@ -538,11 +538,11 @@ export class Lifecycle {
   private createInstaller(): Installer {
     const { peers, clients } = this.options;
     return new Installer(this.disk, {
-      isEnding: () => this.swaps.isEnding,
+      isEnding: () => this.storageSwaps.isEnding,
       running: () => this.runningState(),
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
-      begun: () => {
-        this.swaps.begin();
+      onStarted: () => {
+        this.storageSwaps.begin();
         this.runningState().isInstalling = true;
       },
       endReplica: (done) => {
@@ -556,8 +556,8 @@ export class Lifecycle {
       ended: (storage, released) => {
         const running = this.runningState();
         running.isInstalling = false;
-        if (storage === undefined) this.swaps.end(released);
-        else this.replaceStorage(running.own, running.formation, storage, released);
+        if (storage === undefined) this.storageSwaps.end(released);
+        else this.replaceStorage(running.own, running.bootstrap, storage, released);
       },
     });
   }
@@ -583,10 +583,10 @@ export class Lifecycle {
     this.options.membersChanged();
     // Clear the old log synchronously, because the next replacement creates its log in the same directory.
     clearLog(this.env.disk, nextLogName(storage.current));
-    removeUnusedStores(this.env, this.disk.stores, storage.current, () => this.swaps.end(done));
+    removeUnusedStores(this.env, this.disk.stores, storage.current, () => this.storageSwaps.end(done));
   }
 }
 
-function stillOpening(): KvorumError {
+function stillOpeningError(): KvorumError {
   return new KvorumError('UNAVAILABLE', 'the node is still opening its data');
 }

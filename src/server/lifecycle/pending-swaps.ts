@@ -2,10 +2,10 @@
 // of the old files. They can overlap: a snapshot install may begin while a repair is still cleaning up.
 // Shutdown waits for all of them and allows no new one.
 
-export class PendingSwaps {
+export class StorageSwaps {
   private count = 0;
   private isOver = false;
-  private whenOver: (() => void) | undefined;
+  private onIdle: (() => void) | undefined;
 
   /** The node is stopping, so no replacement may begin. */
   get isEnding(): boolean {
@@ -20,13 +20,13 @@ export class PendingSwaps {
   end(then: () => void): void {
     this.count--;
     then();
-    if (this.count === 0) this.whenOver?.();
+    if (this.count === 0) this.onIdle?.();
   }
 
   /** Blocks new replacements and calls `done` once none is in progress. */
   settle(done: () => void): void {
     this.isOver = true;
-    if (this.count > 0) this.whenOver = done;
+    if (this.count > 0) this.onIdle = done;
     else done();
   }
 }

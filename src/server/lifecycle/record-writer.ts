@@ -6,7 +6,7 @@
 import type { Disk, Timers } from '../../base/env.js';
 import { defined } from '../../base/assert.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
-import { writeClusterRecord, type MembersAt, type Membership } from '../cluster/cluster-record.js';
+import { writeClusterRecord, type IndexedMembers, type Membership } from '../cluster/cluster-record.js';
 import { noSpacePauseMs } from './install.js';
 
 export interface ClusterRecordWriterOptions {
@@ -18,7 +18,7 @@ export interface ClusterRecordWriterOptions {
 
 export class ClusterRecordWriter {
   private readonly options: ClusterRecordWriterOptions;
-  private known: Membership | undefined;
+  private lastMembership: Membership | undefined;
   private waitsForSpace = false;
 
   constructor(options: ClusterRecordWriterOptions) {
@@ -27,26 +27,26 @@ export class ClusterRecordWriter {
 
   /** Only valid once the node belongs to a cluster. */
   get membership(): Membership {
-    return defined(this.known, 'the cluster record');
+    return defined(this.lastMembership, 'the cluster record');
   }
 
   /** Sets the membership that is already on disk. */
-  begin({ formation: bootstrap, secret, memberId, members, admits }: Membership): void {
-    this.known = { formation: bootstrap, secret, memberId, members, admits };
+  begin({ bootstrap, secret, memberId, members, admittedNodes }: Membership): void {
+    this.lastMembership = { bootstrap, secret, memberId, members, admittedNodes };
   }
 
   /** Records an applied configuration entry. */
-  update(members: MembersAt): void {
+  update(members: IndexedMembers): void {
     const { membership } = this;
     if (members.index <= (membership.members?.index ?? 0)) return;
-    this.known = { ...membership, members };
+    this.lastMembership = { ...membership, members };
     if (!this.waitsForSpace) this.write();
   }
 
   private write(): void {
     const { disk, timers, isEnding } = this.options;
     try {
-      writeClusterRecord(disk, { ...this.membership, state: 'formed', namesPair: true });
+      writeClusterRecord(disk, { ...this.membership, state: 'formed', hasCurrentFile: true });
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       this.waitsForSpace = true;

@@ -28,7 +28,7 @@ export interface RecoveryRuleOptions {
 
 /** `rebuild`: rejoin at term `floor`. `wait`: more members must respond. */
 export type RecoveryStep =
-  { readonly kind: 'rebuild'; readonly floor: Term } | { readonly kind: 'wait'; readonly missing: NodeId[] };
+  { readonly kind: 'rebuild'; readonly termFloor: Term } | { readonly kind: 'wait'; readonly missing: NodeId[] };
 
 export class RecoveryRule {
   private readonly options: RecoveryRuleOptions;
@@ -44,7 +44,7 @@ export class RecoveryRule {
   /** The members whose response is still required. */
   get missing(): NodeId[] {
     const { nodeId, voters } = this.options;
-    const open = voters().filter((all) => all.includes(nodeId) || this.floorOf(all) === undefined);
+    const open = voters().filter((all) => all.includes(nodeId) || this.termFloor(all) === undefined);
     return [...new Set(open.flat())].filter((id) => id !== nodeId && !this.terms.has(id));
   }
 
@@ -66,17 +66,17 @@ export class RecoveryRule {
 
   private step(): RecoveryStep {
     const { missing } = this;
-    const floors = this.options.voters().map((voters) => this.floorOf(voters));
+    const floors = this.options.voters().map((voters) => this.termFloor(voters));
     const known = floors.filter((floor) => floor !== undefined);
     if (missing.length > 0 || known.length < floors.length) return { kind: 'wait', missing };
-    return { kind: 'rebuild', floor: Math.max(...known) };
+    return { kind: 'rebuild', termFloor: Math.max(...known) };
   }
 
   /**
    * The highest reported term, or `undefined` until half of the voters have reported one. Half is enough
    * because it intersects every majority. Requiring more would block the repair in a cluster of two voters.
    */
-  private floorOf(voters: readonly NodeId[]): Term | undefined {
+  private termFloor(voters: readonly NodeId[]): Term | undefined {
     const votes = voters.includes(this.options.nodeId);
     const counted = voters.filter((voter) => votes || !this.catchingUp.has(voter));
     const known = counted.map((voter) => this.terms.get(voter)).filter((term) => term !== undefined);

@@ -12,7 +12,7 @@ import { RecoveryRule, type MemberReport } from './recovery-rule.js';
 export interface RecoveryWaitOptions {
   readonly nodeId: NodeId;
   readonly view: Pick<ClusterView, 'voters'>;
-  readonly damage: Corruption;
+  readonly corruption: Corruption;
   /** The store is intact, so only newer entries are needed from peers. */
   readonly hasStore: boolean;
   readonly report: Report<NodeEvent>;
@@ -32,7 +32,7 @@ export class RecoveryWait {
 
   constructor(options: RecoveryWaitOptions) {
     this.options = options;
-    const { nodeId, view, damage: corruption, hasStore, report } = options;
+    const { nodeId, view, corruption, hasStore, report } = options;
     this.rule = new RecoveryRule({ nodeId, voters: () => view.voters });
     const { missing } = this.rule;
     report({ kind: 'damageFound', damage: corruption, keepsStore: hasStore, missing });
@@ -45,10 +45,10 @@ export class RecoveryWait {
     const step = this.rule.record(peer);
     if (step.kind === 'wait') return;
     this.isOver = true;
-    const { floor } = step;
-    const { damage: corruption, report, rebuild } = this.options;
-    report({ kind: 'repairBegins', what: corruption.what, term: floor });
-    rebuild(floor);
+    const { termFloor } = step;
+    const { corruption, report, rebuild } = this.options;
+    report({ kind: 'repairBegins', what: corruption.what, term: termFloor });
+    rebuild(termFloor);
   }
 
   private reportWaiting(): void {

@@ -18,13 +18,13 @@ import { bootstrapTerm, makeNextLog, openLog, type OpenedLog } from './data-dir.
 import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
 
 export interface RepairRequest {
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly current: Current;
-  readonly damage: Corruption;
+  readonly corruption: Corruption;
   /** Present when the store is intact. */
   readonly opened: OpenedStore | undefined;
   /** An upper bound on the term of any forgotten vote that helped to elect a leader. */
-  readonly floor: Term;
+  readonly termFloor: Term;
 }
 
 /** The store and log that are in use from now on. */
@@ -73,7 +73,7 @@ export function repairStorage(
 /** Allocates all disk space for the new storage, or returns the out-of-space error. */
 function prepare(
   options: StorageOptions,
-  { formation: bootstrap, current, floor }: RepairRequest,
+  { bootstrap, current, termFloor }: RepairRequest,
   store: string,
   opened: OpenedStore,
 ): Current | KvorumError {
@@ -81,7 +81,7 @@ function prepare(
   const { appliedIndex: index, appliedTerm: term } = opened.stateMachine;
   const base: LogBase | undefined = index > 0 ? { index, term } : undefined;
   // Recording a vote for itself keeps this node from voting for another one in that term.
-  const currentTerm = Math.max(floor, base?.term ?? bootstrapTerm);
+  const currentTerm = Math.max(termFloor, base?.term ?? bootstrapTerm);
   const hardState = { currentTerm, votedFor: options.nodeId, commitIndex: base?.index ?? 1 };
   try {
     const log = makeNextLog(options, bootstrap, current, hardState, base);
@@ -97,7 +97,7 @@ function prepare(
 /** Switches to the prepared storage. */
 function commit(
   options: StorageOptions,
-  { formation: bootstrap }: RepairRequest,
+  { bootstrap }: RepairRequest,
   next: Current,
   opened: OpenedStore,
 ): NewStorage {
@@ -108,7 +108,7 @@ function commit(
 }
 
 /** The error to stop with when no peer can supply the corrupt data. */
-export function unrepairable(corruption: Corruption, isMember: boolean): KvorumError {
+export function unrepairableError(corruption: Corruption, isMember: boolean): KvorumError {
   const why = isMember ? 'the cluster has no other member' : 'this node is not a member of a cluster yet';
   return new KvorumError(
     'CORRUPT',

@@ -8,7 +8,7 @@ import { assertNever } from '../../base/assert.js';
 import type { Current } from '../../storage/data-dir/current.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
-import { levelOfState } from '../replica/format-level.js';
+import { stateFormatLevel } from '../replica/format-level.js';
 import type { Replica } from '../replica/replica.js';
 import type { SnapshotStats } from '../snapshots/stats.js';
 import type { Bootstrapper } from './bootstrap.js';
@@ -39,7 +39,7 @@ export interface Bootstrapping {
 export interface Recovering {
   readonly kind: 'recovering';
   readonly own: LocalIdentity;
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly current: Current;
   /** `undefined` if the store is corrupt. */
   readonly opened: OpenedStore | undefined;
@@ -50,7 +50,7 @@ export interface Recovering {
 export interface Running {
   readonly kind: 'running';
   readonly own: LocalIdentity;
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   /** The names of the store and log in use. Updated when the replica has caught up after a repair. */
   current: Current;
   readonly opened: OpenedStore;
@@ -61,7 +61,7 @@ export interface Running {
   /** A received snapshot is about to replace the log, so the log's contents are obsolete. */
   isInstalling: boolean;
   /** Snapshot bytes sent by earlier replicas of this process. */
-  readonly sentBefore: Pick<SnapshotStats, 'bytesSent'>;
+  readonly earlierSnapshotStats: Pick<SnapshotStats, 'bytesSent'>;
 }
 
 /** The open store; `undefined` while it is being opened or is corrupt. */
@@ -71,10 +71,10 @@ export function storeOf(state: LifecycleState): OpenedStore | undefined {
 
 /** The format level of this node's state, as far as it is known. */
 export function formatLevelOf({
-  formation: bootstrap,
+  bootstrap,
   opened,
-}: Pick<Recovering, 'formation' | 'opened'>): number {
-  return levelOfState(bootstrap, opened?.stateMachine);
+}: Pick<Recovering, 'bootstrap' | 'opened'>): number {
+  return stateFormatLevel(bootstrap, opened?.stateMachine);
 }
 
 /** The bootstrap configuration of the node's cluster; `undefined` if it belongs to none yet. */
@@ -85,7 +85,7 @@ export function bootstrapOf(state: LifecycleState): BootstrapRecord | undefined 
       return undefined;
     case 'recovering':
     case 'running':
-      return state.formation;
+      return state.bootstrap;
     default:
       return assertNever(state);
   }

@@ -18,10 +18,10 @@ export interface ProcessInfo {
   readonly version: string;
   readonly pid: number;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
-  readonly trouble: () => string;
+  readonly warnings: () => string;
 }
 
-export function statusOf(info: ProcessInfo, state: LifecycleState): NodeStatus {
+export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatus {
   const { nodeId, software, version, pid } = info;
   const opened = storeOf(state);
   const stateMachine = opened?.stateMachine;
@@ -29,7 +29,7 @@ export function statusOf(info: ProcessInfo, state: LifecycleState): NodeStatus {
   return {
     clusterId: bootstrapOf(state)?.clusterId ?? '',
     nodeId,
-    ...consensusOf(state),
+    ...raftStatusFields(state),
     appliedIndex,
     revision: stateMachine?.revision ?? 0,
     stateHash: stateMachine?.stateHash ?? noHash,
@@ -38,22 +38,22 @@ export function statusOf(info: ProcessInfo, state: LifecycleState): NodeStatus {
     version,
     pid,
     dbBytes: opened?.store.bytesOnDisk() ?? 0,
-    formatLevel: levelIn(state),
+    formatLevel: statusFormatLevel(state),
     formatLevelMax: software.formatLevelMax,
     protocolMax: ownVersions.protocolMax,
-    difference: differenceIn(state),
-    trouble: warningsIn(info, state),
+    difference: describeHashDifference(state),
+    trouble: statusWarnings(info, state),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
   };
 }
 
-function warningsIn({ trouble }: ProcessInfo, state: LifecycleState): string {
-  const own = state.kind === 'running' ? state.replica.healthMonitor.trouble : '';
-  const all = [own, trouble()].filter((warning) => warning !== '');
+function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState): string {
+  const own = state.kind === 'running' ? state.replica.healthMonitor.warnings : '';
+  const all = [own, warnings()].filter((warning) => warning !== '');
   return all.join('; ').slice(0, fieldLimits.messageLengthMax);
 }
 
-function differenceIn(state: LifecycleState): string | undefined {
+function describeHashDifference(state: LifecycleState): string | undefined {
   const difference = state.kind === 'running' ? state.replica.hashDifference : undefined;
   if (difference === undefined) return undefined;
   const list = difference.hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
@@ -63,11 +63,11 @@ function differenceIn(state: LifecycleState): string | undefined {
   );
 }
 
-function levelIn(state: LifecycleState): number {
+function statusFormatLevel(state: LifecycleState): number {
   return state.kind === 'recovering' || state.kind === 'running' ? formatLevelOf(state) : 0;
 }
 
-function consensusOf(
+function raftStatusFields(
   state: LifecycleState,
 ): Pick<NodeStatus, 'role' | 'state' | 'leaderId' | 'term' | 'commitIndex'> {
   const none = { leaderId: undefined, term: 0, commitIndex: 0 };

@@ -8,7 +8,7 @@ import { StateMachine } from '../../kv/state-machine.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { stagingStoreName, type Current } from '../../storage/data-dir/current.js';
-import { corruptionOf, type Corruption } from '../../storage/data-dir/corruption-marker.js';
+import { corruptionFromError, type Corruption } from '../../storage/data-dir/corruption-marker.js';
 import type { ServerEnv } from '../events.js';
 import { openDataDirLog, type BootOptions, type DataDirMetadata, type OpenedLog } from './data-dir.js';
 import { isUnverified, rebuildStore } from './store-rebuild.js';
@@ -27,7 +27,7 @@ export type OpenedStorage =
   /** Without a log the node was never part of a cluster. */
   | { readonly kind: 'open'; readonly opened: OpenedStore; readonly log: OpenedLog | undefined }
   /** If the store is corrupt, it is closed and `opened` is `undefined`. */
-  | { readonly kind: 'damaged'; readonly damage: Corruption; readonly opened: OpenedStore | undefined };
+  | { readonly kind: 'corrupt'; readonly corruption: Corruption; readonly opened: OpenedStore | undefined };
 
 /**
  * Opens the store and the log. A store that an older release has opened is first rebuilt under another name,
@@ -39,20 +39,20 @@ export function openStorage(
   directory: DataDirMetadata,
   done: (error: Error | undefined, opened: OpenedStorage | undefined, current: Current) => void,
 ): void {
-  const { current, damage: corruption } = directory;
+  const { current, corruption } = directory;
   const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void =>
     done(error, opened, current);
   if (corruption?.what === 'store') {
-    finish(undefined, { kind: 'damaged', damage: corruption, opened: undefined });
+    finish(undefined, { kind: 'corrupt', corruption, opened: undefined });
     return;
   }
   const loaded = (error: Error | undefined, opened: OpenedStore | undefined): void => {
-    if (opened === undefined) settleFailure(error, current, undefined, finish);
-    else if (corruption !== undefined) finish(undefined, { kind: 'damaged', damage: corruption, opened });
-    else openLogOf(options, directory, opened, finish);
+    if (opened === undefined) classifyOpenFailure(error, current, undefined, finish);
+    else if (corruption !== undefined) finish(undefined, { kind: 'corrupt', corruption, opened });
+    else openCurrentLog(options, directory, opened, finish);
   };
   options.stores.open(current.store, (openError, store) => {
-    if (store === undefined) return loaded(openError ?? notOpened(current.store), undefined);
+    if (store === undefined) return loaded(openError ?? notOpenedError(current.store), undefined);
     // A node that is not a member yet skips the rebuild: it serves no reads, and it has no `current.json`
     // through which to switch to a rebuilt store.
     if (directory.record?.state !== 'formed' || !isUnverified(store))
@@ -74,7 +74,7 @@ export function openStore(
   done: (error: Error | undefined, opened: OpenedStore | undefined) => void,
 ): void {
   options.stores.open(name, (openError, store) => {
-    if (store === undefined) done(openError ?? notOpened(name), undefined);
+    if (store === undefined) done(openError ?? notOpenedError(name), undefined);
     else loadStore(options, store, done);
   });
 }
@@ -92,7 +92,7 @@ export function loadStore(
   });
 }
 
-function notOpened(name: string): KvorumError {
+function notOpenedError(name: string): KvorumError {
   return new KvorumError('INTERNAL', `the store ${name} was not opened`);
 }
 
@@ -122,7 +122,7 @@ export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Curr
   });
 }
 
-function openLogOf(
+function openCurrentLog(
   options: StorageOptions,
   directory: DataDirMetadata,
   opened: OpenedStore,
@@ -133,19 +133,19 @@ function openLogOf(
     log = openDataDirLog(options, directory, opened.stateMachine);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    settleFailure(error, directory.current, opened, done);
+    classifyOpenFailure(error, directory.current, opened, done);
     return;
   }
   done(undefined, { kind: 'open', opened, log });
 }
 
-function settleFailure(
+function classifyOpenFailure(
   error: Error | undefined,
   current: Current,
   opened: OpenedStore | undefined,
   done: (error: Error | undefined, opened: OpenedStorage | undefined) => void,
 ): void {
-  const corruption = corruptionOf(error, current);
+  const corruption = corruptionFromError(error, current);
   if (corruption === undefined) done(error, undefined);
-  else done(undefined, { kind: 'damaged', damage: corruption, opened });
+  else done(undefined, { kind: 'corrupt', corruption, opened });
 }

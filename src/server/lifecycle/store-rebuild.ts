@@ -74,7 +74,7 @@ export function copyOlderStore(
     source.close((closeError) => {
       const error = copyError ?? closeError;
       if (error === undefined) done(undefined);
-      else options.stores.remove(targetName, () => done(explained(error, sourceName, bytes)));
+      else options.stores.remove(targetName, () => done(explainRebuildError(error, sourceName, bytes)));
     });
   };
   copyInto(options, source, targetName, true, (error) => {
@@ -111,7 +111,7 @@ function isMismatch(error: Error | undefined): boolean {
   return KvorumError.is(error, 'PROTOCOL');
 }
 
-function explained(cause: Error, store: string, bytes: number): Error {
+function explainRebuildError(cause: Error, store: string, bytes: number): Error {
   if (isMismatch(cause)) {
     const message = `the store ${store}, written by an older release, failed its verification: ${cause.message}`;
     return new KvorumError('CORRUPT', message, { details: { store }, cause });

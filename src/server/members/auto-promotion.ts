@@ -8,8 +8,8 @@ import type { ClusterMember } from '../../wire/commands/members.js';
 import { membersMax } from '../config/node-config.js';
 import { probeApplied } from './applied-probe.js';
 import { CatchUpRounds } from './catch-up-rounds.js';
-import { recentlyActive, isLeading, isSettled, type MemberChangesContext } from './context.js';
-import { memberWith, type MemberChange } from './conf-change.js';
+import { recentlyActive, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
+import { findByInstanceId, type MemberChange } from './conf-change.js';
 
 /** An empty node of a restored cluster, which needs no token. */
 export type ExpectedNode = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' | 'instanceId' | 'address'>;
@@ -89,12 +89,12 @@ export class AutoPromoter {
 
   private admitExpected(): void {
     const [next] = this.expected.values();
-    if (next === undefined || !isSettled(this.context)) return;
+    if (next === undefined || !isLastChangeApplied(this.context)) return;
     this.expected.delete(next.name);
     const { lastContactMs, ...node } = next;
     const { env, view } = this.context;
     // An old handshake must not overwrite the address of a member, which may have moved since.
-    const isMember = memberWith(view.current, node.instanceId) !== undefined;
+    const isMember = findByInstanceId(view.current, node.instanceId) !== undefined;
     if (isMember || env.clock.nowMs() - lastContactMs > expectedMs) return;
     this.tryPropose({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
   }
@@ -103,11 +103,11 @@ export class AutoPromoter {
     const { raft, view, env } = this.context;
     const waiting = view.current.members.filter(({ role }) => role === 'newcomer' || role === 'learner');
     this.rounds.keep(waiting.map(({ nodeId }) => nodeId));
-    if (waiting.length === 0 || !isSettled(this.context)) return;
+    if (waiting.length === 0 || !isLastChangeApplied(this.context)) return;
     const nowMs = env.clock.nowMs();
     for (const { peer, appliedIndex } of raft.progress()) {
       if (!waiting.some(({ nodeId }) => nodeId === peer)) continue;
-      this.rounds.note(peer, appliedIndex, raft.appliedIndex, nowMs);
+      this.rounds.recordProgress(peer, appliedIndex, raft.appliedIndex, nowMs);
       if (appliedIndex < raft.appliedIndex) probeApplied(this.context, peer);
     }
     const learners = waiting.filter(({ role }) => role === 'newcomer');

@@ -21,7 +21,7 @@ export class CatchUpRounds {
   }
 
   /** The node has applied through `appliedIndex`, and the leader through `leaderIndex`. */
-  note(nodeId: NodeId, appliedIndex: LogIndex, leaderIndex: LogIndex, nowMs: Millis): void {
+  recordProgress(nodeId: NodeId, appliedIndex: LogIndex, leaderIndex: LogIndex, nowMs: Millis): void {
     const round = this.rounds.get(nodeId);
     if (round !== undefined && appliedIndex < round.throughIndex) {
       // A node that was ready stops being ready when a round takes too long.

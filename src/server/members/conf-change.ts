@@ -6,13 +6,13 @@ import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import {
-  retire,
+  appendRemoved,
   type ClusterMember,
   type ClusterMembers,
   type UsedToken,
 } from '../../wire/commands/members.js';
 import { fieldLimits } from '../../wire/limits.js';
-import { suffixedId, isInstanceOf } from '../../wire/node-id.js';
+import { suffixedId, hasNodeName } from '../../wire/node-id.js';
 import { addressProblem } from '../config/address.js';
 import { membersMax } from '../config/node-config.js';
 import { describeJoinMismatch } from './join-retry.js';
@@ -86,7 +86,7 @@ export function nextMembers(
 }
 
 /** Finds a member by the instance id of its data directory. */
-export function memberWith({ members }: ClusterMembers, instanceId: string): ClusterMember | undefined {
+export function findByInstanceId({ members }: ClusterMembers, instanceId: string): ClusterMember | undefined {
   return members.find((member) => member.instanceId === instanceId);
 }
 
@@ -115,7 +115,7 @@ function join(now: ClusterMembers, change: Join, leaderView: LeaderView): Cluste
   const { name, instanceId, address, isLearner, token } = change;
   const { members, usedTokens } = now;
   checkAddress(address);
-  const existing = memberWith(now, instanceId);
+  const existing = findByInstanceId(now, instanceId);
   const used = usedTokens.find(({ tokenId }) => tokenId === token?.tokenId);
   if (used !== undefined && used.nodeId !== existing?.nodeId) {
     throw new KvorumError(
@@ -136,13 +136,13 @@ function join(now: ClusterMembers, change: Join, leaderView: LeaderView): Cluste
     if (token === undefined || used !== undefined) return next;
     return { ...(next ?? now), usedTokens: [...usedTokens, { ...token, nodeId: existing.nodeId }] };
   }
-  const replaces = change.replaces === undefined ? undefined : replacedBy(now, change.replaces);
+  const replaces = change.replaces === undefined ? undefined : resolveReplaced(now, change.replaces);
   // An earlier attempt at this replacement lost its data directory before it could vote.
   const isAbandoned = (other: ClusterMember): boolean =>
     replaces !== undefined &&
     other.replaces === replaces &&
     other.address === address &&
-    isInstanceOf(other.nodeId, name);
+    hasNodeName(other.nodeId, name);
   const staying = members.filter((other) => !isAbandoned(other));
   const abandoned = members.filter(isAbandoned).map((other) => other.nodeId);
   checkCanAdd(staying, { ...change, replaces });
@@ -152,22 +152,22 @@ function join(now: ClusterMembers, change: Join, leaderView: LeaderView): Cluste
   const next = {
     members: [...staying, member],
     usedTokens: token === undefined ? usedTokens : [...usedTokens, { ...token, nodeId }],
-    removed: retire(now.removed, abandoned),
+    removed: appendRemoved(now.removed, abandoned),
   };
-  return withReachableMajority(now, next, leaderView);
+  return requireReachableMajority(now, next, leaderView);
 }
 
 /**
  * Resolves `--replace name` to a member id. It prefers the member with exactly that id, then a voter that
  * joined under that name, then any member that did.
  */
-function replacedBy(now: ClusterMembers, name: string): NodeId {
-  const instances = now.members.filter(({ nodeId }) => isInstanceOf(nodeId, name));
-  const meant =
+function resolveReplaced(now: ClusterMembers, name: string): NodeId {
+  const instances = now.members.filter(({ nodeId }) => hasNodeName(nodeId, name));
+  const intended =
     instances.find(({ nodeId }) => nodeId === name) ??
     instances.find(({ role }) => role === 'voter') ??
     instances[0];
-  return (meant ?? memberOf(now, name)).nodeId;
+  return (intended ?? requireMember(now, name)).nodeId;
 }
 
 /**
@@ -192,7 +192,7 @@ function checkCanAdd(members: readonly ClusterMember[], { name, address, replace
       `${address} is the address of node ${addressOwner.nodeId}: give the new node a different one (--address)`,
     );
   }
-  const nameOwner = members.find(({ nodeId }) => isInstanceOf(nodeId, name) && nodeId !== replaces);
+  const nameOwner = members.find(({ nodeId }) => hasNodeName(nodeId, name) && nodeId !== replaces);
   if (nameOwner !== undefined) {
     throw new KvorumError(
       'CONFLICT',
@@ -229,7 +229,7 @@ function promote(
   nodeIds: readonly NodeId[],
   leaderView: LeaderView,
 ): ClusterMembers | undefined {
-  const joining = nodeIds.map((nodeId) => memberOf(now, nodeId)).filter(({ role }) => role !== 'voter');
+  const joining = nodeIds.map((nodeId) => requireMember(now, nodeId)).filter(({ role }) => role !== 'voter');
   if (joining.length === 0) return undefined;
   const replacedIds = joining.map(({ replaces }) => replaces);
   // Another node may already have replaced the same member.
@@ -244,7 +244,7 @@ function promote(
     else if (member.role === 'voter') members.push({ ...member, role: 'leaving' });
   }
   const gone = [...leaving].filter((nodeId) => members.every((member) => member.nodeId !== nodeId));
-  return withMajorities({ ...now, members, removed: retire(now.removed, gone) }, leaderView);
+  return requireBothMajorities({ ...now, members, removed: appendRemoved(now.removed, gone) }, leaderView);
 }
 
 function replace(
@@ -252,12 +252,12 @@ function replace(
   { nodeId, by }: Extract<MemberChange, { kind: 'replace' }>,
   leaderView: LeaderView,
 ): ClusterMembers | undefined {
-  const votes = memberOf(now, by).role === 'voter';
+  const votes = requireMember(now, by).role === 'voter';
   if (nodeId === by) {
     throw new KvorumError('INVALID_ARGUMENT', `node ${by} cannot replace itself: name two different members`);
   }
   if (votes && now.removed.includes(nodeId)) return undefined;
-  const old = memberOf(now, nodeId);
+  const old = requireMember(now, nodeId);
   if (votes) {
     throw new KvorumError(
       'INVALID_ARGUMENT',
@@ -272,10 +272,10 @@ function replace(
 
 function remove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): ClusterMembers | undefined {
   if (now.removed.includes(nodeId)) return undefined;
-  const gone = memberOf(now, nodeId);
+  const gone = requireMember(now, nodeId);
   if (gone.role !== 'voter') {
     const members = now.members.filter((member) => member !== gone);
-    return { ...now, members, removed: retire(now.removed, [nodeId]) };
+    return { ...now, members, removed: appendRemoved(now.removed, [nodeId]) };
   }
   if (now.members.filter(({ role }) => role === 'voter').length === 1) {
     throw new KvorumError(
@@ -286,7 +286,7 @@ function remove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): Cl
   const members = now.members.map((member) =>
     member === gone ? { ...member, role: 'leaving' as const } : member,
   );
-  return withMajorities({ ...now, members }, leaderView);
+  return requireBothMajorities({ ...now, members }, leaderView);
 }
 
 function move(
@@ -296,7 +296,7 @@ function move(
   leaderView: LeaderView,
 ): ClusterMembers | undefined {
   checkAddress(address);
-  const member = memberOf(now, nodeId);
+  const member = requireMember(now, nodeId);
   if (member.address === address && member.isMoved) return undefined;
   // A joining node may move to the address of the member that it replaces, as it may when it joins.
   const addressOwner = now.members.find(
@@ -308,14 +308,14 @@ function move(
   const members = now.members.map((other) =>
     other === member ? { ...member, address, isMoved: true } : other,
   );
-  return withReachableMajority(now, { ...now, members }, leaderView);
+  return requireReachableMajority(now, { ...now, members }, leaderView);
 }
 
 /**
  * Throws unless a majority is left if the new addresses are wrong. An address takes effect when its entry is
  * appended, and without a majority no later entry could correct it.
  */
-function withReachableMajority(
+function requireReachableMajority(
   now: ClusterMembers,
   next: ClusterMembers,
   leaderView: LeaderView,
@@ -338,7 +338,7 @@ function withReachableMajority(
  * Throws unless both majorities are reachable now. A change that cannot be committed would block every later
  * entry.
  */
-function withMajorities(next: ClusterMembers, { isReachable, isCatchingUp }: LeaderView): ClusterMembers {
+function requireBothMajorities(next: ClusterMembers, { isReachable, isCatchingUp }: LeaderView): ClusterMembers {
   const after = next.members.filter(({ role }) => role === 'voter' || role === 'joining');
   if (after.length > membersMax) {
     throw new KvorumError(
@@ -370,7 +370,7 @@ function checkAddress(address: string): void {
   if (fault !== undefined) throw new KvorumError('INVALID_ARGUMENT', `the address "${address}" ${fault}`);
 }
 
-function memberOf({ members }: ClusterMembers, nodeId: NodeId): ClusterMember {
+function requireMember({ members }: ClusterMembers, nodeId: NodeId): ClusterMember {
   const member = members.find((candidate) => candidate.nodeId === nodeId);
   if (member !== undefined) return member;
   const known = members.map((candidate) => candidate.nodeId).join(', ');

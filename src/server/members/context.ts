@@ -30,7 +30,7 @@ export function isLeading({ raft }: Pick<MemberChangesContext, 'raft'>): boolean
 }
 
 /** Whether the last membership change is complete and applied locally. */
-export function isSettled({ raft }: Pick<MemberChangesContext, 'raft'>): boolean {
+export function isLastChangeApplied({ raft }: Pick<MemberChangesContext, 'raft'>): boolean {
   return raft.configuration.outgoingVoters === undefined && raft.configurationIndex <= raft.appliedIndex;
 }
 

@@ -50,10 +50,10 @@ export class JoinHandshake {
 
   constructor(node: JoiningNode, token: JoinToken, entropy: Entropy) {
     this.token = token;
-    this.own = privateKeyOf(entropy.bytes(keyBytes));
+    this.own = privateKeyFromSeed(entropy.bytes(keyBytes));
     const { tokenId, expiresMs } = token;
     const fields = { ...node, tokenId, expiresMs, publicKey: publicBytes(this.own) };
-    this.request = { ...fields, proof: proofOf(token.key, fields) };
+    this.request = { ...fields, proof: computeProof(token.key, fields) };
   }
 
   /** Throws `IDENTITY` if the responder does not know the token's key. */
@@ -80,7 +80,7 @@ export class JoinHandshake {
 /** Whether the sender holds the token. `key` is the token's key, derived from the cluster secret. */
 export function hasValidProof(request: JoinFields, key: Uint8Array): boolean {
   const { proof, ...fields } = request;
-  return timingSafeEqual(proof, proofOf(key, fields));
+  return timingSafeEqual(proof, computeProof(key, fields));
 }
 
 /**
@@ -92,7 +92,7 @@ export function sealFor(
   tokenKey: Uint8Array,
   entropy: Entropy,
 ): (membership: JoinedMembership) => Pick<JoinResponse, 'publicKey' | 'sealed'> {
-  const own = privateKeyOf(entropy.bytes(keyBytes));
+  const own = privateKeyFromSeed(entropy.bytes(keyBytes));
   const key = sharedKey(own, publicKey, tokenKey);
   const nonce = entropy.bytes(nonceBytes);
   return (membership) => {
@@ -105,7 +105,7 @@ export function sealFor(
   };
 }
 
-function proofOf(key: Uint8Array, fields: Omit<JoinFields, 'proof'>): Uint8Array {
+function computeProof(key: Uint8Array, fields: Omit<JoinFields, 'proof'>): Uint8Array {
   const { name, instanceId, address, isLearner, replaces, formatLevelMax } = fields;
   const { tokenId, expiresMs, publicKey } = fields;
   const of = [name, instanceId, address, isLearner, replaces, formatLevelMax, tokenId, expiresMs, publicKey];
@@ -133,7 +133,7 @@ function sharedKey(own: KeyObject, other: Uint8Array, tokenKey: Uint8Array): Uin
   return new Uint8Array(hkdfSync('sha256', shared, tokenKey, 'kvorum join', keyBytes));
 }
 
-function privateKeyOf(seed: Uint8Array): KeyObject {
+function privateKeyFromSeed(seed: Uint8Array): KeyObject {
   return createPrivateKey({ key: Buffer.concat([privateKeyPrefix, seed]), format: 'der', type: 'pkcs8' });
 }
 
@@ -144,9 +144,9 @@ function publicBytes(key: KeyObject): Uint8Array {
 
 /** The sixth field is written only if access control is on, which implies that every member can read it. */
 function writeMembership(membership: JoinedMembership): Uint8Array {
-  const { formation, secret, memberId, members, isAccessEnabled } = membership;
+  const { bootstrap, secret, memberId, members, isAccessEnabled } = membership;
   const { index, payload } = defined(members, 'the membership for a joining node');
-  const positions = [memberId, secret.forMember(), encodeBootstrap(formation), index, payload];
+  const positions = [memberId, secret.forMember(), encodeBootstrap(bootstrap), index, payload];
   return packValue(isAccessEnabled === true ? [...positions, true] : positions);
 }
 
@@ -156,8 +156,8 @@ function readMembership(bytes: Uint8Array): JoinedMembership {
   checkArity(positions, isAccessEnabled ? 6 : 5, 'membership');
   const memberId: NodeId = nodeIdAt(positions, 0, 'memberId');
   const secret = new ClusterSecret(bytesAt(positions, 1, 'secret', keyBytes, keyBytes));
-  const formation = decodeBootstrap(bytesAt(positions, 2, 'formation', entryLimits.formationBytesMax));
-  const payload = new Uint8Array(bytesAt(positions, 4, 'members', entryLimits.formationBytesMax));
+  const bootstrap = decodeBootstrap(bytesAt(positions, 2, 'bootstrap', entryLimits.bootstrapBytesMax));
+  const payload = new Uint8Array(bytesAt(positions, 4, 'members', entryLimits.bootstrapBytesMax));
   const members = { index: uintAt(positions, 3, 'membersIndex'), payload };
-  return { formation, secret, memberId, members, ...(isAccessEnabled ? { isAccessEnabled } : {}) };
+  return { bootstrap, secret, memberId, members, ...(isAccessEnabled ? { isAccessEnabled } : {}) };
 }

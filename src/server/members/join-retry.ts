@@ -1,7 +1,7 @@
 // Checks that a repeated join request has the same options as the original, which a retry cannot change.
 
 import type { ClusterMember } from '../../wire/commands/members.js';
-import { isInstanceOf } from '../../wire/node-id.js';
+import { hasNodeName } from '../../wire/node-id.js';
 
 type Joined = Pick<ClusterMember, 'nodeId' | 'replaces'> & {
   readonly role: ClusterMember['role'] | undefined;
@@ -20,7 +20,7 @@ export function describeJoinMismatch(
   const replacesSame =
     replaces === undefined || requested.replaces === undefined
       ? replaces === requested.replaces
-      : isInstanceOf(replaces, requested.replaces);
+      : hasNodeName(replaces, requested.replaces);
   if ((role === 'learner') === requested.isLearner && replacesSame) return undefined;
   const replacing = replaces === undefined ? 'neither --replace nor --learner' : `--replace ${replaces}`;
   return `node ${nodeId} has already joined with ${role === 'learner' ? '--learner' : replacing}`;

@@ -11,9 +11,9 @@ import { probeApplied } from './applied-probe.js';
 import { recentlyActive, isLeading, type MemberChangesContext } from './context.js';
 
 /** Requests that wait for their target to catch up. */
-const preparingMax = 16;
+const pendingMax = 16;
 /** How long a target may take to catch up, as a multiple of `electionTimeoutMsMax`. */
-const prepareTimeouts = 5;
+const catchUpTimeoutFactor = 5;
 
 interface Transfer {
   readonly caller: Caller;
@@ -21,7 +21,7 @@ interface Transfer {
   readonly to: NodeId;
 }
 
-interface Preparing extends Transfer {
+interface PendingTransfer extends Transfer {
   readonly deadlineMs: Millis;
   /**
    * The current catch-up round: the target must apply the log through `index` within one election timeout
@@ -32,7 +32,7 @@ interface Preparing extends Transfer {
 
 export class LeadershipTransfers {
   private readonly context: MemberChangesContext;
-  private readonly preparing = new Set<Preparing>();
+  private readonly pending = new Set<PendingTransfer>();
   /** This list stays short, because a leader accepts no new requests during a transfer. */
   private readonly waiting: Transfer[] = [];
 
@@ -60,28 +60,28 @@ export class LeadershipTransfers {
         `node ${nodeId} is recovering from disk corruption and cannot lead yet: wait for it, or choose another member`,
       );
     }
-    if (this.preparing.size >= preparingMax) {
+    if (this.pending.size >= pendingMax) {
       throw new KvorumError(
         'OVERLOADED',
-        `${preparingMax} leadership transfers are already pending: try again later`,
+        `${pendingMax} leadership transfers are already pending: try again later`,
       );
     }
-    const waitMs = Math.min(timeoutMs, prepareTimeouts * config.raft.electionTimeoutMsMax);
+    const waitMs = Math.min(timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
     const deadlineMs = env.clock.nowMs() + waitMs;
-    this.preparing.add({ caller, requestId, to: nodeId, deadlineMs, round: this.beginRound(nodeId) });
+    this.pending.add({ caller, requestId, to: nodeId, deadlineMs, round: this.beginRound(nodeId) });
   }
 
   /** The peer has applied the log through `index`. */
   peerApplied(peer: NodeId, index: LogIndex): void {
     const { env, config, loop } = this.context;
-    for (const transfer of this.preparing) {
+    for (const transfer of this.pending) {
       if (transfer.to !== peer || index < transfer.round.index) continue;
       if (!isLeading(this.context) || isAbandoned(transfer)) continue;
       if (env.clock.nowMs() - transfer.round.sinceMs > config.raft.electionTimeoutMsMin) {
         transfer.round = this.beginRound(peer);
         continue;
       }
-      this.preparing.delete(transfer);
+      this.pending.delete(transfer);
       this.waiting.push(transfer);
       loop.step({ kind: 'transferLeadership', to: peer });
     }
@@ -89,7 +89,7 @@ export class LeadershipTransfers {
 
   /** Called periodically. */
   check(): void {
-    for (const transfer of this.preparing) this.checkPreparing(transfer);
+    for (const transfer of this.pending) this.checkPending(transfer);
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;
     for (const { caller, requestId, to } of this.waiting.splice(0)) {
@@ -101,11 +101,11 @@ export class LeadershipTransfers {
     }
   }
 
-  private checkPreparing(transfer: Preparing): void {
+  private checkPending(transfer: PendingTransfer): void {
     const { caller, requestId, to, deadlineMs } = transfer;
     const { env, raft } = this.context;
     if (raft.role !== 'leader') {
-      this.preparing.delete(transfer);
+      this.pending.delete(transfer);
       caller.respond(
         errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'),
       );
@@ -117,13 +117,13 @@ export class LeadershipTransfers {
       probeApplied(this.context, to);
       return;
     }
-    this.preparing.delete(transfer);
+    this.pending.delete(transfer);
     const why = isReachable ? 'it is behind in applying the log' : 'it is not responding';
     const message = `node ${to} did not take over because ${why}: wait for it, or choose another member`;
     caller.respond(errorResponse(requestId, 'TIMEOUT', message));
   }
 
-  private beginRound(peer: NodeId): Preparing['round'] {
+  private beginRound(peer: NodeId): PendingTransfer['round'] {
     return { index: probeApplied(this.context, peer), sinceMs: this.context.env.clock.nowMs() };
   }
 }

@@ -9,22 +9,22 @@ import { KvorumError } from '../../base/errors.js';
 import { memberChangesLevel } from '../../kv/format-level.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { ChangeMemberRequest, JoinRequest, MembersRequest } from '../../wire/clients/requests.js';
-import { encodeMembers, votersOf, type ClusterMembers } from '../../wire/commands/members.js';
+import { encodeMembers, toRaftConfiguration, type ClusterMembers } from '../../wire/commands/members.js';
 import { errorResponse, type ResponseFrame, type Caller } from '../api/caller.js';
 import type { JoinedMembership } from '../cluster/cluster-record.js';
 import { removedError } from '../cluster/identity.js';
-import { recentlyActive, isLeading, isSettled, type MemberChangesContext } from './context.js';
+import { recentlyActive, isLeading, isLastChangeApplied, type MemberChangesContext } from './context.js';
 import { hasValidProof, sealFor } from './join-handshake.js';
 import { LeadershipTransfers } from './leadership-transfers.js';
 import { memberList } from './member-list.js';
 import { AutoPromoter, type ExpectedNode } from './auto-promotion.js';
-import { displacedVoters, memberWith, nextMembers, type MemberChange } from './conf-change.js';
+import { displacedVoters, findByInstanceId, nextMembers, type MemberChange } from './conf-change.js';
 import { tokenKey } from './token.js';
 
 /** The limit on membership requests waiting for a response. */
 const pendingMax = 16;
 /** Before a change, each majority must have responded within this many heartbeat intervals. */
-const responseHeartbeats = 3;
+const responsiveWithinHeartbeats = 3;
 
 export type MemberRequest = MembersRequest | ChangeMemberRequest | JoinRequest;
 
@@ -103,7 +103,7 @@ export class MemberChanges {
   /** Called periodically. */
   check(): void {
     const { raft, view, nodeId, fail } = this.context;
-    if (this.pending.length > 0 && isSettled(this.context)) {
+    if (this.pending.length > 0 && isLastChangeApplied(this.context)) {
       const done = this.pending.filter(({ index }) => index <= raft.configurationIndex);
       this.pending = this.pending.filter(({ index }) => index > raft.configurationIndex);
       for (const { caller, respond } of done) caller.respond(respond());
@@ -183,7 +183,7 @@ export class MemberChanges {
     const respond = (): ResponseFrame => ({
       kind: 'joined',
       requestId,
-      ...seal(this.membershipOf(instanceId)),
+      ...seal(this.membershipFor(instanceId)),
     });
     const change = { kind: 'join', name, instanceId, address, isLearner, replaces, token } as const;
     this.submit(change, { caller, requestId, respond });
@@ -207,7 +207,7 @@ export class MemberChanges {
   private propose(change: MemberChange): LogIndex | undefined {
     const { loop, view, env, peers } = this.context;
     const inProgressMessage = 'another membership change is in progress; retry';
-    if (!isSettled(this.context)) throw new KvorumError('OVERLOADED', inProgressMessage);
+    if (!isLastChangeApplied(this.context)) throw new KvorumError('OVERLOADED', inProgressMessage);
     const leaderView = {
       wallMs: env.clock.wallMs(),
       isReachable: recentlyActive(this.context),
@@ -224,7 +224,7 @@ export class MemberChanges {
     if (result?.reason === 'notLeader' || result === undefined) this.checkIsLeader();
     throw new KvorumError(
       'OVERLOADED',
-      result?.reason === 'changing'
+      result?.reason === 'changeInProgress'
         ? inProgressMessage
         : 'the log cannot accept more entries right now; retry',
     );
@@ -239,8 +239,8 @@ export class MemberChanges {
   private checkResponsive(next: ClusterMembers, displaced: readonly NodeId[]): void {
     const { raft, nodeId, env, config, peers, view } = this.context;
     const dialed = view.others.map((other) => other.nodeId);
-    const sinceMs = env.clock.nowMs() - responseHeartbeats * config.raft.heartbeatIntervalMs;
-    const { voters, outgoingVoters } = votersOf(next);
+    const sinceMs = env.clock.nowMs() - responsiveWithinHeartbeats * config.raft.heartbeatIntervalMs;
+    const { voters, outgoingVoters } = toRaftConfiguration(next);
     const responsive = new Set([nodeId]);
     for (const { peer, hasResponded, lastContactMs } of raft.progress()) {
       if (outgoingVoters !== undefined && peers.isCatchingUp(peer)) continue;
@@ -276,16 +276,16 @@ export class MemberChanges {
   private checkIsLeader(): void {
     if (isLeading(this.context)) return;
     const { raft, nodeId } = this.context;
-    const who = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
-    throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${who}`);
+    const leaderHint = raft.leaderId === undefined ? 'no leader is known' : `the leader is node ${raft.leaderId}`;
+    throw new KvorumError('NOT_LEADER', `node ${nodeId} is not the leader; ${leaderHint}`);
   }
 
   /** The membership to send to the node with this instance id. */
-  private membershipOf(instanceId: string): JoinedMembership {
+  private membershipFor(instanceId: string): JoinedMembership {
     const { view, raft } = this.context;
-    const { formation, secret } = this.context.membership();
-    const memberId = memberWith(view.current, instanceId)?.nodeId;
+    const { bootstrap, secret } = this.context.membership();
+    const memberId = findByInstanceId(view.current, instanceId)?.nodeId;
     const members = { index: raft.configurationIndex, payload: encodeMembers(view.current) };
-    return { formation, secret, memberId, members, isAccessEnabled: this.isAccessEnabled() };
+    return { bootstrap, secret, memberId, members, isAccessEnabled: this.isAccessEnabled() };
   }
 }

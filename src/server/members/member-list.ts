@@ -15,12 +15,12 @@ export function memberList(context: MemberChangesContext, promoter: AutoPromoter
     const progress = progressOf.get(nodeId);
     const entriesBehind = progress === undefined ? 0 : raft.lastIndex - progress.matchIndex;
     const address = view.addressOf(nodeId) ?? member.address;
-    const trouble = nodeId === own ? '' : warningOf(context, promoter, member, progress);
+    const trouble = nodeId === own ? '' : memberWarning(context, promoter, member, progress);
     return { nodeId, address, role, isLeader: nodeId === own, entriesBehind, trouble };
   });
 }
 
-function warningOf(
+function memberWarning(
   context: MemberChangesContext,
   promoter: AutoPromoter,
   { nodeId, role, replaces }: ClusterMember,

@@ -3,7 +3,7 @@
 
 import type { Clock, Millis, Timers } from '../../base/env.js';
 import type { AccessDecision, AccessObserver } from '../access/authorizer.js';
-import { auditRecordsOf, isAlwaysAudited, isAudited, type AuditLevel } from './audit-records.js';
+import { toAuditRecords, isAlwaysAudited, isAudited, type AuditLevel } from './audit-records.js';
 import { LogSink, type LogOutput } from './log-sink.js';
 
 export interface AuditLogOptions {
@@ -15,7 +15,7 @@ export interface AuditLogOptions {
 }
 
 /** How long shutdown waits for the buffer to be written. */
-const lastRecordsMs: Millis = 1_000;
+const shutdownFlushMs: Millis = 1_000;
 /** Pino's numbers, so that tools for the node's log can read these lines too. */
 const levels = { info: 30, warn: 40, error: 50 } as const;
 
@@ -46,14 +46,14 @@ export class AuditLog {
   }
 
   async stop(): Promise<void> {
-    await this.sink.flush(lastRecordsMs);
+    await this.sink.flush(shutdownFlushMs);
     this.sink.close();
   }
 
   private record(decision: AccessDecision): void {
     if (!isAudited(decision, this.options.level)) return;
     const level = decision.outcome === 'denied' ? levels.warn : levels.info;
-    for (const record of auditRecordsOf(decision))
+    for (const record of toAuditRecords(decision))
       this.write(level, { event: 'audit', ...record }, isAlwaysAudited(decision));
   }
 

@@ -30,8 +30,8 @@ export function isAudited(decision: AccessDecision, level: AuditLevel): boolean 
 }
 
 /** One record, or several for a long list of access changes. */
-export function auditRecordsOf(decision: AccessDecision): Json[] {
-  const { user, principal, address, rights, outcome, refusal, result, changes = [] } = decision;
+export function toAuditRecords(decision: AccessDecision): Json[] {
+  const { user, principal, address, rights, outcome, denial, result, changes = [] } = decision;
   const { keys } = rights;
   const record = {
     outcome,
@@ -45,9 +45,9 @@ export function auditRecordsOf(decision: AccessDecision): Json[] {
     rangesOmitted: keys.length > rangesMax ? keys.length - rangesMax : undefined,
     code: result?.code,
     revision: result?.revision,
-    reason: refusal?.reason,
+    reason: denial?.reason,
     msg:
-      refusal?.message.slice(0, textLengthMax) ??
+      denial?.message.slice(0, textLengthMax) ??
       `audit: ${rights.operation.slice(0, textLengthMax)} ${outcome}`,
   };
   const records: Json[] = [];

@@ -4,7 +4,7 @@
 
 import type { Clock, LogFields, Logger, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeEvent } from '../events.js';
-import { logMessageOf, type LogMessage } from './log-messages.js';
+import { logMessageFor, type LogMessage } from './log-messages.js';
 
 interface RateLimit {
   readonly lines: number;
@@ -12,11 +12,11 @@ interface RateLimit {
 }
 
 /** The limit per event kind. */
-const ofKind: RateLimit = { lines: 20, windowMs: 10_000 };
+const limitPerKind: RateLimit = { lines: 20, windowMs: 10_000 };
 /** The limit per event kind and source. */
-const ofSource: RateLimit = { lines: 1, windowMs: 10_000 };
+const limitPerSource: RateLimit = { lines: 1, windowMs: 10_000 };
 /** The limit per kind for events that anyone who can reach the port can trigger. */
-const byAnyone: RateLimit = { lines: 3, windowMs: 60_000 };
+const untrustedLimit: RateLimit = { lines: 3, windowMs: 60_000 };
 /**
  * The length limit for the message and each field of an event that anyone can trigger, because its text is
  * partly untrusted. The limit fits the reason, subject, issuer and expiry of a rejected certificate.
@@ -64,15 +64,15 @@ export class EventLog {
   }
 
   write(event: NodeEvent): void {
-    const line = logMessageOf(event);
-    const window = this.windowOf(event, line);
+    const line = logMessageFor(event);
+    const window = this.windowFor(event, line);
     if (window.written < window.limit.lines) {
       window.written++;
       this.emit(event, line);
     } else {
       window.omitted++;
       window.last = event;
-      if (window.omitted === 1) this.endLater(window);
+      if (window.omitted === 1) this.scheduleWindowEnd(window);
     }
   }
 
@@ -81,9 +81,9 @@ export class EventLog {
     for (const window of this.windows.values()) if (window.omitted > 0) this.end(window);
   }
 
-  private windowOf(event: NodeEvent, line: LogMessage<NodeEvent>): Window {
+  private windowFor(event: NodeEvent, line: LogMessage<NodeEvent>): Window {
     const nowMs = this.options.clock.nowMs();
-    const source = line.byAnyone === true ? undefined : line.source?.(event);
+    const source = line.isUnauthenticated === true ? undefined : line.source?.(event);
     let name: string = source === undefined ? event.kind : `${event.kind} ${source}`;
     let window = this.current(name, nowMs);
     if (window !== undefined) return window;
@@ -95,7 +95,7 @@ export class EventLog {
         if (window !== undefined) return window;
       }
     }
-    const limit = line.byAnyone === true ? byAnyone : source === undefined ? ofKind : ofSource;
+    const limit = line.isUnauthenticated === true ? untrustedLimit : source === undefined ? limitPerKind : limitPerSource;
     window = { name, limit, startedMs: nowMs, written: 0, omitted: 0, last: undefined, timer: undefined };
     this.windows.set(name, window);
     return window;
@@ -109,7 +109,7 @@ export class EventLog {
     return undefined;
   }
 
-  private endLater(window: Window): void {
+  private scheduleWindowEnd(window: Window): void {
     const { startedMs, limit } = window;
     const leftMs = startedMs + limit.windowMs - this.options.clock.nowMs();
     window.timer = this.options.timers.set(Math.max(0, leftMs), () => this.end(window));
@@ -121,13 +121,13 @@ export class EventLog {
     if (last === undefined) return;
     const more = omitted.toLocaleString('en');
     const seconds = limit.windowMs / 1_000;
-    this.emit(last, logMessageOf(last), omitted, `; ${more} more like this in the last ${seconds} s`);
+    this.emit(last, logMessageFor(last), omitted, `; ${more} more like this in the last ${seconds} s`);
   }
 
   private emit(event: NodeEvent, line: LogMessage<NodeEvent>, omitted = 0, count = ''): void {
     const { kind, ...held } = event;
     const eventFields: LogFields = line.fields === undefined ? held : line.fields(event);
-    const isUntrusted = line.byAnyone === true;
+    const isUntrusted = line.isUnauthenticated === true;
     const fields: LogFields = {
       event: kind,
       ...withoutReserved(isUntrusted ? truncateFields(eventFields) : eventFields),

@@ -20,7 +20,7 @@ export class FollowerLag {
   }
 
   /** The age of the oldest entry above `index`, accurate to about a second. */
-  ageAbove(index: LogIndex, nowMs: Millis): Millis {
+  oldestAgeAbove(index: LogIndex, nowMs: Millis): Millis {
     const first = this.samples.find(({ lastIndex }) => lastIndex > index);
     return first === undefined ? 0 : nowMs - first.ms;
   }

@@ -13,14 +13,14 @@ type HealthContext = Pick<ReplicaContext, 'nodeId' | 'env' | 'config' | 'raft' |
 /** Writes that a node has refused for lack of capacity, by error code. */
 type RefusedWrites = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 
-export function healthOf(
+export function computeHealth(
   context: HealthContext,
   space: Pick<FreeSpace, 'freeBytes' | 'shortage'>,
   refused: RefusedWrites,
   quota: Pick<StoreQuota, 'usage' | 'shortage'>,
 ): NodeHealth {
   const { raft, view } = context;
-  const isAvailable = availability(context);
+  const isAvailable = availabilityTest(context);
   const { voters, outgoingVoters = voters } = raft.configuration;
   // A joint configuration needs both majorities.
   const spare = Math.min(spareVoters(voters, isAvailable), spareVoters(outgoingVoters, isAvailable));
@@ -49,7 +49,7 @@ function spareVoters(voters: readonly NodeId[], isAvailable: (nodeId: NodeId) =>
 }
 
 /** Whether a member could acknowledge a write and vote now. */
-function availability({ nodeId, env, config, raft, peers }: HealthContext): (member: NodeId) => boolean {
+function availabilityTest({ nodeId, env, config, raft, peers }: HealthContext): (member: NodeId) => boolean {
   const sinceMs = env.clock.nowMs() - config.raft.electionTimeoutMsMin;
   const failing = raft
     .progress()

@@ -1,9 +1,9 @@
 // Declares a node's HTTP routes. The transport handles unknown paths, wrong methods and oversized bodies.
 
 import { KvorumError } from '../../base/errors.js';
-import { addressOf, bearerTokenOf } from '../../base/http.js';
+import { clientAddress, parseBearerToken } from '../../base/http.js';
 import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http.js';
-import { anonymous, principalOf, type Principal } from '../api/caller.js';
+import { anonymous, toPrincipal, type Principal } from '../api/caller.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
 
@@ -15,7 +15,7 @@ export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
     '/readyz': { GET: () => readiness(node) },
     '/metrics': {
       GET: async (request) =>
-        (await refusalOf(node, request)) ?? {
+        (await denyMetrics(node, request)) ?? {
           status: 200,
           contentType: metrics.contentType,
           body: await metrics.text(),
@@ -28,16 +28,16 @@ export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
  * While access control is on, metrics need a user, so a node that has not loaded its access table yet responds
  * with 503.
  */
-async function refusalOf(
+async function denyMetrics(
   { access, stateMachine }: ServerNode,
   { headers, identity, remote }: HttpRequest,
 ): Promise<HttpResponse | undefined> {
   if ((access.isEnabled ?? stateMachine?.access.state.isEnabled) !== true) return undefined;
-  const address = addressOf(remote);
-  const token = bearerTokenOf(headers);
+  const address = clientAddress(remote);
+  const token = parseBearerToken(headers);
   const principal =
     token === undefined
-      ? principalOf(identity)
+      ? toPrincipal(identity)
       : await new Promise<Principal | KvorumError>((done) => access.authenticate(token, address, done));
   const rights = { operation: 'metrics', privilege: 'user', keys: [] } as const;
   const error =

@@ -21,13 +21,13 @@ export interface LogMessage<E extends NodeEvent> {
    * Anyone who can reach the port can trigger the event, from any number of addresses, so the event kind
    * shares one strict rate limit.
    */
-  readonly byAnyone?: true;
+  readonly isUnauthenticated?: true;
 }
 
-const none = (): LogFields => ({});
-const ofDisk = (): string => 'disk';
-const ofPeer = ({ peer }: { readonly peer: string }): string => peer;
-const detailsOf = ({ details }: { readonly details: LogFields }): LogFields => ({ ...details });
+const noFields = (): LogFields => ({});
+const diskSource = (): string => 'disk';
+const peerSource = ({ peer }: { readonly peer: string }): string => peer;
+const detailFields = ({ details }: { readonly details: LogFields }): LogFields => ({ ...details });
 
 const logMessages = {
   // The process.
@@ -139,7 +139,7 @@ const logMessages = {
   backupFailed: {
     level: 'error',
     text: () => 'the scheduled backup failed; older backups are kept',
-    source: ofDisk,
+    source: diskSource,
   },
   // Corruption and repair.
   scrubStarted: { level: 'info', text: () => 'scrub started' },
@@ -205,8 +205,8 @@ const logMessages = {
     level: 'error',
     text: ({ error, againMs }) =>
       `not enough disk space to repair this node: ${error}; free some space (retrying every ${againMs} ms)`,
-    fields: none,
-    source: ofDisk,
+    fields: noFields,
+    source: diskSource,
   },
   catchingUp: {
     level: 'info',
@@ -265,15 +265,15 @@ const logMessages = {
     level: 'warn',
     text: ({ syncMs }) =>
       `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
-    source: ofDisk,
+    source: diskSource,
   },
   diskHung: {
     level: 'error',
     text: ({ forMs }) =>
       `the disk is stalled: a sync has taken ${forMs} ms so far; this node will not lead until it completes`,
-    source: ofDisk,
+    source: diskSource,
   },
-  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', source: ofDisk },
+  diskQuick: { level: 'info', text: () => 'disk latency is back to normal', source: diskSource },
   slowWrite: {
     level: 'warn',
     text: ({ operation, totalMs, queueMs, fsyncMs, replicationMs, applyMs, lastSyncMs }) =>
@@ -298,7 +298,7 @@ const logMessages = {
         : 'too high for network latency; check for CPU starvation or a network fault';
       return `a round trip to node ${peer} takes ${roundTripMs} ms, more than a third of raft.electionTimeoutMsMin (${electionTimeoutMsMin} ms): ${advice}`;
     },
-    source: ofPeer,
+    source: peerSource,
   },
   handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: transferring leadership' },
   // Members.
@@ -313,7 +313,7 @@ const logMessages = {
     level: 'warn',
     text: ({ reason }) => `membership change rejected: ${reason}`,
     fields: ({ code }) => ({ code }),
-    byAnyone: true,
+    isUnauthenticated: true,
   },
   // The format level.
   formatRaised: { level: 'info', text: ({ from, to }) => `format level upgraded from ${from} to ${to}` },
@@ -321,7 +321,7 @@ const logMessages = {
     level: 'warn',
     text: ({ level, reason }) => `upgrade to format level ${level} rejected: ${reason}`,
     fields: ({ level, code }) => ({ formatLevel: level, code }),
-    byAnyone: true,
+    isUnauthenticated: true,
   },
   // Space.
   diskNearlyFull: { level: 'warn', text: () => 'disk nearly full: rejecting puts' },
@@ -329,28 +329,28 @@ const logMessages = {
   storeQuotaWarning: {
     level: 'warn',
     text: () => 'the store is close to its quota and accepts writes: delete keys, or raise store.quotaBytes',
-    source: ofDisk,
+    source: diskSource,
   },
   storeQuotaExceeded: {
     level: 'error',
     text: () =>
       'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
-    source: ofDisk,
+    source: diskSource,
   },
   storeQuotaCleared: {
     level: 'info',
     text: () => 'the store is below its quota warning level again',
-    source: ofDisk,
+    source: diskSource,
   },
   stagingRoomLow: {
     level: 'warn',
     text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
-    source: ofDisk,
+    source: diskSource,
   },
   stagingHasRoom: {
     level: 'info',
     text: () => 'disk space is available again: accepting snapshots',
-    source: ofDisk,
+    source: diskSource,
   },
   logRoomLow: { level: 'warn', text: () => 'not enough disk space to prepare the next log segment' },
   logRoomAgain: { level: 'info', text: () => 'the log has enough disk space again' },
@@ -358,28 +358,28 @@ const logMessages = {
   peerLinkClosed: {
     level: 'warn',
     text: ({ message }) => `peer link closed: ${message}`,
-    byAnyone: true,
+    isUnauthenticated: true,
     fields: ({ link, code }) => ({ link, code }),
   },
   memberElsewhere: {
     level: 'warn',
     text: ({ peer, dialed, from }) =>
       `node ${peer} is unreachable at ${dialed} but connects from ${from}: if it has moved, run kvorum member move ${peer} <host:port>`,
-    source: ofPeer,
+    source: peerSource,
   },
   peerTwice: {
     level: 'error',
     text: ({ peer }) =>
       `two processes are running as node ${peer}: stop the one that uses a copy of the data directory`,
     fields: ({ peer }) => ({ peer }),
-    source: ofPeer,
+    source: peerSource,
   },
   termRefused: {
     level: 'error',
     text: ({ peer, term, known }) =>
       `node ${peer} sent term ${term}, far above the highest known term ${known}: ignoring the message until a new handshake confirms the term; if this repeats, check that node's memory and network`,
     fields: ({ peer, term, known }) => ({ peer, term, known }),
-    source: ofPeer,
+    source: peerSource,
   },
   frameNotEncoded: { level: 'error', text: () => 'failed to encode a frame' },
   streamFailed: {
@@ -403,7 +403,7 @@ const logMessages = {
   certificateRefused: {
     level: 'warn',
     text: ({ address, reason }) => `rejected a connection from ${address}: ${reason}`,
-    byAnyone: true,
+    isUnauthenticated: true,
   },
   // Watches.
   watchFellBehind: { level: 'debug', text: () => 'a watch fell behind and will catch up from history' },
@@ -416,64 +416,64 @@ const logMessages = {
     level: 'warn',
     text: ({ heldBytes, bytesMax, closed }) =>
       `connections buffered ${heldBytes} bytes, over limits.bufferedBytesMax (${bytesMax}): closed the ${closed} with the largest buffers`,
-    byAnyone: true,
+    isUnauthenticated: true,
   },
   httpServerFailed: { level: 'error', text: () => 'HTTP server failed' },
-  httpRequestFailed: { level: 'error', text: () => 'HTTP request failed', byAnyone: true },
+  httpRequestFailed: { level: 'error', text: () => 'HTTP request failed', isUnauthenticated: true },
   // Snapshots.
   snapshotSendBegun: {
     level: 'info',
     text: ({ peer }) => `sending a snapshot to node ${peer}`,
-    source: ofPeer,
+    source: peerSource,
   },
   snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} has stored the snapshot` },
   snapshotSendFailed: {
     level: 'warn',
     text: ({ peer, reason }) => `failed to send a snapshot to node ${peer}: ${reason}`,
     fields: ({ peer, sendingId, bytesSent }) => ({ peer, sendingId, bytesSent }),
-    source: ofPeer,
+    source: peerSource,
   },
   snapshotOffered: {
     level: 'info',
     text: ({ peer }) => `receiving a snapshot from node ${peer}`,
-    source: ofPeer,
+    source: peerSource,
   },
   snapshotOfferUnneeded: {
     level: 'debug',
     text: ({ peer }) => `the snapshot offered by node ${peer} is not needed`,
-    source: ofPeer,
+    source: peerSource,
   },
   snapshotReceiveFailed: {
     level: 'warn',
     text: ({ peer, reason }) => `failed to receive a snapshot from node ${peer}: ${reason}`,
     fields: ({ peer, sendingId }) => ({ peer, sendingId }),
-    source: ofPeer,
+    source: peerSource,
   },
   snapshotArrived: { level: 'info', text: () => 'received a complete snapshot' },
   stagingDamaged: {
     level: 'error',
     text: ({ error }) => `removing the corrupt snapshot staging store: ${error}`,
-    fields: detailsOf,
+    fields: detailFields,
   },
   stagingHasNoRoom: {
     level: 'warn',
     text: ({ error }) => `removing the snapshot staging store to free disk space: ${error}`,
-    fields: detailsOf,
+    fields: detailFields,
   },
   stagingFailed: {
     level: 'warn',
     text: ({ error }) => `closing the snapshot staging store after an error: ${error}`,
-    fields: detailsOf,
+    fields: detailFields,
   },
   stagingNotEnded: {
     level: 'warn',
     text: ({ error }) => `failed to clean up the snapshot staging store: ${error}`,
-    fields: none,
+    fields: noFields,
   },
   stagingRemoved: {
     level: 'info',
     text: ({ why }) => `removed the snapshot staging store: ${removalReasons[why]}`,
-    fields: none,
+    fields: noFields,
   },
   snapshotInstalling: {
     level: 'info',
@@ -498,12 +498,12 @@ const logMessages = {
   snapshotNotRemoved: {
     level: 'warn',
     text: ({ error }) => `failed to remove the snapshot: ${error}`,
-    fields: none,
+    fields: noFields,
   },
   unusedStoreNotRemoved: {
     level: 'warn',
     text: ({ error }) => `failed to remove an unused store: ${error}`,
-    fields: none,
+    fields: noFields,
   },
   // The data directory and the WAL.
   folderNarrowed: {
@@ -522,25 +522,25 @@ const logMessages = {
     level: 'warn',
     text: ({ action, errno }) =>
       `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
-    source: ofDisk,
+    source: diskSource,
   },
   descriptorsAgain: {
     level: 'info',
     text: () => 'file descriptors are available again',
-    source: ofDisk,
+    source: diskSource,
   },
   tornTailCut: { level: 'warn', text: () => 'truncated a torn write left at the end of the log by a crash' },
 } satisfies { readonly [K in NodeEventKind]: LogMessage<EventOf<K>> };
 
 /** The event kinds that anyone who can reach the port can trigger. */
-export type KindByAnyone = {
-  [K in NodeEventKind]: (typeof logMessages)[K] extends { readonly byAnyone: true } ? K : never;
+export type UnauthenticatedEventKind = {
+  [K in NodeEventKind]: (typeof logMessages)[K] extends { readonly isUnauthenticated: true } ? K : never;
 }[NodeEventKind];
 
 const messageByKind: { readonly [K in NodeEventKind]: LogMessage<EventOf<K>> } = logMessages;
 
 export const nodeEventKinds = Object.keys(logMessages) as readonly NodeEventKind[];
 
-export function logMessageOf(event: NodeEvent): LogMessage<NodeEvent> {
+export function logMessageFor(event: NodeEvent): LogMessage<NodeEvent> {
   return messageByKind[event.kind];
 }

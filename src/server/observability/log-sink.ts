@@ -29,7 +29,7 @@ const errorBytesMax = 65_536;
 const chunkBytesMax = 4_096;
 const retryMs: Millis = 50;
 /** How long `flushSync` waits for the write in flight. */
-const lastChunkMs: Millis = 50;
+const inFlightWaitMs: Millis = 50;
 const lastRetryMs: Millis = 5;
 /** Pino's number for `error`. */
 const errorLevel = 50;
@@ -52,7 +52,7 @@ export class LogSink {
   private chunk: { bytes: Uint8Array; readonly lines: number } | undefined;
   private retry: TimerHandle;
   private unreportedLines = 0;
-  private readonly whenEmpty = new Set<() => void>();
+  private readonly drainWaiters = new Set<() => void>();
 
   constructor(options: LogSinkOptions) {
     this.options = options;
@@ -71,7 +71,7 @@ export class LogSink {
     const bytes = Buffer.byteLength(line);
     const extraBytes = this.lastLevel >= errorLevel ? errorBytesMax : 0;
     if (this.isClosed || this.bytes + bytes > logBufferBytesMax + extraBytes) {
-      this.lose(1);
+      this.countLostLines(1);
       return;
     }
     this.bytes += bytes;
@@ -85,11 +85,11 @@ export class LogSink {
     return new Promise((resolve) => {
       const end = (): void => {
         this.options.timers.clear(timer);
-        this.whenEmpty.delete(end);
+        this.drainWaiters.delete(end);
         resolve();
       };
       const timer = this.options.timers.set(timeoutMs, end);
-      this.whenEmpty.add(end);
+      this.drainWaiters.add(end);
     });
   }
 
@@ -102,7 +102,7 @@ export class LogSink {
     const { clock, output } = this.options;
     const endMs = clock.nowMs() + timeoutMs;
     if (this.isWriting) {
-      sleep(lastChunkMs);
+      sleep(inFlightWaitMs);
       this.chunk = undefined;
     }
     const rest = Buffer.concat([this.chunk?.bytes ?? noBytes, Buffer.from(this.lines.join(''))]);
@@ -137,7 +137,7 @@ export class LogSink {
       this.lines.shift();
     }
     if (lines === 0) {
-      for (const done of this.whenEmpty) done();
+      for (const done of this.drainWaiters) done();
       return;
     }
     this.writeChunk({ bytes: Buffer.from(text), lines });
@@ -152,10 +152,10 @@ export class LogSink {
       if (this.chunk !== chunk) return;
       if (error !== null && !isTransient(error)) {
         // The disk is full or the reader is gone. Later writes may still succeed.
-        this.lose(chunk.lines);
+        this.countLostLines(chunk.lines);
         this.bytes -= chunk.bytes.length;
         this.chunk = undefined;
-        this.later(() => this.writeNext());
+        this.defer(() => this.writeNext());
         return;
       }
       const bytes = error === null ? written : 0;
@@ -165,19 +165,19 @@ export class LogSink {
         this.chunk = undefined;
         this.reportLost();
         if (this.chunk === undefined) this.writeNext();
-      } else if (bytes === 0) this.later(() => this.writeChunk(chunk));
+      } else if (bytes === 0) this.defer(() => this.writeChunk(chunk));
       else this.writeChunk(chunk);
     });
   }
 
-  private later(run: () => void): void {
+  private defer(run: () => void): void {
     this.retry = this.options.timers.set(retryMs, () => {
       this.retry = undefined;
       run();
     });
   }
 
-  private lose(lines: number): void {
+  private countLostLines(lines: number): void {
     this.lostLines += lines;
     this.unreportedLines += lines;
   }
@@ -193,7 +193,7 @@ export class LogSink {
     this.lines.length = 0;
     this.chunk = undefined;
     this.bytes = 0;
-    for (const done of this.whenEmpty) done();
+    for (const done of this.drainWaiters) done();
   }
 }
 

@@ -7,7 +7,7 @@ import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { BackupScheduler } from '../backup/scheduler.js';
 import type { ServerNode } from '../node.js';
-import { quotaLevelOf } from '../resources/store-quota.js';
+import { quotaLevel } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from './follower-lag.js';
 import type { CertificateReloader } from '../tls/cert-reloader.js';
@@ -16,11 +16,11 @@ import type { CertificateReloader } from '../tls/cert-reloader.js';
 export interface MetricSource {
   readonly node: ServerNode;
   readonly listeners: {
-    readonly isOpen: boolean;
-    readonly certificates: Pick<CertificateReloader, 'leftMs' | 'authorities'> | undefined;
+    readonly isExposed: boolean;
+    readonly certificates: Pick<CertificateReloader, 'leftMs' | 'caExpiries'> | undefined;
   };
   readonly clock: Clock;
-  readonly ages: FollowerLag;
+  readonly followerLag: FollowerLag;
   /** Absent if the node does not run on real files. */
   readonly scrubber?: Pick<Scrubber, 'stats'>;
   /** Absent if scheduled backups are off. */
@@ -36,12 +36,12 @@ export interface MetricSource {
 }
 
 /** One series of a labelled metric. */
-interface Labelled {
+interface LabelledValue {
   readonly label: string;
   readonly value: number;
 }
 
-interface Declared {
+interface MetricDeclaration {
   readonly help: string;
   /** `1` means a dimensionless number or a count. */
   readonly unit: '1' | 'bytes' | 'seconds';
@@ -49,15 +49,15 @@ interface Declared {
   readonly from: string;
 }
 
-type One = { read(source: MetricSource): number };
-type Several = { readonly labelName: string; read(source: MetricSource): readonly Labelled[] };
-type Metric = Declared &
+type SingleSeries = { read(source: MetricSource): number };
+type LabelledSeries = { readonly labelName: string; read(source: MetricSource): readonly LabelledValue[] };
+type Metric = MetricDeclaration &
   (
-    | ({ readonly type: 'gauge' } & (One | Several))
+    | ({ readonly type: 'gauge' } & (SingleSeries | LabelledSeries))
     /**
      * Monotonic. When the replica is replaced, a counter either carries over or resets as after a restart.
      */
-    | ({ readonly type: 'counter' } & (One | Several))
+    | ({ readonly type: 'counter' } & (SingleSeries | LabelledSeries))
     | { readonly type: 'histogram'; read(source: MetricSource): DurationHistogram | undefined }
   );
 
@@ -114,7 +114,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft } }) =>
-      ofFollowers(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
+      perFollower(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
   },
   kvorum_raft_follower_lag_seconds: {
     type: 'gauge',
@@ -122,8 +122,8 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'seconds',
     from: 'raft',
     labelName: 'peer',
-    read: ({ node: { raft }, ages, clock }) =>
-      ofFollowers(raft, ({ matchIndex }) => ages.ageAbove(matchIndex, clock.nowMs()) / 1_000),
+    read: ({ node: { raft }, followerLag, clock }) =>
+      perFollower(raft, ({ matchIndex }) => followerLag.oldestAgeAbove(matchIndex, clock.nowMs()) / 1_000),
   },
   kvorum_raft_follower_silence_seconds: {
     type: 'gauge',
@@ -132,7 +132,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft }, clock }) =>
-      ofFollowers(raft, ({ lastContactMs }) => Math.max(0, clock.nowMs() - lastContactMs) / 1_000),
+      perFollower(raft, ({ lastContactMs }) => Math.max(0, clock.nowMs() - lastContactMs) / 1_000),
   },
   kvorum_raft_follower_round_trip_seconds: {
     type: 'gauge',
@@ -141,7 +141,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft } }) =>
-      ofFollowers(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(
+      perFollower(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(
         ({ value }) => !Number.isNaN(value),
       ),
   },
@@ -164,21 +164,21 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Voting members.',
     unit: '1',
     from: 'server/observability',
-    read: ({ node }) => membersOf(node, true).length,
+    read: ({ node }) => selectMembers(node, true).length,
   },
   kvorum_cluster_voters_available: {
     type: 'gauge',
     help: 'Voters that could acknowledge a write now. A follower estimates this from its connections alone.',
     unit: '1',
     from: 'server/observability',
-    read: ({ node }) => membersOf(node, true).filter(({ isAvailable }) => isAvailable).length,
+    read: ({ node }) => selectMembers(node, true).filter(({ isAvailable }) => isAvailable).length,
   },
   kvorum_cluster_learners: {
     type: 'gauge',
     help: 'Non-voting members: permanent learners and new members awaiting promotion.',
     unit: '1',
     from: 'server/observability',
-    read: ({ node }) => membersOf(node, false).length,
+    read: ({ node }) => selectMembers(node, false).length,
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
@@ -220,14 +220,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: '1 while the data is at or above `store.quotaWarningPercent` of the store quota.',
     unit: '1',
     from: 'server/resources',
-    read: ({ node }) => Number(quotaLevelOf(node.health?.quota) !== 'normal'),
+    read: ({ node }) => Number(quotaLevel(node.health?.quota) !== 'normal'),
   },
   kvorum_store_quota_exceeded: {
     type: 'gauge',
     help: '1 while the data is at or above the store quota. A leader then rejects puts.',
     unit: '1',
     from: 'server/resources',
-    read: ({ node }) => Number(quotaLevelOf(node.health?.quota) === 'exceeded'),
+    read: ({ node }) => Number(quotaLevel(node.health?.quota) === 'exceeded'),
   },
   kvorum_writes_refused_total: {
     type: 'counter',
@@ -236,7 +236,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'server/observability',
     labelName: 'code',
     read: ({ node: { health } }) =>
-      labelled({ NO_SPACE: health?.refusedNoSpace ?? 0, OVERLOADED: health?.refusedOverloaded ?? 0 }),
+      toLabelledValues({ NO_SPACE: health?.refusedNoSpace ?? 0, OVERLOADED: health?.refusedOverloaded ?? 0 }),
   },
   kvorum_applied_index: {
     type: 'gauge',
@@ -286,14 +286,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Open client sessions.',
     unit: '1',
     from: 'kv',
-    read: ({ node }) => node.stateMachine?.sizeOf('sessions') ?? 0,
+    read: ({ node }) => node.stateMachine?.tableSize('sessions') ?? 0,
   },
   kvorum_leases: {
     type: 'gauge',
     help: 'Active leases.',
     unit: '1',
     from: 'kv',
-    read: ({ node }) => node.stateMachine?.sizeOf('leases') ?? 0,
+    read: ({ node }) => node.stateMachine?.tableSize('leases') ?? 0,
   },
   kvorum_clients: {
     type: 'gauge',
@@ -308,7 +308,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/api, server/peers',
     labelName: 'kind',
-    read: ({ node }) => labelled(node.gauges.connections),
+    read: ({ node }) => toLabelledValues(node.gauges.connections),
   },
   kvorum_queued_bytes: {
     type: 'gauge',
@@ -316,7 +316,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     from: 'server/api, transport',
     labelName: 'queue',
-    read: ({ node }) => labelled(node.gauges.queuedBytes),
+    read: ({ node }) => toLabelledValues(node.gauges.queuedBytes),
   },
   kvorum_memory_budget_bytes: {
     type: 'gauge',
@@ -331,7 +331,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     from: 'server/config',
     labelName: 'part',
-    read: ({ node }) => labelled(node.memoryStats.bytesMax),
+    read: ({ node }) => toLabelledValues(node.memoryStats.bytesMax),
   },
   kvorum_memory_part_used_bytes: {
     type: 'gauge',
@@ -339,7 +339,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     from: 'kv, raft',
     labelName: 'part',
-    read: ({ node }) => labelled(node.memoryStats.usedBytes),
+    read: ({ node }) => toLabelledValues(node.memoryStats.usedBytes),
   },
   kvorum_http_responses_total: {
     type: 'counter',
@@ -355,7 +355,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: '1 while this node listens on a non-loopback address without client authentication.',
     unit: '1',
     from: 'server',
-    read: ({ listeners }) => Number(listeners.isOpen),
+    read: ({ listeners }) => Number(listeners.isExposed),
   },
   kvorum_certificate_left_seconds: {
     type: 'gauge',
@@ -366,7 +366,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     read: ({ listeners: { certificates } }) =>
       certificates === undefined
         ? []
-        : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.authorities].map(
+        : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.caExpiries].map(
             ({ label, leftMs }) => ({ label, value: leftMs / 1_000 }),
           ),
   },
@@ -474,7 +474,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/api',
     labelName: 'kind',
-    read: ({ node: { events } }) => labelled({ write: events.of('slowWrite'), read: events.of('slowRead') }),
+    read: ({ node: { events } }) => toLabelledValues({ write: events.of('slowWrite'), read: events.of('slowRead') }),
   },
   kvorum_lease_reads_total: {
     type: 'counter',
@@ -489,7 +489,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/watch',
     labelName: 'state',
-    read: ({ node }) => labelled(node.gauges.watches),
+    read: ({ node }) => toLabelledValues(node.gauges.watches),
   },
   kvorum_is_catching_up: {
     type: 'gauge',
@@ -593,29 +593,29 @@ type Raft = NonNullable<ServerNode['raft']>;
 type Follower = ReturnType<Raft['progress']>[number];
 
 /** Empty unless this node is the leader. */
-function ofFollowers(
+function perFollower(
   raft: Raft | undefined,
   valueOf: (follower: Follower, raft: Raft) => number,
-): Labelled[] {
+): LabelledValue[] {
   if (raft === undefined) return [];
   return raft.progress().map((follower) => ({ label: follower.peer, value: valueOf(follower, raft) }));
 }
 
 /** The members that vote, or those that do not; none before the node is a running member. */
-function membersOf({ health }: ServerNode, areVoters: boolean): NodeHealth['members'] {
+function selectMembers({ health }: ServerNode, areVoters: boolean): NodeHealth['members'] {
   return (health?.members ?? []).filter(
     ({ role }) => areVoters === (role !== 'learner' && role !== 'newcomer'),
   );
 }
 
-function labelled(values: Readonly<Record<string, number>>): Labelled[] {
+function toLabelledValues(values: Readonly<Record<string, number>>): LabelledValue[] {
   return Object.entries(values).map(([label, value]) => ({ label, value }));
 }
 
 /** Scrapes within this interval get a cached response, which bounds their cost. */
 const cacheMs: Millis = 1_000;
 
-export interface MetricsOptions extends Omit<MetricSource, 'ages'> {
+export interface MetricsOptions extends Omit<MetricSource, 'followerLag'> {
   readonly timers: Timers;
 }
 
@@ -626,7 +626,7 @@ export class Metrics {
   readonly httpResponses = new Map<number, number>();
   private readonly options: MetricsOptions;
   private readonly registry = new Registry();
-  private readonly ages = new FollowerLag();
+  private readonly followerLag = new FollowerLag();
   private timer: TimerHandle;
   private last: { readonly atMs: Millis; readonly text: Promise<string> } | undefined;
 
@@ -640,7 +640,7 @@ export class Metrics {
     const source = {
       ...options,
       lostLogLines: () => options.lostLogLines(),
-      ages: this.ages,
+      followerLag: this.followerLag,
       httpResponses: this.httpResponses,
     };
     for (const [name, metric] of Object.entries(metrics)) register(this.registry, source, name, metric);
@@ -663,7 +663,7 @@ export class Metrics {
 
   private sampleLastIndex(): void {
     const { node, clock, timers } = this.options;
-    if (node.raft !== undefined) this.ages.sample(clock.nowMs(), node.raft.lastIndex);
+    if (node.raft !== undefined) this.followerLag.sample(clock.nowMs(), node.raft.lastIndex);
     this.timer = timers.set(sampleIntervalMs, () => this.sampleLastIndex());
   }
 }
@@ -676,7 +676,7 @@ function register(registry: Registry, source: MetricSource, name: string, metric
       help,
       type,
       aggregator: 'sum',
-      values: valuesOf(name, metric.read(source)),
+      values: histogramValues(name, metric.read(source)),
     });
     // The histogram is recorded elsewhere. This adapter only exposes it to the registry.
     registry.registerMetric({ name, get, reset: () => undefined } as unknown as Gauge);
@@ -702,7 +702,7 @@ interface HistogramValue {
   readonly value: number;
 }
 
-function valuesOf(name: string, durations: DurationHistogram | undefined): HistogramValue[] {
+function histogramValues(name: string, durations: DurationHistogram | undefined): HistogramValue[] {
   const values: HistogramValue[] = [];
   let upTo = 0;
   [...durationBoundsMs, Infinity].forEach((boundMs, i) => {

@@ -10,7 +10,7 @@ import { LogSink } from './log-sink.js';
 import { openStandardError } from './standard-error.js';
 
 /** How long shutdown waits for the log to be flushed. */
-const lastLinesMs: Millis = 1_000;
+const shutdownFlushMs: Millis = 1_000;
 
 export class NodeLog {
   readonly report: Report<NodeEvent>;
@@ -19,7 +19,7 @@ export class NodeLog {
   private hasEnded = false;
   private readonly onExit = (): void => {
     this.events.close();
-    this.sink.flushSync(lastLinesMs);
+    this.sink.flushSync(shutdownFlushMs);
   };
 
   constructor(level: LogLevel, nodeId: string) {
@@ -38,10 +38,10 @@ export class NodeLog {
     return this.sink.lostLines;
   }
 
-  /** Writes pending summaries and flushes, waiting at most `lastLinesMs`. */
+  /** Writes pending summaries and flushes, waiting at most `shutdownFlushMs`. */
   async end(): Promise<void> {
     this.events.close();
-    await this.sink.flush(lastLinesMs);
+    await this.sink.flush(shutdownFlushMs);
     this.hasEnded = true;
     process.off('exit', this.onExit);
     this.sink.close();

@@ -13,7 +13,7 @@ interface PeerProcesses {
   /** The process that authenticated last. */
   current: string;
   /** When the current process last authenticated, on the same logical clock as `challenge`. */
-  provedAt: number;
+  authenticatedAt: number;
   /** The member's earlier acknowledgements have already been retracted for the current process. */
   wasReset: boolean;
   /** Superseded processes, newest last. */
@@ -25,9 +25,9 @@ const replacedMax = 64;
 
 /**
  * `known`: the current process. `newer`: a new process, so links of all others must be closed. `late`: this
- * link is too old to show which process is alive, and a new link is needed. `twice`: two processes are alive.
+ * link is too old to show which process is alive, and a new link is needed. `duplicate`: two processes are alive.
  */
-export type ProvedStep = 'known' | 'newer' | 'late' | 'twice';
+export type IncarnationStatus = 'known' | 'newer' | 'late' | 'duplicate';
 
 export class Incarnations {
   private readonly processesByPeer = new Map<NodeId, PeerProcesses>();
@@ -42,25 +42,25 @@ export class Incarnations {
    * Records that a process authenticated on a link challenged at `challengedAt`. `isDialed` means that it
    * listens at the member's address, which breaks the tie between two live processes.
    */
-  proved(nodeId: NodeId, incarnation: string, challengedAt: number, isDialed: boolean): ProvedStep {
+  onAuthenticated(nodeId: NodeId, incarnation: string, challengedAt: number, isDialed: boolean): IncarnationStatus {
     const processes = this.processesByPeer.get(nodeId);
-    const provedAt = ++this.count;
+    const authenticatedAt = ++this.count;
     if (processes === undefined) {
-      this.processesByPeer.set(nodeId, { current: incarnation, provedAt, wasReset: false, replaced: [] });
+      this.processesByPeer.set(nodeId, { current: incarnation, authenticatedAt, wasReset: false, replaced: [] });
       return 'newer';
     }
     if (incarnation === processes.current) {
-      processes.provedAt = provedAt;
+      processes.authenticatedAt = authenticatedAt;
       return 'known';
     }
-    if (challengedAt < processes.provedAt) return 'late';
+    if (challengedAt < processes.authenticatedAt) return 'late';
     const position = processes.replaced.indexOf(incarnation);
-    if (position >= 0 && !isDialed) return 'twice';
+    if (position >= 0 && !isDialed) return 'duplicate';
     if (position >= 0) processes.replaced.splice(position, 1);
     processes.replaced.push(processes.current);
     if (processes.replaced.length > replacedMax) processes.replaced.shift();
     processes.current = incarnation;
-    processes.provedAt = provedAt;
+    processes.authenticatedAt = authenticatedAt;
     processes.wasReset = false;
     return 'newer';
   }

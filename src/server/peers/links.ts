@@ -8,10 +8,10 @@ import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 
 /**
  * The handshake stage. `hello`: waiting for the hello. `proof`: waiting for the other side's proof. `empty`:
- * one of the nodes has no cluster yet, so there is nothing to prove. `proved`: the other side is an
+ * one of the nodes has no cluster yet, so there is nothing to prove. `authenticated`: the other side is an
  * authenticated member.
  */
-export type Stage = 'hello' | 'proof' | 'empty' | 'proved';
+export type Stage = 'hello' | 'proof' | 'empty' | 'authenticated';
 
 export interface PeerLink {
   readonly link: LinkId;
@@ -32,7 +32,7 @@ export interface Outbound extends PeerLink {
 }
 
 export interface Inbound extends PeerLink {
-  /** The id that the other side claims. Authenticated only in stage `proved`. */
+  /** The id that the other side claims. Authenticated only in stage `authenticated`. */
   peer: NodeId | undefined;
   /** The nonce of the other side's hello, if that node has no cluster yet. */
   nonce: Uint8Array | undefined;

@@ -11,7 +11,7 @@ import type { ClusterSecret } from './secret.js';
 
 /** A node that has no cluster yet. */
 export interface EmptyIdentity {
-  readonly kind: 'unformed';
+  readonly kind: 'empty';
   readonly nodeId: NodeId;
   readonly formatLevelMax: number;
   readonly instanceId: string;
@@ -22,7 +22,7 @@ export interface MemberIdentity {
   readonly kind: 'member';
   readonly nodeId: NodeId;
   readonly formatLevelMax: number;
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly secret: ClusterSecret;
   readonly claim: PeerClaim;
 }
@@ -39,7 +39,7 @@ export interface AuthenticatedPeer extends PeerClaim {
 }
 
 /** Builds the hello for node `to`. The nonce must be fresh. */
-export function helloOf(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array): PeerHello {
+export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array): PeerHello {
   return {
     kind: 'hello',
     ...ownVersions,
@@ -47,42 +47,42 @@ export function helloOf(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array): 
     nodeId: own.nodeId,
     to,
     nonce,
-    instanceId: own.kind === 'unformed' ? own.instanceId : undefined,
-    memberIds: own.kind === 'unformed' ? own.memberIds : [],
+    instanceId: own.kind === 'empty' ? own.instanceId : undefined,
+    memberIds: own.kind === 'empty' ? own.memberIds : [],
     proof: undefined,
     relays: true,
   };
 }
 
 /** The handshake transcript of two members, which their proofs cover. */
-export function handshakeOf(
-  { formation }: MemberIdentity,
+export function buildHandshakeContext(
+  { bootstrap }: MemberIdentity,
   dialer: PeerHello,
   acceptor: PeerHello,
 ): HandshakeContext {
   return {
-    clusterId: formation.clusterId,
+    clusterId: bootstrap.clusterId,
     dialer,
     acceptor,
-    dialerInstanceId: instanceIdOf(formation, dialer.nodeId),
-    acceptorInstanceId: instanceIdOf(formation, acceptor.nodeId),
+    dialerInstanceId: instanceIdOf(bootstrap, dialer.nodeId),
+    acceptorInstanceId: instanceIdOf(bootstrap, acceptor.nodeId),
   };
 }
 
 /** The proof that an accepting member adds to its hello. */
-export function firstProof({ secret }: MemberIdentity, handshake: HandshakeContext): Uint8Array {
+export function acceptorProof({ secret }: MemberIdentity, handshake: HandshakeContext): Uint8Array {
   return secret.prove(authTranscript('acceptor', handshake, undefined));
 }
 
 /** Throws `IDENTITY` unless the acceptor's hello proves that it is a member. */
-export function checkFirstProof({ secret }: MemberIdentity, handshake: HandshakeContext): void {
+export function checkAcceptorProof({ secret }: MemberIdentity, handshake: HandshakeContext): void {
   const { proof, nodeId } = handshake.acceptor;
-  if (proof !== undefined && secret.isProof(proof, authTranscript('acceptor', handshake, undefined))) return;
+  if (proof !== undefined && secret.verifyProof(proof, authTranscript('acceptor', handshake, undefined))) return;
   throw authenticationError(`the process at the address of node ${nodeId}`);
 }
 
 /** This node's claim, authenticated for one side of the handshake. */
-export function proofOf(
+export function buildProof(
   { secret, claim }: MemberIdentity,
   side: 'dialer' | 'acceptor',
   of: HandshakeContext,
@@ -97,7 +97,7 @@ export function checkProof(
   handshake: HandshakeContext,
   claim: PeerProof,
 ): void {
-  if (secret.isProof(claim.proof, authTranscript(side, handshake, claim))) return;
+  if (secret.verifyProof(claim.proof, authTranscript(side, handshake, claim))) return;
   throw authenticationError(`the peer that claims to be node ${handshake[side].nodeId}`);
 }
 

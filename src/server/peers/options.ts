@@ -31,9 +31,9 @@ export interface PeersOptions {
   checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined;
   /** A member has just authenticated. `hasLost` means that it retracts its earlier acknowledgements. */
   authenticated(peer: AuthenticatedPeer, hasLost: boolean): void;
-  /** The node at the peer's address has no cluster yet, like this one. Holds until `emptyGone`. */
+  /** The node at the peer's address has no cluster yet, like this one. Holds until `emptyPeerDisconnected`. */
   empty(hello: PeerHello): void;
-  emptyGone(peer: NodeId): void;
+  emptyPeerDisconnected(peer: NodeId): void;
   /** The node at a peer's address rejected this node, which has no cluster yet. */
   rejected(rejection: PeerRejection): void;
   /** An authenticated member reports that this node was removed. */
@@ -42,9 +42,9 @@ export interface PeersOptions {
    * The node at the peer's address sent its cluster's bootstrap record to this node, which has no cluster
    * yet.
    */
-  formation(peer: NodeId, frame: PeerBootstrap): void;
+  bootstrapReceived(peer: NodeId, frame: PeerBootstrap): void;
   /** The frame that makes the node with this instance id a member, or `undefined` if it is not one yet. */
-  formationFrame(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined;
+  bootstrapFrameFor(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined;
   /** Messages can be sent to the peer: both nodes are members of the same bootstrapped cluster. */
   up(peer: NodeId): void;
   down(peer: NodeId): void;

@@ -38,12 +38,12 @@ import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { Incarnations } from './incarnations.js';
 import {
-  checkFirstProof,
+  checkAcceptorProof,
   checkProof,
-  firstProof,
-  handshakeOf,
-  helloOf,
-  proofOf,
+  acceptorProof,
+  buildHandshakeContext,
+  buildHello,
+  buildProof,
   authenticatedPeer,
 } from './local-identity.js';
 import type { Inbound, Outbound, PeerLink, RelayLinks, RelayState } from './links.js';
@@ -52,7 +52,7 @@ import {
   checkAddressee,
   checkPeerIdentity,
   duplicateProcessRejection,
-  secondHello,
+  secondHelloError,
 } from './rejections.js';
 import type { MemberIdentity, AuthenticatedPeer } from './local-identity.js';
 import type { PeersOptions } from './options.js';
@@ -66,7 +66,7 @@ const handshakeTimedOut = 'the peer did not complete the handshake in time';
  * A bootstrap frame echoes the nonces of at most this many of the newest inbound links that claim the peer's
  * id.
  */
-const echoesMax = 16;
+const echoedNoncesMax = 16;
 /**
  * How far a message's term may exceed both this node's term and the term in the sender's handshake. Terms
  * grow by one per election, so a larger jump is probably a bit flip. A member that really is that far ahead
@@ -97,7 +97,7 @@ export class Peers implements RelayLinks {
 
   /** Whether messages can be sent to the peer now. */
   isUp(peer: NodeId): boolean {
-    return this.outboundByPeer.get(peer)?.stage === 'proved';
+    return this.outboundByPeer.get(peer)?.stage === 'authenticated';
   }
 
   /**
@@ -108,7 +108,7 @@ export class Peers implements RelayLinks {
     const outbound = this.outboundByPeer.get(peer);
     const inbound = this.inboundByPeer.get(peer);
     const isOther = inbound !== undefined && inbound.incarnation !== outbound?.incarnation;
-    return outbound?.stage === 'proved' && !isOther ? outbound.formatLevelMax : undefined;
+    return outbound?.stage === 'authenticated' && !isOther ? outbound.formatLevelMax : undefined;
   }
 
   /** Whether the peer is recovering from disk corruption, and so does not vote. */
@@ -143,7 +143,7 @@ export class Peers implements RelayLinks {
     const outbound: Outbound = {
       peer,
       link,
-      hello: helloOf(this.options.own(), peer, this.newNonce()),
+      hello: buildHello(this.options.own(), peer, this.newNonce()),
       challengedAt: this.incarnations.challenge(),
       stage: 'hello',
       handshake: undefined,
@@ -152,12 +152,12 @@ export class Peers implements RelayLinks {
       instanceId: '',
     };
     // The network may open a second link to a peer before it closes the first one.
-    if (this.outboundByPeer.get(peer)?.stage === 'empty') this.options.emptyGone(peer);
+    if (this.outboundByPeer.get(peer)?.stage === 'empty') this.options.emptyPeerDisconnected(peer);
     this.outboundByPeer.set(peer, outbound);
     this.outboundByLink.set(link, outbound);
     this.options.network.send(link, encodePeerFrames([outbound.hello]));
     this.options.timers.set(handshakeTimeoutMs, () => {
-      const isOver = outbound.stage === 'proved' || outbound.stage === 'empty';
+      const isOver = outbound.stage === 'authenticated' || outbound.stage === 'empty';
       if (!isOver && this.outboundByLink.get(link) === outbound) this.close(link, handshakeTimedOut);
     });
   }
@@ -176,7 +176,7 @@ export class Peers implements RelayLinks {
     };
     this.inboundByLink.set(link, inbound);
     this.options.timers.set(handshakeTimeoutMs, () => {
-      const isOver = inbound.stage === 'proved' || this.isBetweenEmpty(inbound);
+      const isOver = inbound.stage === 'authenticated' || this.isBetweenEmptyNodes(inbound);
       if (!isOver && this.inboundByLink.get(link) === inbound) this.close(link, handshakeTimedOut);
     });
   }
@@ -215,13 +215,13 @@ export class Peers implements RelayLinks {
    */
   sendSnapshot(peer: NodeId, frame: SnapshotFrame): boolean {
     const outbound = this.outboundByPeer.get(peer);
-    if (outbound?.stage !== 'proved') return false;
+    if (outbound?.stage !== 'authenticated') return false;
     return this.options.network.send(outbound.link, encodePeerFrames([frame]));
   }
 
   relayStateOf(peer: NodeId): RelayState {
     const outbound = this.outboundByPeer.get(peer);
-    if (outbound?.stage !== 'proved' || !this.inboundByPeer.has(peer)) return 'down';
+    if (outbound?.stage !== 'authenticated' || !this.inboundByPeer.has(peer)) return 'down';
     return outbound.handshake?.acceptor.relays === true ? 'up' : 'unsupported';
   }
 
@@ -237,7 +237,7 @@ export class Peers implements RelayLinks {
       if (outbox.length === 0) continue;
       this.outboxes.set(peer, []);
       const outbound = this.outboundByPeer.get(peer);
-      if (outbound?.stage !== 'proved') continue;
+      if (outbound?.stage !== 'authenticated') continue;
       for (const message of encodePeerMessages(outbox)) this.options.network.send(outbound.link, message);
     }
   }
@@ -245,7 +245,7 @@ export class Peers implements RelayLinks {
   receive(link: LinkId, message: Uint8Array): void {
     try {
       const inbound = this.inboundByLink.get(link);
-      if (inbound?.stage === 'proved') {
+      if (inbound?.stage === 'authenticated') {
         for (const frame of decodePeerFrames(message)) {
           if (this.inboundByLink.get(link) !== inbound) return;
           this.receiveAuthenticated(inbound, frame);
@@ -303,8 +303,8 @@ export class Peers implements RelayLinks {
     return this.options.entropy.bytes(proofBytes);
   }
 
-  private isBetweenEmpty({ stage, nonce }: Inbound): boolean {
-    return stage === 'empty' && nonce !== undefined && this.options.own().kind === 'unformed';
+  private isBetweenEmptyNodes({ stage, nonce }: Inbound): boolean {
+    return stage === 'empty' && nonce !== undefined && this.options.own().kind === 'empty';
   }
 
   // ---- handshake
@@ -332,18 +332,18 @@ export class Peers implements RelayLinks {
         const rejection = this.options.checkPeer(peer);
         if (rejection !== undefined) throw asError(rejection);
         if (!this.isCurrentProcess(outbound, peer, true)) return;
-        outbound.stage = 'proved';
+        outbound.stage = 'authenticated';
         outbound.formatLevelMax = peer.formatLevelMax;
-        this.proved(outbound, peer);
+        this.onAuthenticated(outbound, peer);
         if (this.outboundByLink.get(outbound.link) === outbound) this.options.up(outbound.peer);
         return;
       }
       case 'refusal':
         // A member does not act on an unauthenticated rejection. It only logs the message.
-        if (this.options.own().kind === 'unformed') this.options.rejected(frame);
-        else if (frame.code === 'removed' && outbound.stage === 'proved') this.options.removed();
+        if (this.options.own().kind === 'empty') this.options.rejected(frame);
+        else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.removed();
         throw asError(frame, `node ${outbound.peer} rejected this node: `);
-      case 'formation':
+      case 'bootstrap':
         throw new KvorumError(
           'PROTOCOL',
           `node ${outbound.peer} sent a bootstrap record on an outbound link; it is allowed only on inbound links`,
@@ -356,7 +356,7 @@ export class Peers implements RelayLinks {
   /** Handles the acceptor's hello on an outbound link. */
   private handleAcceptorHello(outbound: Outbound, hello: PeerHello): void {
     const { peer } = outbound;
-    if (outbound.stage !== 'hello') throw secondHello();
+    if (outbound.stage !== 'hello') throw secondHelloError();
     if (hello.nodeId !== peer) {
       throw new KvorumError(
         'IDENTITY',
@@ -366,17 +366,17 @@ export class Peers implements RelayLinks {
     const rejection = this.options.checkHello(hello);
     if (rejection !== undefined) throw asError(rejection);
     const own = this.options.own();
-    if (own.kind === 'unformed' || hello.instanceId !== undefined) {
+    if (own.kind === 'empty' || hello.instanceId !== undefined) {
       outbound.stage = 'empty';
       outbound.instanceId = hello.instanceId ?? '';
       if (own.kind === 'member') this.sendBootstrap(peer);
       else if (hello.instanceId !== undefined) this.options.empty(hello);
       return;
     }
-    outbound.handshake = handshakeOf(own, outbound.hello, hello);
-    checkFirstProof(own, outbound.handshake);
+    outbound.handshake = buildHandshakeContext(own, outbound.hello, hello);
+    checkAcceptorProof(own, outbound.handshake);
     outbound.stage = 'proof';
-    this.options.network.send(outbound.link, encodePeerFrames([proofOf(own, 'dialer', outbound.handshake)]));
+    this.options.network.send(outbound.link, encodePeerFrames([buildProof(own, 'dialer', outbound.handshake)]));
   }
 
   private receiveInbound(inbound: Inbound, frame: HandshakeFrame): void {
@@ -394,7 +394,7 @@ export class Peers implements RelayLinks {
         this.admit(inbound, own, authenticatedPeer(handshake.dialer, frame), handshake);
         return;
       }
-      case 'formation': {
+      case 'bootstrap': {
         const { peer } = inbound;
         const sentNonce = peer === undefined ? undefined : this.outboundByPeer.get(peer)?.hello.nonce;
         const isOurs = frame.echoes.some((echo) => sentNonce !== undefined && isSameBytes(echo, sentNonce));
@@ -404,7 +404,7 @@ export class Peers implements RelayLinks {
             "the bootstrap record does not echo this node's nonce: its sender may not be a cluster member",
           );
         }
-        this.options.formation(peer, frame);
+        this.options.bootstrapReceived(peer, frame);
         return;
       }
       case 'refusal':
@@ -419,7 +419,7 @@ export class Peers implements RelayLinks {
 
   /** Handles the dialer's hello on an inbound link. Its contents are not authenticated yet. */
   private handleDialerHello(inbound: Inbound, hello: PeerHello): void {
-    if (inbound.stage !== 'hello') throw secondHello();
+    if (inbound.stage !== 'hello') throw secondHelloError();
     const own = this.options.own();
     const certificateError = this.checkCertificate(inbound.link, hello.nodeId);
     if (certificateError !== undefined) throw certificateError;
@@ -429,12 +429,12 @@ export class Peers implements RelayLinks {
       throw asError(rejection);
     }
     inbound.peer = hello.nodeId;
-    const response = helloOf(own, hello.nodeId, this.newNonce());
+    const response = buildHello(own, hello.nodeId, this.newNonce());
     const isMember = own.kind === 'member' && hello.instanceId === undefined;
     inbound.stage = isMember ? 'proof' : 'empty';
-    if (isMember) inbound.handshake = handshakeOf(own, hello, response);
+    if (isMember) inbound.handshake = buildHandshakeContext(own, hello, response);
     if (hello.instanceId !== undefined) inbound.nonce = hello.nonce;
-    const proof = isMember && inbound.handshake && firstProof(own, inbound.handshake);
+    const proof = isMember && inbound.handshake && acceptorProof(own, inbound.handshake);
     const frames = [proof instanceof Uint8Array ? { ...response, proof } : response];
     this.options.network.send(inbound.link, encodePeerFrames(frames));
     if (own.kind === 'member' && !isMember) this.sendBootstrap(hello.nodeId);
@@ -453,7 +453,7 @@ export class Peers implements RelayLinks {
       if (inbound.peer === peer && inbound.nonce !== undefined) echoes.push(inbound.nonce);
     }
     if (echoes.length === 0) return;
-    const frame = this.options.formationFrame(peer, outbound.instanceId, echoes.slice(-echoesMax));
+    const frame = this.options.bootstrapFrameFor(peer, outbound.instanceId, echoes.slice(-echoedNoncesMax));
     if (frame !== undefined) this.options.network.send(outbound.link, encodePeerFrames([frame]));
   }
 
@@ -469,7 +469,7 @@ export class Peers implements RelayLinks {
     if (rejection !== undefined) {
       // Send this node's claim along with the rejection. The claim holds this node's format level, from which
       // a peer learns that its software is too old, and stops.
-      const frames = [proofOf(own, 'acceptor', handshake), rejection];
+      const frames = [buildProof(own, 'acceptor', handshake), rejection];
       this.options.network.send(link, encodePeerFrames(frames));
       throw asError(rejection);
     }
@@ -480,12 +480,12 @@ export class Peers implements RelayLinks {
       return;
     }
     if (older !== undefined) this.close(older.link, 'replaced by a newer link from the same node');
-    inbound.stage = 'proved';
+    inbound.stage = 'authenticated';
     inbound.handshakeTerm = peer.currentTerm ?? 0;
     this.inboundByPeer.set(peer.nodeId, inbound);
     this.options.network.admit(link);
-    this.options.network.send(link, encodePeerFrames([proofOf(own, 'acceptor', handshake)]));
-    this.proved(inbound, peer);
+    this.options.network.send(link, encodePeerFrames([buildProof(own, 'acceptor', handshake)]));
+    this.onAuthenticated(inbound, peer);
     this.expectReachable(inbound, peer.nodeId);
   }
 
@@ -512,12 +512,12 @@ export class Peers implements RelayLinks {
     { nodeId, incarnation }: AuthenticatedPeer,
     isDialed: boolean,
   ): boolean {
-    const step = this.incarnations.proved(nodeId, incarnation, at.challengedAt, isDialed);
+    const step = this.incarnations.onAuthenticated(nodeId, incarnation, at.challengedAt, isDialed);
     switch (step) {
       case 'late':
         this.close(at.link, 'another process of the node has authenticated meanwhile: repeat the handshake');
         return false;
-      case 'twice': {
+      case 'duplicate': {
         const rejection = duplicateProcessRejection(nodeId);
         this.options.report({ kind: 'peerTwice', peer: nodeId });
         this.options.network.send(at.link, encodePeerFrames([rejection]));
@@ -525,7 +525,7 @@ export class Peers implements RelayLinks {
       }
       case 'newer':
         at.incarnation = incarnation;
-        this.closeOthers(nodeId, incarnation);
+        this.closeOtherIncarnations(nodeId, incarnation);
         return true;
       case 'known':
         at.incarnation = incarnation;
@@ -535,7 +535,7 @@ export class Peers implements RelayLinks {
     }
   }
 
-  private proved({ link }: PeerLink, peer: AuthenticatedPeer): void {
+  private onAuthenticated({ link }: PeerLink, peer: AuthenticatedPeer): void {
     if (peer.catchingUp) this.catchingUp.add(peer.nodeId);
     else this.catchingUp.delete(peer.nodeId);
     const hasLost = this.incarnations.claimReset(peer.nodeId, peer.catchingUp);
@@ -543,12 +543,12 @@ export class Peers implements RelayLinks {
   }
 
   /** Closes all links to and from the peer's other processes. */
-  private closeOthers(peer: NodeId, incarnation: string): void {
+  private closeOtherIncarnations(peer: NodeId, incarnation: string): void {
     for (const { link, peer: name, stage, incarnation: other } of [
       ...this.inboundByLink.values(),
       ...this.outboundByLink.values(),
     ]) {
-      if (name !== peer || stage !== 'proved' || other === incarnation) continue;
+      if (name !== peer || stage !== 'authenticated' || other === incarnation) continue;
       this.close(link, 'another process of the same node has authenticated');
     }
   }
@@ -581,7 +581,7 @@ export class Peers implements RelayLinks {
         return;
       case 'hello':
       case 'proof':
-      case 'formation':
+      case 'bootstrap':
       case 'refusal':
         throw new KvorumError('PROTOCOL', `node ${peer} sent a ${frame.kind} frame after its handshake`);
       default:
@@ -611,11 +611,11 @@ export class Peers implements RelayLinks {
     if (this.outboundByPeer.get(outbound.peer) !== outbound) return;
     this.outboundByPeer.delete(outbound.peer);
     this.outboxes.delete(outbound.peer);
-    if (outbound.stage === 'proved') {
+    if (outbound.stage === 'authenticated') {
       this.options.down(outbound.peer);
       this.options.linkLost(outbound.peer);
     }
-    if (outbound.stage === 'empty') this.options.emptyGone(outbound.peer);
+    if (outbound.stage === 'empty') this.options.emptyPeerDisconnected(outbound.peer);
   }
 
   private forgetInbound(inbound: Inbound): void {

@@ -2,7 +2,7 @@
 
 import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { isNameOf } from '../../certificates/identity.js';
+import { matchesMemberId } from '../../certificates/identity.js';
 import type { PeerHello, PeerRejection } from '../../wire/peers/frames.js';
 import type { LocalPeerIdentity } from './local-identity.js';
 
@@ -16,7 +16,7 @@ export function checkPeerIdentity(
   identity: Identity | undefined,
 ): KvorumError | undefined {
   const isNode = identity?.kind === 'node' && identity.cluster === cluster;
-  if (isNode && isNameOf(identity.name, nodeId)) return undefined;
+  if (isNode && matchesMemberId(identity.name, nodeId)) return undefined;
   const shown =
     identity === undefined ? 'no certificate' : `the certificate of ${identity.kind} ${identity.name}`;
   return new KvorumError(
@@ -47,6 +47,6 @@ export function asError({ code, message }: PeerRejection, before = ''): KvorumEr
   return new KvorumError(isNamed ? 'IDENTITY' : code, before + message);
 }
 
-export function secondHello(): KvorumError {
+export function secondHelloError(): KvorumError {
   return new KvorumError('PROTOCOL', 'a second hello on one peer link');
 }

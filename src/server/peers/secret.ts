@@ -17,7 +17,7 @@ export class ClusterSecret {
     this.#bytes = new Uint8Array(bytes);
   }
 
-  static draw(entropy: Entropy): ClusterSecret {
+  static generate(entropy: Entropy): ClusterSecret {
     return new ClusterSecret(entropy.bytes(proofBytes));
   }
 
@@ -43,7 +43,7 @@ export class ClusterSecret {
   }
 
   /** Compared in constant time. */
-  isProof(proof: Uint8Array, input: Uint8Array): boolean {
+  verifyProof(proof: Uint8Array, input: Uint8Array): boolean {
     return proof.length === proofBytes && timingSafeEqual(proof, this.prove(input));
   }
 }

@@ -19,7 +19,7 @@ export type RelayedRequest = RequestFrame | PingRequest;
 export type RelayedResponse = ResponseFrame | PongResponse;
 
 /** What the other member learns of a caller. */
-export type RelayedCaller = Pick<Caller, 'principal' | 'address' | 'knowsSlots' | 'knowsHealth'>;
+export type RelayedCaller = Pick<Caller, 'principal' | 'address' | 'supportsSlots' | 'supportsHealth'>;
 
 export interface ForwarderOptions {
   readonly nodeId: NodeId;
@@ -57,7 +57,7 @@ export class Forwarder {
   private readonly outboxes = new Map<NodeId, RelayOutbox>();
   private readonly callerIds = new WeakMap<RelayedCaller, number>();
   private lastId: number | undefined;
-  private isSweepSet = false;
+  private isSweepScheduled = false;
   private readonly options: ForwarderOptions;
 
   constructor(options: ForwarderOptions) {
@@ -67,7 +67,7 @@ export class Forwarder {
   /** Calls `respond` exactly once, possibly before returning. */
   forward(peer: NodeId, caller: RelayedCaller, frame: RelayedRequest, respond: Pending['respond']): void {
     const { kind, requestId } = frame;
-    const bytes = bytesOf(frame);
+    const bytes = frameSize(frame);
     const rejection = this.rejection(peer, bytes);
     if (rejection !== undefined) {
       respond(errorResponse(requestId, rejection.code, rejection.message));
@@ -77,12 +77,12 @@ export class Forwarder {
     const deadlineMs = this.options.clock.nowMs() + (kind === 'ping' ? pingTimeoutMs : frame.timeoutMs);
     this.pending.set(id, { peer, kind, requestId, bytes, deadlineMs, respond });
     this.pendingBytes += bytes;
-    this.batchOf(peer, caller).push({ ...frame, requestId: id });
-    this.setSweep();
+    this.batchFor(peer, caller).push({ ...frame, requestId: id });
+    this.scheduleSweep();
   }
 
   /** Why nothing can be forwarded to the peer now, or `undefined`. */
-  obstacle(peer: NodeId): string | undefined {
+  unavailableReason(peer: NodeId): string | undefined {
     const { nodeId, links } = this.options;
     const state = links.relayStateOf(peer);
     if (state === 'up') return undefined;
@@ -98,7 +98,7 @@ export class Forwarder {
         this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
       this.outboxes.set(peer, outbox);
       for (const [caller, frames] of byCaller) {
-        const { principal, address, knowsSlots, knowsHealth = false } = caller;
+        const { principal, address, supportsSlots, supportsHealth = false } = caller;
         const callerId = this.callerIds.get(caller) ?? this.nextId();
         this.callerIds.set(caller, callerId);
         for (const message of encodeClientMessages(frames)) {
@@ -108,8 +108,8 @@ export class Forwarder {
             principal: principal.name,
             tokenId: principal.tokenId,
             address: address === '' ? undefined : address,
-            knowsSlots,
-            knowsHealth,
+            supportsSlots,
+            supportsHealth,
             message,
           });
         }
@@ -153,7 +153,7 @@ export class Forwarder {
   }
 
   private rejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
-    const obstacle = this.obstacle(peer);
+    const obstacle = this.unavailableReason(peer);
     if (obstacle !== undefined) return { code: 'UNAVAILABLE', message: obstacle };
     const { requestsMax, bytesMax } = forwarderLimits;
     // Requests that have already failed may still be queued.
@@ -169,7 +169,7 @@ export class Forwarder {
     return ++this.lastId;
   }
 
-  private batchOf(peer: NodeId, caller: RelayedCaller): RelayedRequest[] {
+  private batchFor(peer: NodeId, caller: RelayedCaller): RelayedRequest[] {
     if (this.batches.size === 0) this.options.wake();
     const byCaller = this.batches.get(peer) ?? new Map<RelayedCaller, RelayedRequest[]>();
     this.batches.set(peer, byCaller);
@@ -192,20 +192,20 @@ export class Forwarder {
     pending.respond(response);
   }
 
-  private setSweep(): void {
-    if (this.isSweepSet || this.pending.size === 0) return;
-    this.isSweepSet = true;
+  private scheduleSweep(): void {
+    if (this.isSweepScheduled || this.pending.size === 0) return;
+    this.isSweepScheduled = true;
     this.options.timers.set(sweepMs, () => {
-      this.isSweepSet = false;
+      this.isSweepScheduled = false;
       const overdueMs = this.options.clock.nowMs() - graceMs;
       const message = 'the forwarded request got no response before its deadline';
       this.fail(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
-      this.setSweep();
+      this.scheduleSweep();
     });
   }
 }
 
-function bytesOf(frame: RelayedRequest): number {
+function frameSize(frame: RelayedRequest): number {
   if (frame.kind === 'write') return frame.command.length;
   if (frame.kind === 'readTransaction') return frame.transaction.length;
   if ('start' in frame) return frame.start.length + (frame.end?.length ?? 0);

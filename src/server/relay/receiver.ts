@@ -58,8 +58,8 @@ interface Origin {
 class RemoteCaller implements Caller {
   readonly principal: Principal;
   readonly address: string;
-  readonly knowsSlots: boolean;
-  readonly knowsHealth: boolean;
+  readonly supportsSlots: boolean;
+  readonly supportsHealth: boolean;
   readonly isGone = false;
   pendingCount = 0;
   wasActive = true;
@@ -70,7 +70,7 @@ class RemoteCaller implements Caller {
   private readonly onResponse: (caller: RemoteCaller, response: RelayedResponse) => void;
 
   constructor(
-    { principal: name, tokenId, address, knowsSlots, knowsHealth }: RelayRequests,
+    { principal: name, tokenId, address, supportsSlots, supportsHealth }: RelayRequests,
     limits: CallerLimits,
     origin: Origin,
     onResponse: (caller: RemoteCaller, response: RelayedResponse) => void,
@@ -80,8 +80,8 @@ class RemoteCaller implements Caller {
     this.onResponse = onResponse;
     this.principal = canonicalPrincipal(tokenId === undefined ? { name } : { name, tokenId });
     this.address = address ?? '';
-    this.knowsSlots = knowsSlots;
-    this.knowsHealth = knowsHealth;
+    this.supportsSlots = supportsSlots;
+    this.supportsHealth = supportsHealth;
   }
 
   get writableBytes(): number {
@@ -102,7 +102,7 @@ export class Receiver {
   private readonly origins = new Map<NodeId, Origin>();
   private readonly finished: RemoteCaller[] = [];
   private hasResponses = false;
-  private isSweepSet = false;
+  private isSweepScheduled = false;
   private readonly options: ReceiverOptions;
 
   constructor(options: ReceiverOptions) {
@@ -112,7 +112,7 @@ export class Receiver {
   /** Throws `PROTOCOL` for a malformed message, or a frame that cannot be relayed. */
   receive(peer: NodeId, batch: RelayRequests): void {
     const frames = decodeClientFrames(batch.message);
-    const caller = this.callerOf(peer, batch);
+    const caller = this.callerFor(peer, batch);
     for (const frame of frames) {
       const { kind } = frame;
       if (kind !== 'ping' && !isRequestFrame(frame))
@@ -136,7 +136,7 @@ export class Receiver {
       if (responses.length === 0) continue;
       origin.responses = [];
       const isFull = outbox.bytes > queuedBytesMax;
-      for (const message of encode(isFull ? responses.map(overloaded) : responses))
+      for (const message of encode(isFull ? responses.map(overloadedResponse) : responses))
         outbox.send({ kind: 'relayResponses', message });
     }
     for (const caller of this.finished.splice(0)) this.options.callers.release(caller);
@@ -149,8 +149,8 @@ export class Receiver {
     this.hasResponses = true;
   };
 
-  private callerOf(peer: NodeId, batch: RelayRequests): RemoteCaller {
-    const origin = this.originOf(peer);
+  private callerFor(peer: NodeId, batch: RelayRequests): RemoteCaller {
+    const origin = this.originFor(peer);
     const { callerId, principal, tokenId } = batch;
     const known = origin.callers.get(callerId);
     if (known?.principal.name === principal && known.principal.tokenId === tokenId) {
@@ -164,12 +164,12 @@ export class Receiver {
     }
     const caller = new RemoteCaller(batch, this.options.limits, origin, this.onResponse);
     origin.callers.set(callerId, caller);
-    this.setSweep();
+    this.scheduleSweep();
     return caller;
   }
 
   /** There is one entry for each member that has relayed to this process. */
-  private originOf(peer: NodeId): Origin {
+  private originFor(peer: NodeId): Origin {
     const { links, timers, drained } = this.options;
     const origin = this.origins.get(peer) ?? {
       callers: new Map<number, RemoteCaller>(),
@@ -188,17 +188,17 @@ export class Receiver {
     if (caller.pendingCount === 0) this.options.callers.release(caller);
   }
 
-  private setSweep(): void {
-    if (this.isSweepSet) return;
-    this.isSweepSet = true;
+  private scheduleSweep(): void {
+    if (this.isSweepScheduled) return;
+    this.isSweepScheduled = true;
     this.options.timers.set(callerIdleMs, () => {
-      this.isSweepSet = false;
+      this.isSweepScheduled = false;
       for (const origin of this.origins.values()) {
         for (const [callerId, caller] of origin.callers) {
           if (caller.wasActive) caller.wasActive = false;
           else this.forget(origin, callerId);
         }
-        if (origin.callers.size > 0) this.setSweep();
+        if (origin.callers.size > 0) this.scheduleSweep();
       }
     });
   }
@@ -208,7 +208,7 @@ export class Receiver {
  * The error that replaces a response when too much is queued. The request may have been applied; a retry in
  * the same session gets its stored outcome.
  */
-function overloaded({ requestId }: RelayedResponse): RelayedResponse {
+function overloadedResponse({ requestId }: RelayedResponse): RelayedResponse {
   const message = `more than ${queuedBytesMax} bytes of responses wait for the relaying node; send fewer requests at a time`;
   return errorResponse(requestId, 'OVERLOADED', message, 'unknown');
 }

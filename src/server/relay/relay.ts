@@ -24,11 +24,11 @@ export class Relay {
   }
 
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
-  get versionObstacle(): string | undefined {
+  get versionMismatch(): string | undefined {
     const leaderId = this.options.leaderId();
     if (leaderId === undefined || this.options.links.relayStateOf(leaderId) !== 'unsupported')
       return undefined;
-    return this.forwarder.obstacle(leaderId);
+    return this.forwarder.unavailableReason(leaderId);
   }
 
   /**

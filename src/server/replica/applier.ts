@@ -13,20 +13,20 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
 
 /** An entry that this node proposed and still holds in decoded form. */
-interface OwnEntry {
+interface ProposedEntry {
   readonly times: EntryTimes;
   readonly writes: readonly { readonly command: ClientCommand }[];
 }
 
-export interface OwnEntries {
-  batchOf(index: LogIndex, term: Term): OwnEntry | undefined;
+export interface ProposedEntries {
+  findBatch(index: LogIndex, term: Term): ProposedEntry | undefined;
   /** The entries through `index` were handed to the applier. */
   committed?(index: LogIndex): void;
 }
 
 /** What the applier needs of its replica. */
 export interface ApplierHost {
-  readonly ownEntries: OwnEntries;
+  readonly proposedEntries: ProposedEntries;
   /** Whether the store is too far behind. Applying continues after `resume`. */
   mustWait(): boolean;
   /** Called after each entry, with the results of its commands in order. */
@@ -68,7 +68,7 @@ export class Applier {
       this.nextIndex++;
       this.queue.push(entry);
     }
-    this.host.ownEntries.committed?.(entries.at(-1)?.index ?? 0);
+    this.host.proposedEntries.committed?.(entries.at(-1)?.index ?? 0);
     this.schedule();
   }
 
@@ -87,14 +87,14 @@ export class Applier {
    */
   settle(done: () => void): void {
     this.onSettled = done;
-    if (!this.isMidEntry) this.settled();
+    if (!this.isMidEntry) this.notifySettled();
   }
 
   halt(): void {
     this.halted = true;
   }
 
-  private settled(): void {
+  private notifySettled(): void {
     const done = this.onSettled;
     this.halted = true;
     done?.();
@@ -143,7 +143,7 @@ export class Applier {
     this.current = undefined;
     this.position++;
     this.host.applied(entry.index, entry.term, step.results);
-    if (this.onSettled !== undefined) this.settled();
+    if (this.onSettled !== undefined) this.notifySettled();
     return true;
   }
 
@@ -155,7 +155,7 @@ export class Applier {
       if (index > 1) return { ...nothing, configuration: entry.payload };
       return { ...nothing, formatLevel: decodeBootstrap(entry.payload).formatLevel };
     }
-    const own = this.host.ownEntries.batchOf(index, term);
+    const own = this.host.proposedEntries.findBatch(index, term);
     if (own !== undefined) {
       return { index, term, times: own.times, commands: own.writes.map((write) => write.command) };
     }

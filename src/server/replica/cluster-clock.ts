@@ -24,7 +24,7 @@ export class ClusterClock {
   private currentMs = 0;
   private isLeading = false;
   /** How long a leader has been active since the newest timestamp was logged here, up to `countedUntilMs`. */
-  private witnessedMs = 0;
+  private leaderActiveMs = 0;
   private countedUntilMs: Millis;
   private lastWallMs: Millis;
   /** The newest committed timestamp, followed by those of uncommitted entries in ascending order. */
@@ -51,7 +51,7 @@ export class ClusterClock {
   }
 
   /** Called when the log is truncated from `index` on. */
-  cut(index: LogIndex): void {
+  truncateFrom(index: LogIndex): void {
     while (this.logged.length > 1 && (this.logged.at(-1)?.index ?? 0) >= index) this.logged.pop();
   }
 
@@ -60,7 +60,7 @@ export class ClusterClock {
     this.logged.push({ index, clusterTimeMs: Math.max(clusterTimeMs, this.newestLoggedMs) });
     this.currentMs = Math.max(this.currentMs, clusterTimeMs);
     this.lastWallMs = Math.max(this.lastWallMs, wallTimeMs);
-    this.witnessedMs = 0;
+    this.leaderActiveMs = 0;
     // A leader has already counted up to its own timestamp.
     if (!this.isLeading) this.countedUntilMs = this.clock.nowMs();
   }
@@ -73,7 +73,7 @@ export class ClusterClock {
 
   /** From now on, time advances with this node's monotonic clock. */
   startLeading(): void {
-    this.currentMs = this.newestLoggedMs + this.witnessedMs;
+    this.currentMs = this.newestLoggedMs + this.leaderActiveMs;
     this.isLeading = true;
     this.countedUntilMs = this.clock.nowMs();
   }
@@ -94,7 +94,7 @@ export class ClusterClock {
     if (untilMs <= this.countedUntilMs) return;
     const stepMs = Math.min(untilMs - this.countedUntilMs, this.stepMsMax);
     this.countedUntilMs = untilMs;
-    this.witnessedMs += stepMs;
+    this.leaderActiveMs += stepMs;
     if (this.isLeading) this.currentMs += stepMs;
   }
 

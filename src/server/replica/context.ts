@@ -25,7 +25,7 @@ export interface ReplicaDependencies {
   readonly config: NodeConfig;
   /** The format levels that this node supports. */
   readonly software: Software;
-  readonly formation: BootstrapRecord;
+  readonly bootstrap: BootstrapRecord;
   readonly stateMachine: StateMachine;
   readonly store: OrderedStore;
   readonly wal: Wal;

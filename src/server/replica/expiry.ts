@@ -29,7 +29,7 @@ export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'software
  * this one.
  */
 const unloggedMsMax = 1_000;
-const unloggedPartMax = 1 / 60;
+const unloggedFractionMax = 1 / 60;
 
 export class Expiry {
   private readonly context: ExpiryContext;
@@ -81,7 +81,7 @@ export class Expiry {
     if (this.hasLoggedTime && unloggedMs < unloggedMsMax) return false;
     const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(timeMs);
     if (deadlineMs === undefined) return false;
-    return !this.hasLoggedTime || unloggedMs >= (deadlineMs - timeMs) * unloggedPartMax;
+    return !this.hasLoggedTime || unloggedMs >= (deadlineMs - timeMs) * unloggedFractionMax;
   }
 
   private dueCommands(): LeaderCommand[] {

@@ -7,7 +7,7 @@ import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
  * The format level of a member's state. It is at least the bootstrap level, even if the store is corrupt or
  * has not applied the bootstrap entry yet.
  */
-export function levelOfState(
+export function stateFormatLevel(
   { formatLevel }: Pick<BootstrapRecord, 'formatLevel'>,
   stateMachine: Pick<StateMachine, 'formatLevel'> | undefined,
 ): number {

@@ -31,14 +31,14 @@ export interface HashComparisonHost {
   termAt(index: LogIndex): Term | undefined;
   send(peer: NodeId, frame: StateHashFrame): void;
   /** Called each time a difference is seen at a new index. */
-  differ(difference: HashDifference): void;
+  onDifference(difference: HashDifference): void;
   /** All voters agree again. */
-  agree(index: LogIndex): void;
+  onAgreement(index: LogIndex): void;
   /** Called once, when this member differs from an agreeing majority. */
   diverged(difference: HashDifference): void;
 }
 
-const roundEveryMs = 1_000;
+const roundIntervalMs = 1_000;
 /**
  * The limit on open rounds. One round opens per second, so this is also how many seconds a member may lag and
  * still be compared. A round stays open until a newer one completes.
@@ -53,7 +53,7 @@ export class HashComparison {
   private readonly host: HashComparisonHost;
   private readonly rounds = new Map<LogIndex, Round>();
   /** Open rounds for which this member has not sent its hash yet. Almost always empty. */
-  private unreported: LogIndex[] = [];
+  private unreportedRounds: LogIndex[] = [];
   private openedIndex = 0;
   private openedMs = -Infinity;
   private current: HashDifference | undefined;
@@ -71,7 +71,7 @@ export class HashComparison {
   /** On the leader, opens or repeats a round when one is due. Call it periodically. */
   tick(): void {
     const { host } = this;
-    if (this.isOver || !host.isLeader() || host.nowMs() - this.openedMs < roundEveryMs) return;
+    if (this.isOver || !host.isLeader() || host.nowMs() - this.openedMs < roundIntervalMs) return;
     const index = host.appliedIndex();
     const isComplete = (this.rounds.get(this.openedIndex)?.size ?? 0) >= host.voters().length;
     if (index === this.openedIndex && isComplete) return;
@@ -95,16 +95,16 @@ export class HashComparison {
     if (this.isOver || !this.rounds.has(index)) return;
     if (isKnown && asks) this.sendTo(peer, index, false);
     if (isKnown) return;
-    if (!this.unreported.includes(index)) this.unreported.push(index);
+    if (!this.unreportedRounds.includes(index)) this.unreportedRounds.push(index);
     this.applied(this.host.appliedIndex());
   }
 
   /** Called when everything through `index` is applied. Cheap when no round is waiting. */
   applied(index: LogIndex): void {
-    if (this.unreported.length === 0 || this.isOver) return;
-    const due = this.unreported.filter((open) => open <= index);
+    if (this.unreportedRounds.length === 0 || this.isOver) return;
+    const due = this.unreportedRounds.filter((open) => open <= index);
     if (due.length === 0) return;
-    this.unreported = this.unreported.filter((open) => open > index);
+    this.unreportedRounds = this.unreportedRounds.filter((open) => open > index);
     for (const open of due) {
       if (!this.recordOwn(open)) continue;
       // Broadcast before comparing: if this member stops as a result, the others know why.
@@ -113,8 +113,8 @@ export class HashComparison {
     }
   }
 
-  private broadcast(index: LogIndex, asks: boolean): void {
-    for (const peer of this.host.voters()) if (peer !== this.host.nodeId) this.sendTo(peer, index, asks);
+  private broadcast(index: LogIndex, wantsReply: boolean): void {
+    for (const peer of this.host.voters()) if (peer !== this.host.nodeId) this.sendTo(peer, index, wantsReply);
   }
 
   private sendTo(peer: NodeId, index: LogIndex, asks: boolean): void {
@@ -145,7 +145,7 @@ export class HashComparison {
   private forgetOldest(): void {
     const oldest = Math.min(...this.rounds.keys());
     this.rounds.delete(oldest);
-    this.unreported = this.unreported.filter((open) => open !== oldest);
+    this.unreportedRounds = this.unreportedRounds.filter((open) => open !== oldest);
   }
 
   private compare(index: LogIndex): void {
@@ -163,7 +163,7 @@ export class HashComparison {
       return;
     }
     const difference = { index, hashes };
-    if ((this.current?.index ?? 0) < index) host.differ(difference);
+    if ((this.current?.index ?? 0) < index) host.onDifference(difference);
     this.current = difference;
     const majority = hashes.find(([, hash]) => {
       return hashes.filter(([, other]) => other === hash).length > host.voters().length / 2;
@@ -176,9 +176,9 @@ export class HashComparison {
   /** Drops all earlier rounds and clears the alarm. */
   private allAgree(index: LogIndex): void {
     for (const older of [...this.rounds.keys()]) if (older < index) this.rounds.delete(older);
-    this.unreported = this.unreported.filter((open) => open >= index);
+    this.unreportedRounds = this.unreportedRounds.filter((open) => open >= index);
     if (this.current === undefined || this.current.index > index) return;
     this.current = undefined;
-    this.host.agree(index);
+    this.host.onAgreement(index);
   }
 }

@@ -17,7 +17,7 @@ export interface HealthMonitorContext {
   readonly view: Pick<ReplicaContext['view'], 'addressOf' | 'members'>;
   readonly raft: Pick<
     Raft,
-    'role' | 'leaderId' | 'isCatchingUp' | 'diskBusySinceMs' | 'slowestSyncMs' | 'voteResponseOf' | 'progress'
+    'role' | 'leaderId' | 'isCatchingUp' | 'diskBusySinceMs' | 'slowestSyncMs' | 'lastVoteResponse' | 'progress'
   >;
 }
 
@@ -32,9 +32,9 @@ const voteDescriptions: Readonly<Record<VoterResponse, string>> = {
 };
 
 /** A sync is slow if it takes more than this fraction of the minimum election timeout. */
-const slowShare = 0.2;
+const slowSyncFraction = 0.2;
 /** A round trip is slow if it takes more than this fraction of the minimum election timeout. */
-const highLatencyShare = 1 / 3;
+const highLatencyFraction = 1 / 3;
 /** The minimum interval between reports of why there is no leader. */
 const reportIntervalMs = 5_000;
 
@@ -44,7 +44,7 @@ const reportIntervalMs = 5_000;
  */
 const unreachableAfterMs = 10_000;
 
-type DiskState = 'quick' | 'slow' | 'hung';
+type DiskState = 'normal' | 'slow' | 'hung';
 
 /** A member that has an inbound link but cannot be dialed. */
 interface UnreachablePeer {
@@ -58,11 +58,11 @@ interface UnreachablePeer {
 export class HealthMonitor {
   private readonly context: HealthMonitorContext;
   private readonly noLeaderChanged: (description: string) => void;
-  private disk: DiskState = 'quick';
+  private disk: DiskState = 'normal';
   private readonly slowPeers = new Set<NodeId>();
   private leaderlessSinceMs: Millis | undefined;
   private readonly unreachable = new Map<NodeId, UnreachablePeer>();
-  private lastReport = { words: '', atMs: -Infinity };
+  private lastReport = { reason: '', atMs: -Infinity };
 
   /** `noLeaderChanged` passes the new explanation on to clients. */
   constructor(context: HealthMonitorContext, noLeaderChanged: (description: string) => void) {
@@ -71,11 +71,11 @@ export class HealthMonitor {
   }
 
   /** The current warnings. Empty if the member is healthy. */
-  get trouble(): string {
+  get warnings(): string {
     const { raft } = this.context;
     const warnings: string[] = [];
     if (raft.leaderId === undefined) warnings.push(`no leader: ${this.noLeaderReason()}`);
-    if (this.disk !== 'quick') warnings.push(this.diskWarning());
+    if (this.disk !== 'normal') warnings.push(this.diskWarning());
     for (const { peer, roundTripMs } of this.highLatencyPeers()) {
       warnings.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
     }
@@ -96,7 +96,7 @@ export class HealthMonitor {
       reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
     for (const { nodeId: peer } of view.members) {
       if (peer === nodeId) continue;
-      const response = raft.voteResponseOf(peer);
+      const response = raft.lastVoteResponse(peer);
       const isUp = peers.isUp(peer);
       if (!isUp) reasons.push(`${peer} is not connected`);
       else if (response !== undefined) reasons.push(`${peer} ${voteDescriptions[response]}`);
@@ -113,7 +113,7 @@ export class HealthMonitor {
   }
 
   private get slowMs(): Millis {
-    return this.context.config.raft.electionTimeoutMsMin * slowShare;
+    return this.context.config.raft.electionTimeoutMsMin * slowSyncFraction;
   }
 
   /** How long the current WAL write has been in progress. */
@@ -127,7 +127,7 @@ export class HealthMonitor {
     const before = this.disk;
     const longestMs = Math.max(this.busyMs, raft.slowestSyncMs);
     if (this.busyMs > config.raft.diskHungMs) this.disk = 'hung';
-    else this.disk = longestMs > this.slowMs ? 'slow' : 'quick';
+    else this.disk = longestMs > this.slowMs ? 'slow' : 'normal';
     if (this.disk === before) return;
     switch (this.disk) {
       case 'hung':
@@ -136,7 +136,7 @@ export class HealthMonitor {
       case 'slow':
         env.report({ kind: 'diskSlow', syncMs: Math.round(longestMs) });
         return;
-      case 'quick':
+      case 'normal':
         env.report({ kind: 'diskQuick' });
         return;
       default:
@@ -155,7 +155,7 @@ export class HealthMonitor {
     const { raft, config } = this.context;
     if (raft.role !== 'leader') return [];
     const hasHighLatency = ({ roundTripMs = 0 }: PeerProgress): boolean =>
-      roundTripMs > config.raft.electionTimeoutMsMin * highLatencyShare;
+      roundTripMs > config.raft.electionTimeoutMsMin * highLatencyFraction;
     return raft
       .progress()
       .filter(hasHighLatency)
@@ -207,7 +207,7 @@ export class HealthMonitor {
     const nowMs = env.clock.nowMs();
     if (raft.leaderId !== undefined) {
       this.leaderlessSinceMs = undefined;
-      this.lastReport = { words: '', atMs: -Infinity };
+      this.lastReport = { reason: '', atMs: -Infinity };
       return;
     }
     this.leaderlessSinceMs ??= nowMs;
@@ -215,8 +215,8 @@ export class HealthMonitor {
     // A normal election finishes within one election timeout.
     if (forMs < config.raft.electionTimeoutMsMax || nowMs - this.lastReport.atMs < reportIntervalMs) return;
     const description = this.noLeaderReason();
-    if (description === this.lastReport.words) return;
-    this.lastReport = { words: description, atMs: nowMs };
+    if (description === this.lastReport.reason) return;
+    this.lastReport = { reason: description, atMs: nowMs };
     env.report({ kind: 'noLeader', forMs: Math.round(forMs), reasons: description });
     this.noLeaderChanged(description);
   }

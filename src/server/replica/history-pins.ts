@@ -76,13 +76,13 @@ export class HistoryPins {
       const { readCount } = view;
       if (readCount !== usage.readCount) this.pinned.set(view, { readCount, sinceMs: nowMs });
       const idleMs = readCount === usage.readCount ? nowMs - usage.sinceMs : 0;
-      const error = expiryOf(isDiskLow, idleMs, delayMs);
+      const error = expiryError(isDiskLow, idleMs, delayMs);
       if (error !== undefined) view.expire(error);
     }
   }
 }
 
-function expiryOf(isDiskLow: boolean, idleMs: Millis, delayMs: Millis): KvorumError | undefined {
+function expiryError(isDiskLow: boolean, idleMs: Millis, delayMs: Millis): KvorumError | undefined {
   if (isDiskLow) {
     const message =
       'the backup or snapshot transfer was cancelled: the disk is nearly full and the transfer blocks the garbage collection of compacted history; retry';

@@ -42,6 +42,6 @@ export function revisionToCompact(
   const keptFrom = state.revisionTimeThrough(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;
   const historyBytes = supersededBytes - keptFrom;
   if (historyBytes <= largeBytes || historyBytes <= storeBytes() / 2) return undefined;
-  const recent = state.revisionTimeThrough(clusterTimeMs - kvLimits.sessionLifeMs, revision);
+  const recent = state.revisionTimeThrough(clusterTimeMs - kvLimits.sessionTtlMs, revision);
   return recent !== undefined && recent.supersededBytes - keptFrom >= stepBytes ? recent.revision : undefined;
 }

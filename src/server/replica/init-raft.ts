@@ -7,7 +7,7 @@ import type { ReplicaDependencies } from './context.js';
 
 export interface CoreOptions extends Pick<
   ReplicaDependencies,
-  'env' | 'nodeId' | 'config' | 'formation' | 'stateMachine' | 'view'
+  'env' | 'nodeId' | 'config' | 'bootstrap' | 'stateMachine' | 'view'
 > {
   readonly recovered: RecoveredState;
   /** The node is recovering from disk corruption, and does not vote until `caughtUp`. */
@@ -15,13 +15,13 @@ export interface CoreOptions extends Pick<
 }
 
 export function initRaft(options: CoreOptions, seed: number): Raft {
-  const { env, nodeId, config, formation, stateMachine, view, recovered, isCatchingUp } = options;
+  const { env, nodeId, config, bootstrap, stateMachine, view, recovered, isCatchingUp } = options;
   const members = stateMachine.configuration;
   if (members !== undefined) view.apply(members);
   return new Raft({
     nodeId,
     config: config.raft,
-    configuration: view.firstConfiguration(formation, members?.payload),
+    configuration: view.firstConfiguration(bootstrap, members?.payload),
     configurationIndex: members?.index ?? 0,
     readConfiguration: (payload) => view.readConfiguration(payload),
     recovered,

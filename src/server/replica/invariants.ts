@@ -8,15 +8,15 @@ import type { Raft } from '../../raft/raft.js';
 
 /** Throws `AssertionError` if one position has overtaken the next. Holds between any two steps. */
 export function assertOrder(
-  raft: Pick<Raft, 'baseIndex' | 'appliedIndex' | 'handedOutIndex' | 'commitIndex' | 'durableIndex'>,
+  raft: Pick<Raft, 'baseIndex' | 'appliedIndex' | 'applyingIndex' | 'commitIndex' | 'durableIndex'>,
   state: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>,
 ): void {
   assertAtMost(raft.baseIndex, state.durableAppliedIndex, 'the log is compacted beyond the store');
   assertAtMost(state.durableAppliedIndex, state.appliedIndex, 'the store is ahead of the applied state');
   assertAtMost(raft.appliedIndex, state.appliedIndex, 'the core counts an entry as applied too early');
-  assertAtMost(state.appliedIndex, raft.handedOutIndex, 'an entry is applied that the core did not hand out');
-  assertAtMost(raft.handedOutIndex, raft.commitIndex, 'an uncommitted entry is handed out');
-  assertAtMost(raft.handedOutIndex, raft.durableIndex, 'an entry is handed out before it is durable');
+  assertAtMost(state.appliedIndex, raft.applyingIndex, 'an entry is applied that the core did not hand out');
+  assertAtMost(raft.applyingIndex, raft.commitIndex, 'an uncommitted entry is handed out');
+  assertAtMost(raft.applyingIndex, raft.durableIndex, 'an entry is handed out before it is durable');
 }
 
 function assertAtMost(index: number, limit: number, problem: string): void {

@@ -3,7 +3,7 @@
 // are compared. A wall-clock step looks the same, and only disables leases for a short time.
 
 import type { Clock, Millis } from '../../base/env.js';
-import { undetectedPauseShare } from '../../raft/lease.js';
+import { undetectedPauseFraction } from '../../raft/lease.js';
 import type { Raft } from '../../raft/raft.js';
 import type { ReplicaContext } from './context.js';
 
@@ -19,14 +19,14 @@ export class LeaseGuard {
   private readonly context: LeaseContext;
   /** Wall clock minus monotonic clock at the last comparison. */
   private offsetMs: Millis;
-  private comparedMs: Millis;
-  private steadyFromMs = -Infinity;
+  private clocksComparedMs: Millis;
+  private clockSteadySinceMs = -Infinity;
 
   constructor(context: LeaseContext) {
     this.context = context;
     const { clock } = context.env;
-    this.comparedMs = clock.nowMs();
-    this.offsetMs = clock.wallMs() - this.comparedMs;
+    this.clocksComparedMs = clock.nowMs();
+    this.offsetMs = clock.wallMs() - this.clocksComparedMs;
   }
 
   /** Whether this node leads and no other node can have been elected yet. */
@@ -34,7 +34,7 @@ export class LeaseGuard {
     const { config, raft } = this.context;
     if (!config.leaderLease) return false;
     const nowMs = this.check();
-    return nowMs >= this.steadyFromMs && raft.holdsLease(nowMs);
+    return nowMs >= this.clockSteadySinceMs && raft.holdsLease(nowMs);
   }
 
   /**
@@ -47,12 +47,12 @@ export class LeaseGuard {
     // No lease lasts longer than this.
     const windowMs = config.raft.electionTimeoutMsMin;
     const offsetMs = env.clock.wallMs() - nowMs;
-    const isSuspect = Math.abs(offsetMs - this.offsetMs) > windowMs * undetectedPauseShare;
+    const isSuspect = Math.abs(offsetMs - this.offsetMs) > windowMs * undetectedPauseFraction;
     // By then, any lease based on heartbeats from before the jump has expired.
-    if (isSuspect) this.steadyFromMs = nowMs + windowMs;
-    if (isSuspect || nowMs - this.comparedMs >= windowMs) {
+    if (isSuspect) this.clockSteadySinceMs = nowMs + windowMs;
+    if (isSuspect || nowMs - this.clocksComparedMs >= windowMs) {
       this.offsetMs = offsetMs;
-      this.comparedMs = nowMs;
+      this.clocksComparedMs = nowMs;
     }
     return nowMs;
   }

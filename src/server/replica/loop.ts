@@ -11,10 +11,10 @@ import type { Raft } from '../../raft/raft.js';
 import type { Configuration, LogEntry, LogIndex, Term } from '../../raft/types.js';
 import type { Wal } from '../../storage/wal/wal.js';
 
-type Untimed<T> = T extends unknown ? Omit<T, 'now'> : never;
+type WithoutTimestamp<T> = T extends unknown ? Omit<T, 'now'> : never;
 
 /** An input for the core, without the time, which the loop adds. */
-export type LoopInput = Untimed<Input>;
+export type LoopInput = WithoutTimestamp<Input>;
 
 /** The current leader, as the core sees it. */
 export interface Leadership {
@@ -36,7 +36,7 @@ export interface LoopSink {
   /**
    * A member's committed entry is missing from its leader's log. If it is this member, the node must stop.
    */
-  contradicted(contradiction: LogDivergence): void;
+  logDiverged(contradiction: LogDivergence): void;
   leadershipChanged(now: Leadership, before: Leadership): void;
   /** The configuration has changed. Called before any message that results from it is sent. */
   configurationChanged(now: Configuration): void;
@@ -119,7 +119,7 @@ export class RaftLoop {
   }
 
   private processOutput(output: Output): void {
-    if (output.contradiction !== undefined) this.sink.contradicted(output.contradiction);
+    if (output.divergence !== undefined) this.sink.logDiverged(output.divergence);
     if (this.halted) return;
     if (this.raft.configuration !== this.configuration) {
       this.configuration = this.raft.configuration;
@@ -165,7 +165,7 @@ export class RaftLoop {
         this.step({ kind: 'persisted', term, index, sequence });
         if (this.walWritesInFlight.length === 0) this.sink.logIdle();
       },
-      () => this.step({ kind: 'unitHeldUp' }),
+      () => this.step({ kind: 'walWriteDelayed' }),
     );
   }
 

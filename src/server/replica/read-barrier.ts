@@ -18,12 +18,12 @@ export interface ReadBarrierContext {
 }
 
 /** `beganMs` is the start time of the confirming round. */
-export type Reached = (beganMs: Millis) => void;
+export type BarrierCallback = (beganMs: Millis) => void;
 
 interface Round {
   readonly requestId: number;
   readonly beganMs: Millis;
-  readonly waiting: Set<Reached>;
+  readonly waiting: Set<BarrierCallback>;
   /** Set once the round is confirmed: the index that must be applied locally. */
   readIndex: LogIndex | undefined;
 }
@@ -33,7 +33,7 @@ export class ReadBarrier {
   private lastRequestId: number;
   private round: Round | undefined;
   /** Callers that arrived after the current round began. */
-  private next = new Set<Reached>();
+  private next = new Set<BarrierCallback>();
   private isHalted = false;
 
   /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
@@ -51,7 +51,7 @@ export class ReadBarrier {
    * Calls `reached`, possibly synchronously, once the local state includes everything committed before this
    * call. Returns a function that cancels the wait. Never calls back after `halt`.
    */
-  await(reached: Reached): () => void {
+  await(reached: BarrierCallback): () => void {
     if (this.isHalted) return () => undefined;
     this.next.add(reached);
     this.begin();

@@ -28,7 +28,7 @@ export class Readiness {
   private readonly readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>;
   private isAwaiting = false;
   /** The start time of the newest completed round. */
-  private reachedFromMs = -Infinity;
+  private lastRoundStartMs = -Infinity;
   private readonly waiting = new Map<ReadinessCallback, TimerHandle>();
   private isHalted = false;
 
@@ -43,7 +43,7 @@ export class Readiness {
     if (this.isHalted) callback('the node is stopping or replacing its data');
     else if (raft.leaderId === undefined) callback('no leader is known');
     else if (this.lagReason !== undefined) callback(this.lagReason);
-    else if (this.isFresh(this.reachedFromMs)) callback(undefined);
+    else if (this.isFresh(this.lastRoundStartMs)) callback(undefined);
     else {
       // Register before starting the round, which may be confirmed synchronously.
       this.waiting.set(
@@ -78,7 +78,7 @@ export class Readiness {
     this.isAwaiting = true;
     this.readBarrier.await((beganMs) => {
       this.isAwaiting = false;
-      this.reachedFromMs = beganMs;
+      this.lastRoundStartMs = beganMs;
       if (this.isFresh(beganMs)) this.notifyAll(this.lagReason);
       else if (this.waiting.size > 0) this.awaitRound();
     });

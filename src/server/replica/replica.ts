@@ -23,7 +23,7 @@ import type { ReplicaContext, ReplicaDependencies } from './context.js';
 import { FreeSpace } from '../resources/free-space.js';
 import { StoreQuota } from '../resources/store-quota.js';
 import { checkPayloads } from './entry-checks.js';
-import { levelOfState } from './format-level.js';
+import { stateFormatLevel } from './format-level.js';
 import { HashComparison } from './hash-comparison.js';
 import type { HashDifference } from '../events.js';
 import { rollbackError, historyError, stateError } from './divergence.js';
@@ -96,11 +96,11 @@ export class Replica implements LoopSink {
       raft: this.raft,
       loop: this.loop,
       get formatLevel() {
-        return levelOfState(options.formation, stateMachine);
+        return stateFormatLevel(options.bootstrap, stateMachine);
       },
     };
     const { context } = this;
-    options.view.follow(this.raft.configuration, this.raft.configurationIndex);
+    options.view.setConfiguration(this.raft.configuration, this.raft.configurationIndex);
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
     this.lease = new LeaseGuard(context);
     this.observeTimestamps(options.recovered.log.recentEntries);
@@ -112,7 +112,7 @@ export class Replica implements LoopSink {
         this.applier.resume();
         this.services.storeWritten();
       },
-      mayRemove: () => !this.sender.holdsHistory,
+      mayCollectGarbage: () => !this.sender.holdsHistory,
     });
     const firstReadId = randomUint32(env.entropy) * 65_536;
     this.healthMonitor = new HealthMonitor(context, () => this.notifyLeader());
@@ -155,7 +155,7 @@ export class Replica implements LoopSink {
     // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
     if (mayAppend) checkPayloads(message, this.context.software);
-    if (message.kind === 'heartbeat' && this.rollbackDetector.isProvedBy(message, this.raft)) {
+    if (message.kind === 'heartbeat' && this.rollbackDetector.provesRollback(message, this.raft)) {
       this.context.fail(rollbackError(message, this.raft.lastIndex));
       return;
     }
@@ -258,9 +258,9 @@ export class Replica implements LoopSink {
     this.context.fail(error);
   }
 
-  contradicted(contradiction: LogDivergence): void {
+  logDiverged(contradiction: LogDivergence): void {
     const isOwn = contradiction.memberId === this.context.nodeId;
-    if (isOwn && !this.rollbackDetector.isContradicted(this.raft)) return;
+    if (isOwn && !this.rollbackDetector.isDivergenceConfirmed(this.raft)) return;
     this.context.env.report({ kind: 'historiesDiffer', contradiction });
     if (isOwn) this.context.fail(historyError(contradiction));
   }
@@ -287,7 +287,7 @@ export class Replica implements LoopSink {
   }
 
   configurationChanged(now: Configuration): void {
-    this.context.view.follow(now, this.raft.configurationIndex);
+    this.context.view.setConfiguration(now, this.raft.configurationIndex);
     // Deferred, because `membersChanged` closes links to old addresses, and closing a link steps the Raft
     // core.
     this.context.env.timers.atTickEnd(() => this.context.membersChanged());
@@ -318,7 +318,7 @@ export class Replica implements LoopSink {
 
   private createApplier(): Applier {
     return new Applier(this.context, {
-      ownEntries: this.services.ownEntries,
+      proposedEntries: this.services.proposedEntries,
       mustWait: () => this.writer.isBehind,
       applied: (index, term, results) => {
         this.services.entryApplied(index, term, results);
@@ -332,7 +332,7 @@ export class Replica implements LoopSink {
         this.readBarrier.reached(index);
         this.writer.noteApplied();
         this.loop.step({ kind: 'applied', index });
-        this.services.coreAdvanced();
+        this.services.raftAdvanced();
         this.hashes.applied(index);
       },
     });
@@ -351,8 +351,8 @@ export class Replica implements LoopSink {
       stateHashAt: (index) => stateMachine.stateHashAt(index),
       termAt: (index) => raft.termAt(index),
       send: (peer, frame) => peers.sendStateHash(peer, frame),
-      differ: (difference) => env.report({ kind: 'stateHashesDiffer', difference }),
-      agree: (index) => env.report({ kind: 'stateHashesAgree', index }),
+      onDifference: (difference) => env.report({ kind: 'stateHashesDiffer', difference }),
+      onAgreement: (index) => env.report({ kind: 'stateHashesAgree', index }),
       diverged: (difference) => {
         const error = stateError(nodeId, difference);
         // Record it first: the leadership transfer takes time and may be interrupted.
@@ -411,11 +411,11 @@ export class Replica implements LoopSink {
 
   private notLeader(): KvorumError {
     const { leaderId } = this.raft;
-    const who =
+    const leaderHint =
       leaderId === undefined || !this.mayLead
         ? `no leader is known yet (${this.healthMonitor.noLeaderReason()})`
         : `the leader is node ${leaderId}`;
-    return new KvorumError('NOT_LEADER', `node ${this.context.nodeId} is not the leader; ${who}`);
+    return new KvorumError('NOT_LEADER', `node ${this.context.nodeId} is not the leader; ${leaderHint}`);
   }
 
   private notifyLeader(): void {
@@ -432,7 +432,7 @@ export class Replica implements LoopSink {
   private observeTimestamps(entries: readonly LogEntry[]): void {
     const [first] = entries;
     if (first === undefined) return;
-    this.clusterClock.cut(first.index);
+    this.clusterClock.truncateFrom(first.index);
     for (const { index, kind, payload } of entries) {
       if (kind === 'command') this.clusterClock.log(index, decodeEntryTimes(payload));
     }

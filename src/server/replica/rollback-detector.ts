@@ -12,7 +12,7 @@
 import type { Heartbeat } from '../../raft/messages.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 
-interface OwnLog {
+interface LocalLog {
   readonly currentTerm: Term;
   readonly lastIndex: LogIndex;
 }
@@ -20,10 +20,10 @@ interface OwnLog {
 export class RollbackDetector {
   private wasSuspected = false;
   /** The commit index when a leader last contradicted this member's history. */
-  private contradictedAt: LogIndex | undefined;
+  private divergedAtIndex: LogIndex | undefined;
 
   /** Whether the heartbeat proves that this member has lost entries that it acknowledged. */
-  isProvedBy({ term, leaderCommit }: Heartbeat, { currentTerm, lastIndex }: OwnLog): boolean {
+  provesRollback({ term, leaderCommit }: Heartbeat, { currentTerm, lastIndex }: LocalLog): boolean {
     if (term < currentTerm) return false;
     const isProved = leaderCommit > lastIndex && this.wasSuspected;
     this.wasSuspected = leaderCommit > lastIndex;
@@ -35,9 +35,9 @@ export class RollbackDetector {
    * this commit index. If so, the member stops until an operator intervenes. A real divergence always repeats
    * at the same index: every heartbeat of that leader shows it, and this member commits nothing in between.
    */
-  isContradicted({ commitIndex }: { readonly commitIndex: LogIndex }): boolean {
-    const isAgain = this.contradictedAt === commitIndex;
-    this.contradictedAt = commitIndex;
-    return isAgain;
+  isDivergenceConfirmed({ commitIndex }: { readonly commitIndex: LogIndex }): boolean {
+    const isRepeat = this.divergedAtIndex === commitIndex;
+    this.divergedAtIndex = commitIndex;
+    return isRepeat;
   }
 }

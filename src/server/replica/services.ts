@@ -9,7 +9,7 @@ import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { FreeSpace } from '../resources/free-space.js';
 import type { StoreQuota } from '../resources/store-quota.js';
-import type { OwnEntries } from './applier.js';
+import type { ProposedEntries } from './applier.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
 import type { ReadBarrier } from './read-barrier.js';
@@ -37,13 +37,13 @@ export interface ReplicaHandle {
 
 /** The notifications that a replica sends to its services. All are synchronous. */
 export interface ReplicaServices {
-  readonly ownEntries: OwnEntries;
+  readonly proposedEntries: ProposedEntries;
   /** One entry was applied, with these results for its commands. */
   entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void;
   /** The state machine has applied everything through `index`. The Raft core has not been notified yet. */
   stateAdvanced(index: LogIndex): void;
   /** The core has been notified of what `stateAdvanced` reported. */
-  coreAdvanced(): void;
+  raftAdvanced(): void;
   /** More of the applied state is in the store. */
   storeWritten(): void;
   /** The peer has applied the log through `index`. */

@@ -15,14 +15,14 @@ import { flushBacklogFactor, type NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
 import { HistoryPins } from './history-pins.js';
 
-/** After a removal, pause twice as long as it took, and at least `removalPauseMsMin`. */
-const removalPauseFactor = 2;
-const removalPauseMsMin: Millis = 5;
+/** After a GC batch, pause twice as long as it took, and at least `gcPauseMsMin`. */
+const gcPauseFactor = 2;
+const gcPauseMsMin: Millis = 5;
 /**
  * After the last view has closed, the removal of compacted history has priority over new views for at most
  * this long. Otherwise back-to-back backups would starve the removal.
  */
-export const removalPriorityMs: Millis = 3_000;
+export const gcPriorityMs: Millis = 3_000;
 
 export interface StoreWriterContext extends Pick<ReplicaContext, 'stateMachine' | 'store' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
@@ -36,7 +36,7 @@ export interface StoreWriterHost {
   /** Called after each batch, so that a waiting applier can resume. */
   onProgress(): void;
   /** Whether compacted history may be removed from the store now. */
-  mayRemove(): boolean;
+  mayCollectGarbage(): boolean;
 }
 
 export class StoreWriter {
@@ -49,12 +49,12 @@ export class StoreWriter {
   private halted = false;
   private isDraining = false;
   private afterDrain: (() => void) | undefined;
-  /** A removal batch is prepared and waits for the current batch to finish. */
-  private hasGathered = false;
-  private isGathering = false;
-  private removalPriorityUntilMs: Millis = 0;
-  private removalTimer: TimerHandle | undefined;
-  private removalBeganMs: Millis = 0;
+  /** A GC batch is prepared and waits for the current batch to finish. */
+  private isGcBatchReady = false;
+  private isPreparingGcBatch = false;
+  private gcPriorityUntilMs: Millis = 0;
+  private gcTimer: TimerHandle | undefined;
+  private gcStartedMs: Millis = 0;
   /** Flush without delay until the store holds this index. */
   private urgentIndex: LogIndex = 0;
 
@@ -63,7 +63,7 @@ export class StoreWriter {
     this.host = host;
     const { store, env } = context;
     this.pins = new HistoryPins(store, env.clock, () => {
-      this.removalPriorityUntilMs = env.clock.nowMs() + removalPriorityMs;
+      this.gcPriorityUntilMs = env.clock.nowMs() + gcPriorityMs;
     });
   }
 
@@ -114,58 +114,58 @@ export class StoreWriter {
    * disk is nearly full. Called once per heartbeat.
    */
   checkPins(isDiskLow: boolean): void {
-    if (this.isRemovalPending) this.pins.expireOverdue(isDiskLow);
+    if (this.isGcPending) this.pins.expireOverdue(isDiskLow);
   }
 
   /** Flushes everything applied so far, then calls `done`. Called once, when the node closes. */
   drain(done: () => void): void {
     this.isDraining = true;
     this.afterDrain = done;
-    this.endRemovals();
+    this.finishGc();
     if (!this.writing) this.write();
   }
 
   halt(): void {
     this.halted = true;
     this.clearTimer();
-    this.endRemovals();
+    this.finishGc();
   }
 
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
   remove(): void {
     const { env, stateMachine } = this.context;
     if (!this.writing) this.startBetweenFlushes();
-    if (this.isEnding || this.removalTimer !== undefined || !stateMachine.removal.isDue) return;
+    if (this.isEnding || this.gcTimer !== undefined || !stateMachine.gc.isDue) return;
     if (this.pins.isPinned) return;
-    if (!this.host.mayRemove()) return;
-    this.removalBeganMs = env.clock.nowMs();
-    this.isGathering = true;
-    stateMachine.removal.gather((error) => {
-      this.isGathering = false;
+    if (!this.host.mayCollectGarbage()) return;
+    this.gcStartedMs = env.clock.nowMs();
+    this.isPreparingGcBatch = true;
+    stateMachine.gc.gather((error) => {
+      this.isPreparingGcBatch = false;
       if (this.isEnding) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;
       }
-      this.hasGathered = true;
+      this.isGcBatchReady = true;
       if (!this.writing) this.startBetweenFlushes();
     });
   }
 
-  private get isRemovalPending(): boolean {
-    return this.isGathering || this.hasGathered || this.context.stateMachine.removal.isDue;
+  private get isGcPending(): boolean {
+    return this.isPreparingGcBatch || this.isGcBatchReady || this.context.stateMachine.gc.isDue;
   }
 
-  private get hasRemovalPriority(): boolean {
-    const isWithinPriority = this.context.env.clock.nowMs() < this.removalPriorityUntilMs;
-    return isWithinPriority && !this.pins.isPinned && this.isRemovalPending && this.host.mayRemove();
+  private get hasGcPriority(): boolean {
+    const isWithinPriority = this.context.env.clock.nowMs() < this.gcPriorityUntilMs;
+    return isWithinPriority && !this.pins.isPinned && this.isGcPending && this.host.mayCollectGarbage();
   }
 
   /** Returns false if there is nothing to start. Requires that no batch is in progress. */
   private startBetweenFlushes(): boolean {
     if (this.isEnding) return false;
-    if (this.hasGathered && !this.pins.isPinned) this.writeRemoval();
-    else if (this.pins.hasRequests && !this.hasRemovalPriority) this.captureView();
+    if (this.isGcBatchReady && !this.pins.isPinned) this.writeGcBatch();
+    else if (this.pins.hasRequests && !this.hasGcPriority) this.captureView();
     else return false;
     return true;
   }
@@ -200,7 +200,7 @@ export class StoreWriter {
     if (!this.host.mayFreeze()) return;
     const operations = this.context.stateMachine.freeze();
     if (operations === undefined) {
-      this.drained();
+      this.onDrained();
       return;
     }
     this.beginWrite();
@@ -216,25 +216,25 @@ export class StoreWriter {
     });
   }
 
-  private writeRemoval(): void {
+  private writeGcBatch(): void {
     const { store, stateMachine, env } = this.context;
-    this.hasGathered = false;
+    this.isGcBatchReady = false;
     this.beginWrite();
-    store.writeBatch(stateMachine.removal.take(), (error) => {
+    store.writeBatch(stateMachine.gc.take(), (error) => {
       this.writing = false;
       if (this.halted) return;
       if (error !== undefined) {
         this.context.fail(error);
         return;
       }
-      stateMachine.removal.written();
-      // Use the shortest pause while a view waits for the removal, or while writes produce garbage faster than
+      stateMachine.gc.written();
+      // Use the shortest pause while a view waits for the GC batch, or while writes produce garbage faster than
       // it is removed. The store would otherwise grow without bound under a full write load.
-      const isUrgent = this.pins.hasRequests || stateMachine.removal.isBehind;
-      const pauseMs = isUrgent ? 0 : removalPauseFactor * (env.clock.nowMs() - this.removalBeganMs);
+      const isUrgent = this.pins.hasRequests || stateMachine.gc.isBehind;
+      const pauseMs = isUrgent ? 0 : gcPauseFactor * (env.clock.nowMs() - this.gcStartedMs);
       if (!this.isEnding) {
-        this.removalTimer = env.timers.set(Math.max(pauseMs, removalPauseMsMin), () => {
-          this.removalTimer = undefined;
+        this.gcTimer = env.timers.set(Math.max(pauseMs, gcPauseMsMin), () => {
+          this.gcTimer = undefined;
           this.remove();
         });
       }
@@ -249,13 +249,13 @@ export class StoreWriter {
     this.host.onProgress();
   }
 
-  private endRemovals(): void {
-    this.hasGathered = false;
-    if (this.removalTimer !== undefined) this.context.env.timers.clear(this.removalTimer);
-    this.removalTimer = undefined;
+  private finishGc(): void {
+    this.isGcBatchReady = false;
+    if (this.gcTimer !== undefined) this.context.env.timers.clear(this.gcTimer);
+    this.gcTimer = undefined;
   }
 
-  private drained(): void {
+  private onDrained(): void {
     const done = this.afterDrain;
     this.afterDrain = undefined;
     done?.();

@@ -20,7 +20,7 @@ export interface DescriptorPlan {
   readonly reserved: number;
   readonly membersMax: number;
   /** The limit on unauthenticated connections. */
-  readonly strangersMax: number;
+  readonly unauthenticatedMax: number;
   readonly clientsMax: number;
   /** Tables that one LevelDB keeps open. */
   readonly storeFilesMax: number;
@@ -49,7 +49,7 @@ const clientsMin = 8;
  * The most unauthenticated connections allowed: about as many handshakes as the process completes in a few
  * seconds.
  */
-const strangersMax = 1_024;
+const unauthenticatedMax = 1_024;
 
 /**
  * The limit on open tables per store when descriptors are scarce. LevelDB memory-maps a table and closes its
@@ -66,12 +66,12 @@ const tableShareMax = 1 / 5;
 
 /** Throws `CONFIG`, naming the required limit, if there are too few descriptors. */
 export function planDescriptors({ openFiles, otherMembers, clientsMax }: DescriptorNeeds): DescriptorPlan {
-  const { limit, openNow = processDescriptors } = openFiles;
+  const { limit, openCount = processDescriptors } = openFiles;
   const membersMax = linksPerMember * otherMembers;
   const hasHighLimit = limit >= highLimit;
   const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableShareMax)) : 0;
   const files = logDescriptors + otherMembers + storeDescriptors + tables + otherDescriptors;
-  const reserved = openNow + files + spareDescriptors + membersMax;
+  const reserved = openCount + files + spareDescriptors + membersMax;
   const least = reserved + unauthenticatedMin + clientsMin;
   if (limit < least) {
     throw new KvorumError(
@@ -83,11 +83,11 @@ export function planDescriptors({ openFiles, otherMembers, clientsMax }: Descrip
     );
   }
   const rest = limit - reserved;
-  const unauthenticated = Math.max(unauthenticatedMin, Math.min(strangersMax, Math.floor(rest / 4)));
+  const unauthenticated = Math.max(unauthenticatedMin, Math.min(unauthenticatedMax, Math.floor(rest / 4)));
   return {
     reserved,
     membersMax,
-    strangersMax: unauthenticated,
+    unauthenticatedMax: unauthenticated,
     clientsMax: Math.min(clientsMax, rest - unauthenticated),
     storeFilesMax: hasHighLimit ? storeFilesMax : mappedFilesMax,
   };

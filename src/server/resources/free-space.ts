@@ -17,7 +17,7 @@ const checkIntervalMs: Millis = 500;
 /** Deletes may exceed the log quota by this fraction, because they are how an operator frees space. */
 const quotaSlackFraction = 0.1;
 /** All writes are rejected when free space is below this many WAL segments. */
-const fullSegments = 2;
+const diskFullSegments = 2;
 /** The backoff between leadership transfer attempts, which become rare if all disks are full. */
 const transferIntervalMsMin = 1_000;
 const transferIntervalMsMax = 300_000;
@@ -26,7 +26,7 @@ const transferIntervalMsMax = 300_000;
  * of the low-disk threshold. The spares are therefore deleted well before the store or a snapshot needs the
  * space.
  */
-const sparesFactor = 2;
+const spareSpaceFactor = 2;
 
 type Log = Pick<Wal, 'isOverQuota' | 'logBytes' | 'spareBytes' | 'setSpaceLow'>;
 
@@ -47,8 +47,8 @@ export class FreeSpace {
       segmentBytes: config.segmentBytes,
       intervalMs: checkIntervalMs,
       spareBytes: () => wal.spareBytes,
-      checked: (isLow, wasLow) => {
-        wal.setSpaceLow(this.disk.freeBytes - wal.spareBytes < sparesFactor * this.disk.thresholdBytes);
+      onChecked: (isLow, wasLow) => {
+        wal.setSpaceLow(this.disk.freeBytes - wal.spareBytes < spareSpaceFactor * this.disk.thresholdBytes);
         if (isLow) store.reclaimSpace?.(this.disk.freeBytes - wal.spareBytes);
         if (isLow !== wasLow) this.lowDiskChanged(isLow);
       },
@@ -108,7 +108,7 @@ export class FreeSpace {
   /** Whether the log can still take writes that add no data to the store. */
   hasSpaceToDelete(): boolean {
     const { quotaBytes, segmentBytes } = this.config;
-    if (this.disk.freeBytes < fullSegments * segmentBytes) return false;
+    if (this.disk.freeBytes < diskFullSegments * segmentBytes) return false;
     return this.wal.logBytes < quotaBytes * (1 + quotaSlackFraction);
   }
 }

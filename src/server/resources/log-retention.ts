@@ -31,14 +31,14 @@ export interface SnapshotPins {
 }
 
 /** The log may grow to these multiples of its limits for live followers and for snapshot transfers. */
-const followersLimit = 2;
-const sendsLimit = 4;
+const followerRetentionFactor = 2;
+const snapshotRetentionFactor = 4;
 
 /**
  * The number of segments kept for reuse: those that one compaction by size frees, plus one in case it runs
  * late. The log needs that many until the next compaction.
  */
-export function spareSegmentsMaxOf({ snapshot, wal }: Pick<NodeConfig, 'snapshot' | 'wal'>): number {
+export function spareSegmentLimit({ snapshot, wal }: Pick<NodeConfig, 'snapshot' | 'wal'>): number {
   return Math.ceil(snapshot.logBytesMax / 2 / wal.segmentBytes) + 1;
 }
 
@@ -68,8 +68,8 @@ export class LogRetention {
     }
     index = Math.min(index, stateMachine.durableAppliedIndex, raft.appliedIndex);
     const excess = Math.max(entries / logEntriesMax, bytes / logBytesMax);
-    if (excess <= followersLimit) index = Math.min(index, ...this.liveMatchIndexes());
-    if (excess <= sendsLimit) index = Math.min(index, this.pins.pinnedIndex ?? index);
+    if (excess <= followerRetentionFactor) index = Math.min(index, ...this.liveMatchIndexes());
+    if (excess <= snapshotRetentionFactor) index = Math.min(index, this.pins.pinnedIndex ?? index);
     if (index > baseIndex) loop.truncatePrefix(index);
   }
 

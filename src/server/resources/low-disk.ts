@@ -5,7 +5,7 @@
 import type { Millis, NodeEnv } from '../../base/env.js';
 
 /** The low-disk threshold, in WAL segments. */
-const lowSegments = 4;
+const lowDiskSegments = 4;
 /** The disk stops being low only above this multiple of the threshold. */
 const recoveredFactor = 1.25;
 
@@ -18,7 +18,7 @@ export interface LowDiskOptions {
   /** Bytes that the node releases when space is short, which count as free. Default: 0. */
   readonly spareBytes?: () => number;
   /** Called after each successful check. */
-  checked(isLow: boolean, wasLow: boolean): void;
+  onChecked(isLow: boolean, wasLow: boolean): void;
 }
 
 export class LowDisk {
@@ -31,7 +31,7 @@ export class LowDisk {
 
   constructor(options: LowDiskOptions) {
     this.options = options;
-    this.thresholdBytes = lowSegments * options.segmentBytes;
+    this.thresholdBytes = lowDiskSegments * options.segmentBytes;
   }
 
   get isLow(): boolean {
@@ -45,7 +45,7 @@ export class LowDisk {
 
   /** Checks free space if a check is due. */
   check(): void {
-    const { env, intervalMs, spareBytes, checked } = this.options;
+    const { env, intervalMs, spareBytes, onChecked } = this.options;
     if (this.isChecking || env.clock.nowMs() - this.checkedMs < intervalMs) return;
     this.isChecking = true;
     env.disk.freeBytes((error, freeBytes) => {
@@ -56,7 +56,7 @@ export class LowDisk {
       const wasLow = this.low;
       this.free = freeBytes + (spareBytes?.() ?? 0);
       this.low = this.free < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
-      checked(this.low, wasLow);
+      onChecked(this.low, wasLow);
     });
   }
 }

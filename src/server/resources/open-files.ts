@@ -11,11 +11,11 @@ export interface OpenFiles {
   /** Where the limit was read from. */
   readonly source: 'the system' | "Node's report" | 'an assumed default';
   /** The number of open descriptors; `undefined` if the system does not report it. */
-  readonly openNow: number | undefined;
+  readonly openCount: number | undefined;
 }
 
 /** The common default, assumed if the limit cannot be read. */
-const usualLimit = 1_024;
+const assumedLimit = 1_024;
 /** Stands for no limit. */
 const unlimited = 1_048_576;
 
@@ -26,29 +26,29 @@ const unlimited = 1_048_576;
 export const loadingFilesMin = 128;
 
 /** Why a node cannot even be loaded into this process; `undefined` when it can. */
-export function whyNotLoadable({ limit }: Pick<OpenFiles, 'limit'>): string | undefined {
+export function describeLowFileLimit({ limit }: Pick<OpenFiles, 'limit'>): string | undefined {
   if (limit >= loadingFilesMin) return undefined;
   return `the file descriptor limit is ${limit}, but a node needs at least ${loadingFilesMin}: start it with ulimit -n ${loadingFilesMin} or more`;
 }
 
 export function openFilesOfProcess(): OpenFiles {
-  const openNow = countOpen();
+  const openCount = countOpen();
   const fromProc = procLimit();
-  if (fromProc !== undefined) return { limit: fromProc, source: 'the system', openNow };
-  const reported = limitOf(reportedLimit());
-  if (reported !== undefined) return { limit: reported, source: "Node's report", openNow };
-  return { limit: usualLimit, source: 'an assumed default', openNow };
+  if (fromProc !== undefined) return { limit: fromProc, source: 'the system', openCount };
+  const reported = parseLimit(reportedLimit());
+  if (reported !== undefined) return { limit: reported, source: "Node's report", openCount };
+  return { limit: assumedLimit, source: 'an assumed default', openCount };
 }
 
 /** The soft limit in the text of `/proc/self/limits`. */
-export function softLimitIn(text: string): number | undefined {
-  return limitOf(/^Max open files\s+(\S+)/m.exec(text)?.[1]);
+export function parseSoftLimit(text: string): number | undefined {
+  return parseLimit(/^Max open files\s+(\S+)/m.exec(text)?.[1]);
 }
 
 function procLimit(): number | undefined {
   if (!hasProcFiles) return undefined;
   try {
-    return softLimitIn(readFileSync('/proc/self/limits', 'latin1'));
+    return parseSoftLimit(readFileSync('/proc/self/limits', 'latin1'));
   } catch {
     // A sandbox may hide /proc.
     return undefined;
@@ -61,7 +61,7 @@ function reportedLimit(): unknown {
   return report.userLimits?.open_files?.soft;
 }
 
-function limitOf(value: unknown): number | undefined {
+function parseLimit(value: unknown): number | undefined {
   if (value === 'unlimited') return unlimited;
   const limit = Number(value);
   return value !== undefined && Number.isSafeInteger(limit) && limit > 0

@@ -37,6 +37,6 @@ export function classifyWrite({ bytes, deletes, isLeased, isFenced }: Growth): W
 }
 
 /** The bytes of the reserve that writes of this kind may fill. */
-export function shareBytes(kind: WriteKind, quotaBytes: number): number {
+export function reserveBytesFor(kind: WriteKind, quotaBytes: number): number {
   return Math.floor(shares[kind] * reserveBytes(quotaBytes));
 }

@@ -12,13 +12,13 @@ import type { Pace, StateMachine } from '../../kv/state-machine.js';
 import type { QuotaUsage } from '../../wire/clients/status.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { ServerEnv } from '../events.js';
-import { classifyWrite, reserveBytes, shareBytes } from './quota-reserve.js';
+import { classifyWrite, reserveBytes, reserveBytesFor } from './quota-reserve.js';
 
 export interface StoreQuotaContext {
   readonly env: Pick<ServerEnv, 'timers' | 'report'>;
   readonly config: { readonly store: Pick<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
   readonly stateMachine: GrowthSource &
-    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'sizeOf'>;
+    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'unmeasuredSize' | 'measureData' | 'tableSize'>;
   fail(error: Error): void;
 }
 
@@ -35,7 +35,7 @@ const pauseMs: Millis = 1;
 /** How many leases a full store may gain. Workers and lock holders need one each. */
 const reservedLeases = 1_024;
 
-export function quotaLevelOf(usage: QuotaUsage | undefined): QuotaLevel {
+export function quotaLevel(usage: QuotaUsage | undefined): QuotaLevel {
   if (usage === undefined || usage.dataBytes < usage.warningBytes) return 'normal';
   return usage.dataBytes < usage.quotaBytes ? 'warning' : 'exceeded';
 }
@@ -77,7 +77,7 @@ export class StoreQuota {
   /** Why writes that add data are rejected while this node leads; `undefined` when they are not. */
   get shortage(): string | undefined {
     const { usage } = this;
-    if (usage === undefined || quotaLevelOf(usage) !== 'exceeded') return undefined;
+    if (usage === undefined || quotaLevel(usage) !== 'exceeded') return undefined;
     return describeShortage(usage.dataBytes, usage.quotaBytes);
   }
 
@@ -86,7 +86,7 @@ export class StoreQuota {
     const { config, stateMachine, env } = this.context;
     if (config.store.quotaBytes > 0 && stateMachine.dataBytes === undefined) this.measure();
     const { usage } = this;
-    const level = quotaLevelOf(usage);
+    const level = quotaLevel(usage);
     if (usage !== undefined) this.updateBase(usage);
     if (usage === undefined || level === this.reportedLevel) return;
     this.reportedLevel = level;
@@ -114,7 +114,7 @@ export class StoreQuota {
     }
     if (usage === undefined) return undefined;
     this.updateBase(usage);
-    const hasLeases = stateMachine.sizeOf('leases') < this.baseLeases + reservedLeases;
+    const hasLeases = stateMachine.tableSize('leases') < this.baseLeases + reservedLeases;
     return hasLeases
       ? undefined
       : this.noSpace(`, and the ${reservedLeases} leases of its reserve are in use`);
@@ -134,14 +134,14 @@ export class StoreQuota {
     // The bound holds whatever the pending writes do, so only the bound may admit a write beside them.
     const boundBytes = dataBytes + pendingBytes + growthBound(operation);
     const isBelow = dataBytes < quotaBytes;
-    if (isBelow && boundBytes <= quotaBytes + shareBytes('ordinary', quotaBytes)) return undefined;
+    if (isBelow && boundBytes <= quotaBytes + reserveBytesFor('ordinary', quotaBytes)) return undefined;
     const growth = estimateGrowth(operation, this.context.stateMachine);
     const kind = classifyWrite(growth);
     if (kind === 'ordinary' && !isBelow) return this.noSpace('');
-    const limitBytes = baseBytes + shareBytes(kind, quotaBytes);
+    const limitBytes = baseBytes + reserveBytesFor(kind, quotaBytes);
     if (boundBytes <= limitBytes) return undefined;
-    if (growth.worstBytes > Math.max(0, limitBytes - dataBytes)) {
-      return this.noSpace(`, and a write of ${growth.worstBytes} more bytes does not fit in its reserve`);
+    if (growth.worstCaseBytes > Math.max(0, limitBytes - dataBytes)) {
+      return this.noSpace(`, and a write of ${growth.worstCaseBytes} more bytes does not fit in its reserve`);
     }
     // The estimate counts the keys that the write replaces, and a pending write may count the same keys.
     if (pendingBytes === 0) return undefined;
@@ -159,9 +159,9 @@ export class StoreQuota {
     const { config, stateMachine } = this.context;
     const { quotaBytes } = config.store;
     const { outdatedBytes, growthBytes } = stateMachine.unmeasuredSize;
-    const fits = growthBytes + pendingBytes + growthBound(operation) <= shareBytes('ordinary', quotaBytes);
+    const fits = growthBytes + pendingBytes + growthBound(operation) <= reserveBytesFor('ordinary', quotaBytes);
     if (fits && outdatedBytes + growthBytes < quotaBytes) return undefined;
-    if (pendingBytes === 0 && estimateGrowth(operation, stateMachine).worstBytes <= 0) return undefined;
+    if (pendingBytes === 0 && estimateGrowth(operation, stateMachine).worstCaseBytes <= 0) return undefined;
     return new KvorumError('UNAVAILABLE', 'the leader is measuring its data for store.quotaBytes; retry');
   }
 
@@ -170,7 +170,7 @@ export class StoreQuota {
     const isNewTerm = this.baseTerm !== stateMachine.appliedTerm;
     this.baseTerm = stateMachine.appliedTerm;
     if (isNewTerm) this.baseBytes = undefined;
-    if (isNewTerm || dataBytes < quotaBytes) this.baseLeases = stateMachine.sizeOf('leases');
+    if (isNewTerm || dataBytes < quotaBytes) this.baseLeases = stateMachine.tableSize('leases');
     this.baseBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
     this.baseBytes = Math.max(quotaBytes, Math.min(this.baseBytes, dataBytes));
     return this.baseBytes;

@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { encodeScrubReport, type ScrubReport } from '../../wire/clients/scrubs.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeEvent } from '../events.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
+import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
 import type { Pace } from './verify.js';
 
 /**
@@ -50,10 +50,10 @@ export interface ScrubStats {
 
 /** A client that waits for the result of a scrub. Only the newest report is kept for it. */
 class Subscriber {
-  readonly out: StreamOut;
+  readonly out: StreamSink;
   private pending: ScrubReport | undefined;
 
-  constructor(out: StreamOut) {
+  constructor(out: StreamSink) {
     this.out = out;
   }
 
@@ -112,7 +112,7 @@ export class Scrubber implements StreamTopic {
   /**
    * Handles a client's request for a scrub. Once started, the scrub continues even if the client disconnects.
    */
-  open(argument: Uint8Array, out: StreamOut): StreamSource {
+  open(argument: Uint8Array, out: StreamSink): StreamSource {
     if (argument.length > 0) throw new KvorumError('UNSUPPORTED', 'this node does not support scrub options');
     const subscriber = new Subscriber(out);
     this.waiting.add(subscriber);

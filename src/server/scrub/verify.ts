@@ -4,7 +4,7 @@
 import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { failureOf } from '../../kv/records/failure.js';
+import { catchKvorumError } from '../../kv/records/failure.js';
 import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
 import { hasValidChecksum } from '../../kv/records/checksum.js';
 import { checksumError } from '../../kv/records/schema.js';
@@ -36,7 +36,7 @@ const logSliceBytes = 256 * 1024;
 export async function verifyData(target: ScrubTarget, pace: Pace): Promise<KvorumError | undefined> {
   const { dataDirectory, storeName: store } = target;
   const path = join(dataDirectory, store);
-  const problem = await scrubStore(path, { problemOfRecord, pace });
+  const problem = await scrubStore(path, { findRecordProblem, pace });
   if (problem === undefined) return await verifyLog(target, pace);
   return new KvorumError('CORRUPT', `the store in ${path} is corrupt: ${problem}`, {
     details: { path, store },
@@ -47,9 +47,9 @@ export async function verifyData(target: ScrubTarget, pace: Pace): Promise<Kvoru
  * Verifies a single record. Block checksums are not enough, because a LevelDB compaction can copy a corrupt
  * record into a block with a fresh checksum.
  */
-function problemOfRecord(key: ByteString, value: Uint8Array): string | undefined {
+function findRecordProblem(key: ByteString, value: Uint8Array): string | undefined {
   const kind = recordKindOf(key);
-  if (kind === recordKinds.version) return failureOf(() => void kind.decode(key, value))?.message;
+  if (kind === recordKinds.version) return catchKvorumError(() => void kind.decode(key, value))?.message;
   // Other records are checked by checksum only, without decoding: a table also holds overwritten records,
   // which may have an older format.
   return kind === undefined || hasValidChecksum(value) ? undefined : checksumError(key).message;

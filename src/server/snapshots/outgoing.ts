@@ -10,7 +10,7 @@
 
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { positionOf, type HistoryPosition } from '../../kv/records/schema.js';
+import { parseHistoryKey, type HistoryPosition } from '../../kv/records/schema.js';
 import { SnapshotReader, type ViewState } from '../../kv/snapshot/reader.js';
 import { recordsBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
@@ -41,7 +41,7 @@ const retryMs = 100;
  * Under write load, the sender pauses after each page for this fraction of the time that reading the page
  * took, but at most `pauseMsMax`.
  */
-const pauseShare = 0.75;
+const pauseFraction = 0.75;
 const pauseMsMax: Millis = 100;
 /**
  * The limit on views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer
@@ -83,7 +83,7 @@ export interface SendOutcome {
 export class OutgoingSnapshot {
   readonly sendingId: number;
   private readonly options: OutgoingOptions;
-  private state: 'reading' | 'offered' | 'behind' | 'sending' | 'over' = 'reading';
+  private state: 'reading' | 'offered' | 'behind' | 'sending' | 'done' = 'reading';
   private reader: SnapshotReader | undefined;
   /** The reader of the view that will replace the current one. */
   private nextReader: SnapshotReader | undefined;
@@ -100,9 +100,9 @@ export class OutgoingSnapshot {
   private ready: readonly StoreRecord[] | undefined;
   private sent = 0;
   private acknowledged = 0;
-  private filling = false;
+  private isFilling = false;
   /** The applied index when the last page was read. */
-  private seenIndex = 0;
+  private lastReadIndex = 0;
   private stallTimer: TimerHandle | undefined;
   /** Nothing is sent while this timer runs. */
   private pause: TimerHandle | undefined;
@@ -135,7 +135,7 @@ export class OutgoingSnapshot {
 
   /** Stops without calling `ended`. */
   cancel(): void {
-    this.state = 'over';
+    this.state = 'done';
     this.reader?.close();
     this.nextReader?.close();
     this.ready = undefined;
@@ -146,13 +146,13 @@ export class OutgoingSnapshot {
 
   /** Throws `PROTOCOL` for an invalid response. */
   receive(frame: SnapshotCursor | SnapshotResult): void {
-    if (this.state === 'over') return;
+    if (this.state === 'done') return;
     if (frame.kind === 'snapshotCursor') {
       if (this.state !== 'offered') throw this.protocolError('a second cursor');
       this.resetStallTimer();
       this.position = { revision: frame.revision, sub: frame.sub };
       this.state = 'behind';
-      this.beginWhenAhead();
+      this.startWhenCaughtUp();
       return;
     }
     const { sequence, state } = frame;
@@ -180,7 +180,7 @@ export class OutgoingSnapshot {
   private offer(): void {
     if (this.applied === undefined) return;
     const { appliedIndex, term: appliedTerm, revision, formatLevel } = this.applied.applied;
-    const { begun, done } = this.applied.removal;
+    const { startedThrough, doneThrough } = this.applied.gcProgress;
     const { sendingId } = this;
     this.state = 'offered';
     const isSent = this.options.send({
@@ -190,8 +190,8 @@ export class OutgoingSnapshot {
       appliedTerm,
       revision,
       formatLevel,
-      removalBegun: begun === 0 ? undefined : begun,
-      removalDone: begun === 0 ? undefined : done,
+      removalBegun: startedThrough === 0 ? undefined : startedThrough,
+      removalDone: startedThrough === 0 ? undefined : doneThrough,
     });
     if (!isSent) this.retryLater(() => this.offer());
   }
@@ -201,22 +201,22 @@ export class OutgoingSnapshot {
    * because an earlier sender gave it part of a newer snapshot. The receiver's data is committed, so this
    * store will catch up soon.
    */
-  private beginWhenAhead(): void {
+  private startWhenCaughtUp(): void {
     const revision = this.applied?.applied.revision ?? 0;
     if (this.position.revision <= revision) {
       this.reader?.beginHistory(this.position);
       this.state = 'sending';
       this.pump();
     } else if (this.options.durableAppliedIndex() > this.viewIndex) {
-      this.openNewView(() => this.beginWhenAhead());
+      this.openNewView(() => this.startWhenCaughtUp());
     } else {
-      this.retryLater(() => this.beginWhenAhead());
+      this.retryLater(() => this.startWhenCaughtUp());
     }
   }
 
   /** Fills the window, and prepares one more chunk. */
   private pump(): void {
-    while (this.state === 'sending' && !this.filling && this.pause === undefined) {
+    while (this.state === 'sending' && !this.isFilling && this.pause === undefined) {
       if (this.ready === undefined && !this.prepareChunk()) return;
       if (this.sent - this.acknowledged >= windowChunks || !this.sendReady()) return;
     }
@@ -238,7 +238,7 @@ export class OutgoingSnapshot {
       this.ready = taken;
       const last = taken.at(-1);
       if (this.part === 'history' && last !== undefined)
-        this.position = positionOf(last.key) ?? this.position;
+        this.position = parseHistoryKey(last.key) ?? this.position;
       return true;
     }
     if (this.part === 'history') {
@@ -277,10 +277,10 @@ export class OutgoingSnapshot {
   private fill(reader: SnapshotReader): void {
     const { clock } = this.options;
     const startedMs = clock.nowMs();
-    this.filling = true;
+    this.isFilling = true;
     reader.fill((error) => {
-      this.filling = false;
-      if (this.state === 'over') return;
+      this.isFilling = false;
+      if (this.state === 'done') return;
       if (error !== undefined) return this.failRead(error);
       this.resetStallTimer();
       this.pauseAfterRead(clock.nowMs() - startedMs);
@@ -291,8 +291,8 @@ export class OutgoingSnapshot {
   /** Pauses if entries were applied since the last page. */
   private pauseAfterRead(readingMs: Millis): void {
     const index = this.options.appliedIndex();
-    const pauseMs = index > this.seenIndex ? Math.min(pauseShare * readingMs, pauseMsMax) : 0;
-    this.seenIndex = index;
+    const pauseMs = index > this.lastReadIndex ? Math.min(pauseFraction * readingMs, pauseMsMax) : 0;
+    this.lastReadIndex = index;
     if (pauseMs > 0) this.pauseFor(pauseMs, () => this.pump());
   }
 
@@ -301,10 +301,10 @@ export class OutgoingSnapshot {
    * rest.
    */
   private continueOnNewView(): void {
-    this.filling = true;
+    this.isFilling = true;
     const { reader } = this;
     const resume = (): void => {
-      this.filling = false;
+      this.isFilling = false;
       if (this.reader !== reader) this.reader?.beginHistory(this.position);
       this.pump();
     };
@@ -331,13 +331,13 @@ export class OutgoingSnapshot {
     const reader = new SnapshotReader(view, limits, tableKinds);
     this.nextReader = reader;
     reader.readApplied((error, found) => {
-      if (this.state === 'over') return;
+      if (this.state === 'done') return;
       if (found === undefined) return this.failRead(error);
       this.nextReader = undefined;
-      const before = this.applied?.removal ?? found.removal;
+      const before = this.applied?.gcProgress ?? found.gcProgress;
       // Compacted history was removed between the two views, so the receiver may lack records that only the
       // first view had. The next offer informs the receiver that history was removed.
-      if (found.removal.begun !== before.begun || found.removal.done !== before.done) {
+      if (found.gcProgress.startedThrough !== before.startedThrough || found.gcProgress.doneThrough !== before.doneThrough) {
         reader.close();
         return compacted();
       }
@@ -357,7 +357,7 @@ export class OutgoingSnapshot {
   private pauseFor(ms: Millis, then: () => void): void {
     this.pause = this.options.timers.set(ms, () => {
       this.pause = undefined;
-      if (this.state !== 'over') then();
+      if (this.state !== 'done') then();
     });
   }
 
@@ -385,7 +385,7 @@ export class OutgoingSnapshot {
   }
 
   private end(outcome: SendOutcome): void {
-    if (this.state === 'over') return;
+    if (this.state === 'done') return;
     this.cancel();
     this.options.ended(outcome);
   }

@@ -60,7 +60,7 @@ const noSpaceMessage = 'the disk is nearly full';
  * acknowledgement is safe, because after a crash a transfer resumes from the cursor, which marks only what is
  * durable.
  */
-const aheadChunks = 8;
+const batchChunksMax = 8;
 
 interface Incoming {
   readonly peer: NodeId;
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
   private readonly staging: StagingStore;
   private incoming: Incoming | undefined;
   /** The newest snapshot that was offered and needed. */
-  private wanted: SnapshotOffer | undefined;
+  private wantedOffer: SnapshotOffer | undefined;
   /** What to do with the staging store once it is idle. */
   private ending: 'close' | 'remove' | undefined;
   private handedOver = false;
@@ -91,7 +91,7 @@ export class SnapshotReceiver {
   private whenClosed: Done | undefined;
   private timer: TimerHandle | undefined;
   private lastActivityMs: Millis;
-  private begunCount = 0;
+  private started = 0;
   private stagedCount = 0;
   private failedCount = 0;
   private writtenBytes = 0;
@@ -104,8 +104,8 @@ export class SnapshotReceiver {
   }
 
   /** Counts of snapshots started, staged and failed since this receiver was created. */
-  get begun(): number {
-    return this.begunCount;
+  get startedCount(): number {
+    return this.started;
   }
 
   get staged(): number {
@@ -171,8 +171,8 @@ export class SnapshotReceiver {
     if (!this.options.hasSpace()) return this.respond(peer, sendingId, 0, 'refused', noSpaceMessage);
     if (this.incoming !== undefined) this.replace(this.incoming, peer);
     this.noteActivity();
-    this.begunCount++;
-    this.wanted = offer;
+    this.started++;
+    this.wantedOffer = offer;
     this.incoming = { peer, offer, isReady: false, next: 1, acknowledged: 0, queue: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
@@ -206,7 +206,7 @@ export class SnapshotReceiver {
   private acknowledgeQueued(incoming: Incoming): void {
     const { peer, offer, queue } = incoming;
     const written = incoming.next - 1 - queue.length;
-    for (const { sequence, part } of queue.slice(incoming.acknowledged - written, aheadChunks)) {
+    for (const { sequence, part } of queue.slice(incoming.acknowledged - written, batchChunksMax)) {
       if (part === 'end') return;
       incoming.acknowledged = sequence;
       this.respond(peer, offer.sendingId, sequence, 'written', '');
@@ -228,8 +228,8 @@ export class SnapshotReceiver {
   }
 
   private prepare(incoming: Incoming): void {
-    const { removalBegun: begun = 0, removalDone: done = 0 } = incoming.offer;
-    this.staging.prepare({ begun, done }, (error) => {
+    const { removalBegun: startedThrough = 0, removalDone: doneThrough = 0 } = incoming.offer;
+    this.staging.prepare({ startedThrough, doneThrough }, (error) => {
       const { writer } = this.staging;
       if (writer === undefined) {
         this.onStoreFailure(error ?? new KvorumError('DISK', 'the staging store cannot be prepared'));
@@ -244,9 +244,9 @@ export class SnapshotReceiver {
 
   private write(incoming: Incoming): void {
     const chunks = nextBatch(incoming.queue);
-    let taken: Taken;
+    let taken: ChunkBatch;
     try {
-      taken = take(this.staging.writer, chunks);
+      taken = toChunkBatch(this.staging.writer, chunks);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       // `PROTOCOL`: this chunk is invalid, but earlier data is fine. `FORMAT`: the snapshot has reached a
@@ -279,7 +279,7 @@ export class SnapshotReceiver {
     const { peer, offer } = incoming;
     this.handedOver = true;
     this.incoming = undefined;
-    this.wanted = undefined;
+    this.wantedOffer = undefined;
     this.staging.close((error, storeName) => {
       if (error !== undefined || this.closed) {
         // The store is still complete, so the next snapshot resumes at its end.
@@ -368,10 +368,10 @@ export class SnapshotReceiver {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
       this.armCleanupTimer();
       if (this.handedOver || this.ending !== undefined || this.staging.isBusy) return;
-      const { wanted } = this;
+      const { wantedOffer } = this;
       const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleMs;
       if (isIdle) this.removeUnused('idle');
-      else if (wanted !== undefined && !this.options.isNeeded(wanted.appliedIndex, wanted.appliedTerm)) {
+      else if (wantedOffer !== undefined && !this.options.isNeeded(wantedOffer.appliedIndex, wantedOffer.appliedTerm)) {
         this.removeUnused('unneeded');
       }
     });
@@ -379,7 +379,7 @@ export class SnapshotReceiver {
 
   private removeUnused(why: EventOf<'stagingRemoved'>['why']): void {
     this.noteActivity();
-    this.wanted = undefined;
+    this.wantedOffer = undefined;
     if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.next - 1, removalReasons[why]);
     this.staging.removeLeftOver((error, removed) => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });
@@ -389,7 +389,7 @@ export class SnapshotReceiver {
   }
 }
 
-interface Taken {
+interface ChunkBatch {
   readonly end: SnapshotEnd | undefined;
   readonly operations: readonly StoreOperation[];
 }
@@ -398,11 +398,11 @@ interface Taken {
 function nextBatch(queue: readonly SnapshotChunk[]): readonly SnapshotChunk[] {
   const first = queue[0];
   const other = queue.findIndex(({ part }) => part !== first?.part);
-  return queue.slice(0, Math.min(aheadChunks, other === -1 ? queue.length : other));
+  return queue.slice(0, Math.min(batchChunksMax, other === -1 ? queue.length : other));
 }
 
 /** Converts chunks of one part into store operations. Throws, with nothing changed, for an invalid chunk. */
-function take(writer: SnapshotWriter | undefined, chunks: readonly SnapshotChunk[]): Taken {
+function toChunkBatch(writer: SnapshotWriter | undefined, chunks: readonly SnapshotChunk[]): ChunkBatch {
   for (const { part, sequence, records, hash } of chunks) {
     const found = hashChunk(part, sequence, records);
     if (found === hash) continue;

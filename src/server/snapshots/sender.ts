@@ -46,9 +46,9 @@ const rejectedPauseMs: Millis = 1_000;
 const unreadablePauseMsMin: Millis = 1_000;
 const unreadablePauseMsMax: Millis = 60_000;
 /** How long the log stays pinned after a transfer, so that the peer can resume replication. */
-const finishedPinMs: Millis = 60_000;
+const pinAfterTransferMs: Millis = 60_000;
 /** How long running snapshots may delay the removal of compacted history. */
-const heldHistoryMs: Millis = 600_000;
+const gcDelayMsMax: Millis = 600_000;
 
 export class SnapshotSender {
   private readonly options: SnapshotSenderOptions;
@@ -64,10 +64,10 @@ export class SnapshotSender {
   private nextSendingId: number;
   /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
   private busySinceMs: Millis = 0;
-  private begunCount = 0;
+  private started = 0;
   private installedCount = 0;
   private failedCount = 0;
-  private endedBytes = 0;
+  private finishedTransferBytes = 0;
 
   constructor(options: SnapshotSenderOptions) {
     this.options = options;
@@ -75,8 +75,8 @@ export class SnapshotSender {
   }
 
   /** Counts of snapshots started, installed and failed since this sender was created. */
-  get begun(): number {
-    return this.begunCount;
+  get startedCount(): number {
+    return this.started;
   }
 
   get installed(): number {
@@ -89,7 +89,7 @@ export class SnapshotSender {
 
   /** Bytes of keys and values sent since this sender was created. */
   get bytesSent(): number {
-    let bytes = this.endedBytes;
+    let bytes = this.finishedTransferBytes;
     for (const outgoing of this.running.values()) bytes += outgoing.bytesSent;
     return bytes;
   }
@@ -121,7 +121,7 @@ export class SnapshotSender {
    * later view or resumes after an interruption would have to start over.
    */
   get holdsHistory(): boolean {
-    return this.running.size > 0 && this.options.clock.nowMs() - this.busySinceMs < heldHistoryMs;
+    return this.running.size > 0 && this.options.clock.nowMs() - this.busySinceMs < gcDelayMsMax;
   }
 
   /** Starts or queues a snapshot for the peer, unless it already has one. `ended` follows. */
@@ -194,7 +194,7 @@ export class SnapshotSender {
     });
     if (this.running.size === 0) this.busySinceMs = this.options.clock.nowMs();
     this.running.set(peer, outgoing);
-    this.begunCount++;
+    this.started++;
     this.options.report({ kind: 'snapshotSendBegun', peer, sendingId });
     outgoing.start();
   }
@@ -202,11 +202,11 @@ export class SnapshotSender {
   private onEnded(peer: NodeId, outgoing: OutgoingSnapshot, outcome: SendOutcome): void {
     const { clock, report, timers } = this.options;
     const { sendingId, bytesSent, pinnedIndex } = outgoing;
-    const pauseMs = this.pauseAfter(outcome);
+    const pauseMs = this.backoffAfter(outcome);
     this.drop(peer);
     if (outcome.installed) {
       this.installedCount++;
-      this.finished.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + finishedPinMs });
+      this.finished.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
       report({ kind: 'snapshotDelivered', peer, sendingId, index: pinnedIndex, bytesSent });
     } else {
       this.failedCount++;
@@ -224,7 +224,7 @@ export class SnapshotSender {
   }
 
   /** The backoff before the peer is tried again, if any. */
-  private pauseAfter({ installed, refused, unreadable }: SendOutcome): Millis | undefined {
+  private backoffAfter({ installed, refused, unreadable }: SendOutcome): Millis | undefined {
     if (installed) this.unreadablePauseMs = unreadablePauseMsMin;
     if (refused) return rejectedPauseMs;
     if (!unreadable) return undefined;
@@ -252,7 +252,7 @@ export class SnapshotSender {
     const outgoing = this.running.get(peer);
     if (outgoing !== undefined) {
       outgoing.cancel();
-      this.endedBytes += outgoing.bytesSent;
+      this.finishedTransferBytes += outgoing.bytesSent;
       this.running.delete(peer);
     }
     const timer = this.paused.get(peer);

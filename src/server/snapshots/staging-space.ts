@@ -18,7 +18,7 @@ export class StagingSpace {
       env,
       segmentBytes,
       intervalMs: checkIntervalMs,
-      checked: (isLow, wasLow) => this.reportChange(isLow, wasLow),
+      onChecked: (isLow, wasLow) => this.reportChange(isLow, wasLow),
     });
     this.disk.check();
   }

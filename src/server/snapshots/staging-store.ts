@@ -40,18 +40,18 @@ export class StagingStore {
   }
 
   /**
-   * Opens the store if needed, and prepares it for a snapshot with the given history removal state. Existing
+   * Opens the store if needed, and prepares it for a snapshot with the given garbage collection progress. Existing
    * contents that do not match that state are discarded. Fails with `CORRUPT` or a store error.
    */
-  prepare(removal: GcProgress, done: Done): void {
+  prepare(gcProgress: GcProgress, done: Done): void {
     this.preparedWriter = undefined;
     const finish = this.begin((error) => {
       if (error !== undefined || this.preparedWriter !== undefined) return done(error);
-      this.remove((failure) => (failure === undefined ? this.prepare(removal, done) : done(failure)));
+      this.remove((failure) => (failure === undefined ? this.prepare(gcProgress, done) : done(failure)));
     });
     this.open((error, store) => {
       if (store === undefined) return finish(error);
-      const plan = { removal, software: this.software, kinds: tableKinds };
+      const plan = { gcProgress, software: this.software, kinds: tableKinds };
       prepareStaging(store, plan, (failure, writer) => {
         this.preparedWriter = writer;
         finish(failure);
@@ -95,7 +95,7 @@ export class StagingStore {
     const name = this.currentName();
     this.stores.open(name, (error, store) => {
       if (store !== undefined) this.opened = { name, store };
-      done(error ?? missing(store, name), store);
+      done(error ?? missingStoreError(store, name), store);
     });
   }
 
@@ -109,6 +109,6 @@ export class StagingStore {
   }
 }
 
-function missing(store: OpenStore | undefined, name: string): KvorumError | undefined {
+function missingStoreError(store: OpenStore | undefined, name: string): KvorumError | undefined {
   return store === undefined ? new KvorumError('DISK', `the store ${name} was not opened`) : undefined;
 }

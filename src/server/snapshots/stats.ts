@@ -22,25 +22,25 @@ type CatchingUp = Pick<Raft, 'isCatchingUp' | 'leaderId' | 'appliedIndex' | 'las
 
 const catchingUpReportMs = 10_000;
 
-type Sent = Pick<SnapshotStats, 'bytesSent'>;
+type SentStats = Pick<SnapshotStats, 'bytesSent'>;
 
 /** The running replica, plus the totals of earlier replicas in this process. */
 export interface SnapshotSource {
-  readonly sentBefore: Sent;
+  readonly earlierSnapshotStats: SentStats;
   readonly replica: { readonly sender: { readonly bytesSent: number } };
   readonly installer: { readonly receiver: { readonly bytesWritten: number } };
 }
 
 /** The bytes sent by this process, including the running replica. Zero before the first replica. */
-export function sentThrough(source: Omit<SnapshotSource, 'installer'> | undefined): Sent {
+export function totalSent(source: Omit<SnapshotSource, 'installer'> | undefined): SentStats {
   if (source === undefined) return { bytesSent: 0 };
-  const { sentBefore, replica } = source;
-  return { bytesSent: sentBefore.bytesSent + replica.sender.bytesSent };
+  const { earlierSnapshotStats, replica } = source;
+  return { bytesSent: earlierSnapshotStats.bytesSent + replica.sender.bytesSent };
 }
 
-export function snapshotStatsOf(source: SnapshotSource | undefined): SnapshotStats {
+export function collectSnapshotStats(source: SnapshotSource | undefined): SnapshotStats {
   return {
-    ...sentThrough(source),
+    ...totalSent(source),
     bytesReceived: source?.installer.receiver.bytesWritten ?? 0,
   };
 }

@@ -19,24 +19,24 @@ export interface CertificateReloaderOptions {
   readonly loadDenied: () => ReadonlySet<string>;
   /** A string that changes whenever a file changes. */
   readonly version: () => string;
-  readonly use: (policy: TlsPolicy) => void;
+  readonly applyPolicy: (policy: TlsPolicy) => void;
 }
 
 /** The polling interval for file changes. */
 const pollIntervalMs: Millis = 5_000;
 const dayMs: Millis = 86_400_000;
 /** The log warns this many days before expiry. */
-const warnedDays = [30, 7, 1] as const;
+const warningDays = [30, 7, 1] as const;
 
 export class CertificateReloader {
   private readonly options: CertificateReloaderOptions;
   /** The policy in use. */
   private policy: TlsPolicy;
   private version: string;
-  /** The last threshold of `warnedDays` that was logged, by certificate fingerprint. */
-  private readonly warned = new Map<string, number>();
+  /** The last threshold of `warningDays` that was logged, by certificate fingerprint. */
+  private readonly lastWarningDays = new Map<string, number>();
   /** Why the current files are unusable, if they are. */
-  private fault: string | undefined;
+  private loadError: string | undefined;
   private timer: TimerHandle;
 
   /** `policy` is the loaded policy in use, and `version` that of its files before they were read. */
@@ -56,18 +56,18 @@ export class CertificateReloader {
    * The trusted CAs and the intermediates of the node's chain, by SHA-256 fingerprint, with the time until
    * each expires.
    */
-  get authorities(): { readonly label: string; readonly leftMs: Millis }[] {
+  get caExpiries(): { readonly label: string; readonly leftMs: Millis }[] {
     const { cas: authorities, chain } = this.policy.credentials;
     const all = [...authorities, ...(chain?.path.slice(1) ?? [])];
-    const distinct = new Map(all.map((one) => [fingerprintOf(one), this.leftMsOf(one)]));
+    const distinct = new Map(all.map((one) => [fingerprintOf(one), this.msUntilExpiry(one)]));
     return [...distinct].map(([label, leftMs]) => ({ label, leftMs }));
   }
 
   /** Warnings for the status; empty if there are none. */
-  get trouble(): string {
+  get warnings(): string {
     const expiry = this.expiryWarning;
-    if (this.fault === undefined) return expiry;
-    return `certificate reload failed; the previous certificates are in use: ${this.fault}${expiry === '' ? '' : `; ${expiry}`}`;
+    if (this.loadError === undefined) return expiry;
+    return `certificate reload failed; the previous certificates are in use: ${this.loadError}${expiry === '' ? '' : `; ${expiry}`}`;
   }
 
   /** Reads the files again, whether they have changed or not. */
@@ -79,26 +79,26 @@ export class CertificateReloader {
 
   /** Returns why the files cannot be used, if so. */
   private reload(): string | undefined {
-    const { load, use, report } = this.options;
+    const { load, applyPolicy, report } = this.options;
     try {
       const policy = load();
-      use(policy);
+      applyPolicy(policy);
       this.policy = policy;
-      this.fault = undefined;
-      this.warned.clear();
+      this.loadError = undefined;
+      this.lastWarningDays.clear();
       report({ kind: 'certificatesRead', daysLeft: Math.floor(this.leftMs / dayMs) });
     } catch (error) {
-      this.fault = (error as Error).message;
-      this.denyMore();
+      this.loadError = (error as Error).message;
+      this.applyDenyList();
     }
-    return this.fault;
+    return this.loadError;
   }
 
   /**
    * Applies new deny list entries when the other files are unusable, for example after the certificate has
    * expired. Entries are removed only by a successful reload.
    */
-  private denyMore(): void {
+  private applyDenyList(): void {
     const { credentials, rules, clients } = this.policy;
     let denied: ReadonlySet<string>;
     try {
@@ -109,14 +109,14 @@ export class CertificateReloader {
     }
     if (denied.size === rules.denied.size) return;
     this.policy = { credentials, rules: { ...rules, denied }, clients };
-    this.options.use(this.policy);
+    this.options.applyPolicy(this.policy);
   }
 
   stop(): void {
     this.options.timers.clear(this.timer);
   }
 
-  private leftMsOf(certificate: X509Certificate): Millis {
+  private msUntilExpiry(certificate: X509Certificate): Millis {
     return expiryMsOf(certificate) - this.options.clock.wallMs();
   }
 
@@ -126,19 +126,19 @@ export class CertificateReloader {
    * is omitted once it has expired or has a successor with the same subject, because CA bundles often keep
    * old CAs.
    */
-  private get watched(): X509Certificate[] {
+  private get expiringCertificates(): X509Certificate[] {
     const { cas: authorities, chain } = this.policy.credentials;
     const isReplaced = (one: X509Certificate): boolean =>
       authorities.some((other) => other.subject === one.subject && expiryMsOf(other) > expiryMsOf(one));
-    const isDue = (one: X509Certificate): boolean => this.leftMsOf(one) <= warnedDays[0] * dayMs;
-    const others = authorities.filter((one) => isDue(one) && this.leftMsOf(one) >= 0 && !isReplaced(one));
+    const isDue = (one: X509Certificate): boolean => this.msUntilExpiry(one) <= warningDays[0] * dayMs;
+    const others = authorities.filter((one) => isDue(one) && this.msUntilExpiry(one) >= 0 && !isReplaced(one));
     return [...new Set([...(chain?.path ?? []), ...others])].sort((a, b) => expiryMsOf(a) - expiryMsOf(b));
   }
 
   private get expiryWarning(): string {
-    const [first] = this.watched;
-    const days = first === undefined ? Infinity : this.leftMsOf(first) / dayMs;
-    if (first === undefined || days > warnedDays[1]) return '';
+    const [first] = this.expiringCertificates;
+    const days = first === undefined ? Infinity : this.msUntilExpiry(first) / dayMs;
+    if (first === undefined || days > warningDays[1]) return '';
     if (first !== this.policy.credentials.certificate) {
       const when = days < 0 ? 'has expired' : `expires in ${days.toFixed(1)} days`;
       return `the CA certificate ${oneLine(first.subject)} ${when}`;
@@ -148,11 +148,11 @@ export class CertificateReloader {
   }
 
   private warnOfExpiry(certificate: X509Certificate): void {
-    const leftMs = this.leftMsOf(certificate);
+    const leftMs = this.msUntilExpiry(certificate);
     const fingerprint = fingerprintOf(certificate);
-    const due = warnedDays.findLast((days) => leftMs <= days * dayMs);
-    if (due === undefined || due >= (this.warned.get(fingerprint) ?? Infinity)) return;
-    this.warned.set(fingerprint, due);
+    const due = warningDays.findLast((days) => leftMs <= days * dayMs);
+    if (due === undefined || due >= (this.lastWarningDays.get(fingerprint) ?? Infinity)) return;
+    this.lastWarningDays.set(fingerprint, due);
     const isOwn = certificate === this.policy.credentials.certificate;
     const which = isOwn ? {} : { authority: oneLine(certificate.subject), fingerprint };
     this.options.report({ kind: 'certificateEnds', daysLeft: Math.floor(leftMs / dayMs), ...which });
@@ -160,8 +160,8 @@ export class CertificateReloader {
 
   private poll(): void {
     if (this.options.version() !== this.version) this.read();
-    else if (this.fault !== undefined) this.reload();
-    for (const certificate of this.watched) this.warnOfExpiry(certificate);
+    else if (this.loadError !== undefined) this.reload();
+    for (const certificate of this.expiringCertificates) this.warnOfExpiry(certificate);
     this.timer = this.options.timers.set(pollIntervalMs, () => this.poll());
   }
 }

@@ -13,13 +13,13 @@ import { subMax, type HistoryPosition } from '../../kv/records/schema.js';
 import type { RangePage, Revisions, StateMachine } from '../../kv/state-machine.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { NodeEvent } from '../events.js';
-import { payloadOf, type BatchSource } from './event-batch.js';
-import type { Behind, Entries, Watcher } from './watcher.js';
+import { encodePayload, type BatchSource } from './event-batch.js';
+import type { Unsynced, Entries, Watcher } from './watcher.js';
 
 export interface WatchCatchUpOptions {
   readonly stateMachine: Pick<StateMachine, 'revision' | 'readRevisions' | 'range'>;
   /** The revision through which synced watchers have received everything. */
-  liveThrough(): Revision;
+  syncedRevision(): Revision;
   /**
    * Delivers revisions to the listeners, each from its own position and as far as its buffer allows. The
    * first listener is always served. Returns those skipped for lack of time.
@@ -28,7 +28,7 @@ export interface WatchCatchUpOptions {
   readonly share: BatchSource['share'];
   /** Whether there is memory to send another page. If not, `advance` is called later. */
   mayRead(): boolean;
-  /** Called when the watcher has received everything through `liveThrough`. */
+  /** Called when the watcher has received everything through `syncedRevision`. */
   caughtUp(watcher: Watcher): void;
   readonly report: Report<NodeEvent>;
   /** Called when the store cannot be read. */
@@ -51,7 +51,7 @@ export class WatchCatchUp {
   /** Watchers that are catching up or resyncing. */
   private readonly watchers = new Set<Watcher>();
   /** Watchers whose position is ahead of this node. */
-  private readonly ahead = new Set<Watcher>();
+  private readonly watchersAhead = new Set<Watcher>();
   /** Watchers that can receive more, in round-robin order. Those before `queueHead` have been served. */
   private queue: Watcher[] = [];
   private queueHead = 0;
@@ -63,7 +63,7 @@ export class WatchCatchUp {
   }
 
   /** Starts catching up the watcher from `progress`. */
-  begin(watcher: Watcher, progress: Behind | Entries): void {
+  begin(watcher: Watcher, progress: Unsynced | Entries): void {
     watcher.progress = progress;
     this.watchers.add(watcher);
     this.schedule(watcher);
@@ -71,10 +71,10 @@ export class WatchCatchUp {
 
   /** Sends the state at `revision`, followed by the changes after it. */
   beginResync(watcher: Watcher, revision: Revision, reason: Entries['reason']): void {
-    watcher.put(payloadOf([{ kind: 'resync', revision, reason }]));
+    watcher.put(encodePayload([{ kind: 'resync', revision, reason }]));
     if (revision === 0) {
       // A read at revision 0 would mean the latest revision, so handle the empty store here.
-      watcher.put(payloadOf([{ kind: 'entries', records: [], more: false }]));
+      watcher.put(encodePayload([{ kind: 'entries', records: [], more: false }]));
       this.begin(watcher, { kind: 'behind', position: { revision, sub: subMax } });
       return;
     }
@@ -90,14 +90,14 @@ export class WatchCatchUp {
 
   forget(watcher: Watcher): void {
     this.watchers.delete(watcher);
-    this.ahead.delete(watcher);
+    this.watchersAhead.delete(watcher);
   }
 
-  /** Called when `liveThrough` has advanced. */
-  moved(): void {
-    if (this.ahead.size === 0) return;
-    const waiting = [...this.ahead];
-    this.ahead.clear();
+  /** Called when `syncedRevision` has advanced. */
+  onRevisionAdvanced(): void {
+    if (this.watchersAhead.size === 0) return;
+    const waiting = [...this.watchersAhead];
+    this.watchersAhead.clear();
     for (const watcher of waiting) this.schedule(watcher);
   }
 
@@ -110,12 +110,12 @@ export class WatchCatchUp {
     const { progress } = watcher;
     if (progress.kind === 'behind') {
       const { revision, sub } = progress.position;
-      const liveThrough = this.options.liveThrough();
-      if (revision > liveThrough) {
-        this.ahead.add(watcher);
+      const syncedRevision = this.options.syncedRevision();
+      if (revision > syncedRevision) {
+        this.watchersAhead.add(watcher);
         return;
       }
-      if (revision === liveThrough && sub === subMax) {
+      if (revision === syncedRevision && sub === subMax) {
         this.watchers.delete(watcher);
         this.options.caughtUp(watcher);
         return;
@@ -166,18 +166,18 @@ export class WatchCatchUp {
   /** Reads one page of history after `position`, for all watchers whose position lies within it. */
   private readHistory(watcher: Watcher, position: HistoryPosition): void {
     this.running++;
-    this.options.stateMachine.readRevisions(position, this.options.liveThrough(), (error, found) => {
+    this.options.stateMachine.readRevisions(position, this.options.syncedRevision(), (error, found) => {
       this.running--;
       if (this.isHalted) return;
       if (error === undefined) this.deliverPage(position, found, watcher);
-      else if (this.watchers.has(watcher)) this.failed(watcher, error);
+      else if (this.watchers.has(watcher)) this.onReadFailed(watcher, error);
       this.advance();
     });
   }
 
   private deliverPage(from: HistoryPosition, found: Revisions, reader: Watcher): void {
     // The watcher that triggered the read is served first.
-    const listeners = new Set<Watcher>(this.watchers.has(reader) && isAt(reader, from) ? [reader] : []);
+    const listeners = new Set<Watcher>(this.watchers.has(reader) && isAtPosition(reader, from) ? [reader] : []);
     for (const watcher of this.watchers) {
       if (watcher.isBlocked || watcher.progress.kind !== 'behind') continue;
       const { revision, sub } = watcher.progress.position;
@@ -210,7 +210,7 @@ export class WatchCatchUp {
       // The watcher may have been closed or rewound during the read.
       if (this.watchers.has(watcher) && watcher.progress === progress) {
         if (error === undefined) this.deliverEntries(watcher, progress, page);
-        else this.failed(watcher, error);
+        else this.onReadFailed(watcher, error);
       }
       this.advance();
     });
@@ -235,9 +235,9 @@ export class WatchCatchUp {
   }
 
   /** Handles a read that failed because the revision was compacted or the store is unreadable. */
-  private failed(watcher: Watcher, error: Error): void {
+  private onReadFailed(watcher: Watcher, error: Error): void {
     const { progress } = watcher;
-    // Use the latest revision, because compaction may have passed `liveThrough` too.
+    // Use the latest revision, because compaction may have passed `syncedRevision` too.
     const { revision } = this.options.stateMachine;
     if (!KvorumError.is(error, 'COMPACTED')) this.options.corrupted(error);
     else if (progress.kind === 'entries') this.beginResync(watcher, revision, progress.reason);
@@ -246,7 +246,7 @@ export class WatchCatchUp {
   }
 }
 
-function isAt({ isBlocked, progress }: Watcher, { revision, sub }: HistoryPosition): boolean {
+function isAtPosition({ isBlocked, progress }: Watcher, { revision, sub }: HistoryPosition): boolean {
   if (isBlocked || progress.kind !== 'behind') return false;
   return progress.position.revision === revision && progress.position.sub === sub;
 }

@@ -22,7 +22,7 @@ export interface Payload {
   holders: number;
 }
 
-export function payloadOf(frames: readonly WatchFrame[]): Payload {
+export function encodePayload(frames: readonly WatchFrame[]): Payload {
   const bytes = encodeWatchFrames(frames);
   return { bytes, hasLargeValue: isLarge(bytes) && frames.some(hasLargeValue), holders: 0 };
 }
@@ -36,13 +36,13 @@ function hasLargeValue(frame: WatchFrame): boolean {
 
 /** What batches need of the hub. */
 export interface BatchSource {
-  previousOf(version: Version): KeyRecord | undefined;
+  previousRecord(version: Version): KeyRecord | undefined;
   /** Returns a recent payload of this name, or else encodes the frames. `bytes` is about their size. */
   share(name: () => string, bytes: number, frames: () => readonly WatchFrame[]): Payload;
 }
 
 /** Identifies changes as they are delivered: by the delivery options and their history positions. */
-export function nameChanges(versions: readonly Version[], { keysOnly, previous }: DeliveryOptions): string {
+export function changesCacheKey(versions: readonly Version[], { keysOnly, previous }: DeliveryOptions): string {
   const positions = versions.map(({ modRevision, sub }) => `${modRevision}.${sub}`);
   return `${keysOnly} ${previous} ${positions.join()}`;
 }
@@ -104,25 +104,25 @@ export class EventBatch {
   partFrom(from: number): Part {
     let part = this.parts.get(from);
     if (part === undefined) {
-      part = this.make(from);
+      part = this.buildPart(from);
       this.parts.set(from, part);
     }
     return part;
   }
 
-  private make(from: number): Part {
+  private buildPart(from: number): Part {
     const { versions } = this;
     let bytes = 0;
     let at = from;
     for (; at < versions.length; at++) {
-      const withNext = bytes + this.bytesOf(versions[at] as Version);
+      const withNext = bytes + this.changeSize(versions[at] as Version);
       if (at > from && withNext > partBytesMax) break;
       bytes = withNext;
     }
     const { modRevision: revision, sub } = versions[at - 1] as Version;
     const isWhole = versions[at]?.modRevision !== revision;
     const deliveredRevision = at === versions.length ? this.through : revision;
-    const name = (): string => `${isWhole} ${nameChanges(versions.slice(from, at), this.delivery)}`;
+    const name = (): string => `${isWhole} ${changesCacheKey(versions.slice(from, at), this.delivery)}`;
     return {
       payload: this.source.share(name, bytes, () => this.toFrames(from, at)),
       position: { revision: deliveredRevision, sub: isWhole ? subMax : sub },
@@ -137,7 +137,7 @@ export class EventBatch {
     for (let at = from; at < to; at++) {
       const version = versions[at] as Version;
       const { modRevision: revision } = version;
-      changes.push(this.changeOf(version));
+      changes.push(this.toWatchedChange(version));
       if (versions[at + 1]?.modRevision !== revision) {
         frames.push({ kind: 'changes', revision, more: false, changes });
         changes = [];
@@ -148,18 +148,18 @@ export class EventBatch {
     return frames;
   }
 
-  private bytesOf({ key, valueBytes, previousValueBytes }: Version): number {
+  private changeSize({ key, valueBytes, previousValueBytes }: Version): number {
     const { keysOnly, previous } = this.delivery;
     const ownBytes = changeBytes + key.length + (keysOnly ? 0 : valueBytes);
     return previous ? ownBytes + key.length + previousValueBytes : ownBytes;
   }
 
   /** Copies field by field for speed, since this runs for every change. */
-  private changeOf(change: Version): WatchedChange {
+  private toWatchedChange(change: Version): WatchedChange {
     const { keysOnly, previous: wantsPrevious } = this.delivery;
     const { key, createRevision, version, leaseId, sub } = change;
     const value = keysOnly ? noValue : change.value;
-    let previous = wantsPrevious ? this.source.previousOf(change) : undefined;
+    let previous = wantsPrevious ? this.source.previousRecord(change) : undefined;
     if (keysOnly && previous !== undefined) previous = { ...previous, value: noValue };
     return { key, value, createRevision, version, leaseId, sub, previous };
   }

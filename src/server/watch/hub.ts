@@ -14,15 +14,15 @@ import type { Revisions, StateMachine } from '../../kv/state-machine.js';
 import { decodeWatchRequest, type WatchRequest } from '../../wire/clients/watches.js';
 import type { NodeEvent } from '../events.js';
 import type { Caller } from '../api/caller.js';
-import type { StreamOut, StreamSource, StreamTopic } from '../api/streams.js';
+import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
 import { WatcherGroups } from './watcher-groups.js';
-import { payloadOf, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
+import { encodePayload, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
 import { WatchCatchUp } from './catch-up.js';
 import {
   live,
   Watcher,
   type WatcherGroup,
-  type Behind,
+  type Unsynced,
   type Progress,
   type WatcherOwner,
 } from './watcher.js';
@@ -30,7 +30,7 @@ import {
 export interface WatchHubOptions {
   readonly stateMachine: Pick<
     StateMachine,
-    'revision' | 'recentRevisions' | 'readRevisions' | 'previousOf' | 'range'
+    'revision' | 'recentRevisions' | 'readRevisions' | 'previousRecord' | 'range'
   >;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -82,10 +82,10 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly remembered = new SharedValues<Payload>(rememberedBytesMax);
   private readonly source: BatchSource;
   /** The watchers whose next payload waits for a reservation, in order of arrival. */
-  private readonly unreserved = new Set<Watcher>();
+  private readonly awaitingReservation = new Set<Watcher>();
   private reserveTimer: TimerHandle | undefined;
   /** All synced watchers have received everything through this revision. */
-  private liveThrough: Revision;
+  private syncedRevision: Revision;
   private liveCount = 0;
   private waitingBytes = 0;
   private readCount = 0;
@@ -102,20 +102,20 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   constructor(options: WatchHubOptions) {
     this.options = options;
     this.groups = new WatcherGroups(options.seed);
-    this.liveThrough = options.stateMachine.revision;
+    this.syncedRevision = options.stateMachine.revision;
     this.confirmedFromMs = options.clock.nowMs();
     this.source = {
-      previousOf: (version) => options.stateMachine.previousOf(version),
+      previousRecord: (version) => options.stateMachine.previousRecord(version),
       share: (name, bytes, frames) =>
         bytes < sharedBytesMin || this.watchers.length < 2
-          ? payloadOf(frames())
-          : this.remembered.obtain(name(), bytes, () => payloadOf(frames())),
+          ? encodePayload(frames())
+          : this.remembered.getOrCreate(name(), bytes, () => encodePayload(frames())),
     };
     this.catchUp = new WatchCatchUp({
       share: (name, bytes, frames) => this.source.share(name, bytes, frames),
       mayRead: () => this.reserve(0),
       stateMachine: options.stateMachine,
-      liveThrough: () => this.liveThrough,
+      syncedRevision: () => this.syncedRevision,
       deliver: (found, listeners) => this.deliverToListeners(found, listeners),
       caughtUp: (watcher) => this.markSynced(watcher),
       report: options.report,
@@ -129,17 +129,17 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   get syncedThrough(): Revision | undefined {
-    return this.isStalled ? undefined : this.liveThrough;
+    return this.isStalled ? undefined : this.syncedRevision;
   }
 
-  open(argument: Uint8Array, out: StreamOut, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
+  open(argument: Uint8Array, out: StreamSink, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
     const request = decodeWatchRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     const group = this.groups.groupFor(request);
     const watcher = new Watcher(group, request.resync, out, this);
     watcher.isProtocol3 = caller?.isProtocol3 ?? false;
     group.watchers.add(watcher);
-    watcher.listedAt = this.watchers.length;
+    watcher.listIndex = this.watchers.length;
     this.watchers.push(watcher);
     if (this.watchers.length === 1) this.beginConfirming();
     this.armProgressTimer();
@@ -151,7 +151,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   applied(): void {
     if (this.isHalted || this.isDeliveryScheduled) return;
     if (this.watchers.length > 0) this.deliverNewest();
-    else this.liveThrough = this.options.stateMachine.revision;
+    else this.syncedRevision = this.options.stateMachine.revision;
   }
 
   /** Ends all watches when the replica stops. Clients resume them on another node. */
@@ -167,7 +167,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private begin(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
-      watcher.put(payloadOf([{ kind: 'begun', revision }]));
+      watcher.put(encodePayload([{ kind: 'begun', revision }]));
       const position = { revision, sub: revision === 0 ? subMax : sub };
       this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
@@ -175,8 +175,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.cancelStart = this.options.awaitReadBarrier(() => {
       const newest = this.options.stateMachine.revision;
       if (from === 'current') return this.catchUp.beginResync(watcher, newest, 'current');
-      watcher.put(payloadOf([{ kind: 'begun', revision: newest }]));
-      this.catchUp.begin(watcher, behind(newest));
+      watcher.put(encodePayload([{ kind: 'begun', revision: newest }]));
+      this.catchUp.begin(watcher, unsyncedAfter(newest));
     });
   }
 
@@ -186,11 +186,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private deliverNewest(): void {
     const { stateMachine, clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
-    while (this.liveThrough < stateMachine.revision) {
-      const before = behind(this.liveThrough);
-      const found = this.liveCount === 0 ? undefined : stateMachine.recentRevisions(this.liveThrough);
+    while (this.syncedRevision < stateMachine.revision) {
+      const before = unsyncedAfter(this.syncedRevision);
+      const found = this.liveCount === 0 ? undefined : stateMachine.recentRevisions(this.syncedRevision);
       // Advance before delivering, so that a watcher whose buffer fills up counts as unsynced.
-      this.liveThrough = found?.through ?? stateMachine.revision;
+      this.syncedRevision = found?.through ?? stateMachine.revision;
       if (found === undefined) {
         this.unsyncAll(before);
       } else {
@@ -198,8 +198,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
         if (clock.nowMs() - startedMs >= sliceMs) break;
       }
     }
-    this.catchUp.moved();
-    if (this.liveThrough < stateMachine.revision) this.deliverLater();
+    this.catchUp.onRevisionAdvanced();
+    if (this.syncedRevision < stateMachine.revision) this.deliverLater();
   }
 
   private deliverLater(): void {
@@ -211,16 +211,16 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
-  private unsyncAll(last: Behind): void {
+  private unsyncAll(last: Unsynced): void {
     if (this.liveCount === 0) return;
     for (const watcher of this.watchers)
       if (watcher.progress.kind === 'live') this.markUnsynced(watcher, last);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
-  private deliverToSynced(found: Revisions, before: Behind): void {
+  private deliverToSynced(found: Revisions, before: Unsynced): void {
     const isSpent = this.deliveryBudget();
-    for (const [group, batch] of this.groups.gather(found, undefined, this.source)) {
+    for (const [group, batch] of this.groups.collectMatches(found, undefined, this.source)) {
       for (const watcher of group.watchers) {
         if (watcher.progress.kind !== 'live') continue;
         if (isSpent()) this.markUnsynced(watcher, before);
@@ -237,7 +237,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     const wanted = new Set<WatcherGroup>();
     for (const { group } of listeners) wanted.add(group);
     const [first] = listeners;
-    for (const [group, batch] of this.groups.gather(found, wanted, this.source)) {
+    for (const [group, batch] of this.groups.collectMatches(found, wanted, this.source)) {
       if (first?.group === group) this.deliver(first, batch, undefined);
       for (const watcher of group.watchers) {
         if (watcher === first || !listeners.has(watcher)) continue;
@@ -268,7 +268,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Buffers as much of the batch as the watcher has space for. */
-  private deliver(watcher: Watcher, batch: EventBatch, liveFrom: Behind | undefined): void {
+  private deliver(watcher: Watcher, batch: EventBatch, liveFrom: Unsynced | undefined): void {
     let progress = liveFrom ?? watcher.progress;
     if (progress.kind !== 'behind') return;
     let at = batch.indexAfter(progress.position);
@@ -290,13 +290,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   onRead(watcher: Watcher): void {
-    watcher.readAt = ++this.readCount;
+    watcher.lastReadCount = ++this.readCount;
     if (watcher.isBlocked && watcher.hasCapacity) this.catchUp.resume(watcher);
   }
 
   reserveFor(watcher: Watcher, { bytes }: Payload): boolean {
     if (bytes.length < sharedBytesMin || this.reserve(bytes.length)) return true;
-    this.unreserved.add(watcher);
+    this.awaitingReservation.add(watcher);
     return false;
   }
 
@@ -310,25 +310,25 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private retryReservations(): void {
     this.reserveTimer = undefined;
     if (!this.reserve(0)) return;
-    const waiting = [...this.unreserved];
-    this.unreserved.clear();
+    const waiting = [...this.awaitingReservation];
+    this.awaitingReservation.clear();
     for (const { out } of waiting) out.wake();
     this.catchUp.advance();
   }
 
   closed(watcher: Watcher): void {
-    const { listedAt } = watcher;
+    const { listIndex } = watcher;
     if (watcher.progress.kind === 'live') this.liveCount--;
     this.catchUp.forget(watcher);
     const last = this.watchers.pop();
     if (last !== undefined && last !== watcher) {
-      this.watchers[listedAt] = last;
-      last.listedAt = listedAt;
+      this.watchers[listIndex] = last;
+      last.listIndex = listIndex;
     }
-    watcher.listedAt = -1;
+    watcher.listIndex = -1;
     watcher.cancelStart();
     this.groups.remove(watcher);
-    this.unreserved.delete(watcher);
+    this.awaitingReservation.delete(watcher);
     if (this.watchers.length === 0) this.remembered.clear();
   }
 
@@ -336,7 +336,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private reclaim(): void {
     const { waitingBytesMax } = this.options;
     if (this.waitingBytes <= waitingBytesMax) return;
-    const holders = this.watchers.filter(({ isIdle }) => !isIdle).sort((a, b) => a.readAt - b.readAt);
+    const holders = this.watchers.filter(({ isIdle }) => !isIdle).sort((a, b) => a.lastReadCount - b.lastReadCount);
     // The most recent reader keeps its buffer, so one watcher makes progress however low the limit is.
     for (const watcher of holders.slice(0, -1)) {
       if (this.waitingBytes <= waitingBytesMax / 2) return;
@@ -350,14 +350,14 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   // ---- synced and unsynced watchers
 
-  /** Marks a watcher as synced. It must have received everything through `liveThrough`. */
+  /** Marks a watcher as synced. It must have received everything through `syncedRevision`. */
   private markSynced(watcher: Watcher): void {
     watcher.progress = live;
     this.liveCount++;
     this.notifyProgress(watcher);
   }
 
-  private markUnsynced(watcher: Watcher, progress: Behind): void {
+  private markUnsynced(watcher: Watcher, progress: Unsynced): void {
     this.liveCount--;
     this.options.report({ kind: 'watchFellBehind' });
     this.catchUp.begin(watcher, progress);
@@ -384,11 +384,11 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private notifyProgress(watcher: Watcher): void {
     const isLive = watcher.progress.kind === 'live';
-    const revision = isLive ? this.liveThrough : deliveredThrough(watcher.progress);
+    const revision = isLive ? this.syncedRevision : deliveredThrough(watcher.progress);
     const state = this.isStalled ? 'stalled' : isLive ? 'live' : 'catchingUp';
     // Consecutive watchers usually get the same payload, so it is cached.
     if (this.lastProgress?.revision !== revision || this.lastProgress.state !== state) {
-      this.lastProgress = { revision, state, payload: payloadOf([{ kind: 'mark', revision, state }]) };
+      this.lastProgress = { revision, state, payload: encodePayload([{ kind: 'mark', revision, state }]) };
     }
     watcher.put(this.lastProgress.payload);
   }
@@ -422,7 +422,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 }
 
-function behind(revision: Revision): Behind {
+function unsyncedAfter(revision: Revision): Unsynced {
   return { kind: 'behind', position: { revision, sub: subMax } };
 }
 

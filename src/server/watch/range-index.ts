@@ -14,7 +14,7 @@ interface Node<T> {
   readonly priority: number;
   readonly values: Set<T>;
   /** The largest end in this subtree. */
-  reach: ByteString | undefined;
+  maxEnd: ByteString | undefined;
   left: Node<T> | undefined;
   right: Node<T> | undefined;
 }
@@ -40,7 +40,7 @@ export class RangeIndex<T> {
 
   /** Does nothing if the value is not registered for this range. */
   remove(span: KeySpan, value: T): void {
-    this.root = this.without(this.root, span, value);
+    this.root = this.removeFrom(this.root, span, value);
   }
 
   /** Calls `visit` for each value of each range that contains the key. */
@@ -58,7 +58,7 @@ export class RangeIndex<T> {
         end,
         priority,
         values: new Set([value]),
-        reach: end,
+        maxEnd: end,
         left: undefined,
         right: undefined,
       };
@@ -71,25 +71,25 @@ export class RangeIndex<T> {
     if (order < 0) node.left = this.insert(node.left, span, value);
     else node.right = this.insert(node.right, span, value);
     const child = order < 0 ? node.left : node.right;
-    if (child === undefined || child.priority <= node.priority) return updateReach(node);
+    if (child === undefined || child.priority <= node.priority) return updateMaxEnd(node);
     return order < 0 ? rotateRight(node, child) : rotateLeft(node, child);
   }
 
-  private without(node: Node<T> | undefined, span: KeySpan, value: T): Node<T> | undefined {
+  private removeFrom(node: Node<T> | undefined, span: KeySpan, value: T): Node<T> | undefined {
     if (node === undefined) return undefined;
     const order = compareSpans(span, node);
-    if (order < 0) node.left = this.without(node.left, span, value);
-    else if (order > 0) node.right = this.without(node.right, span, value);
+    if (order < 0) node.left = this.removeFrom(node.left, span, value);
+    else if (order > 0) node.right = this.removeFrom(node.right, span, value);
     else if (node.values.delete(value) && node.values.size === 0) {
       this.rangeCount--;
       return merge(node.left, node.right);
     }
-    return updateReach(node);
+    return updateMaxEnd(node);
   }
 }
 
 function visitBelow<T>(node: Node<T> | undefined, key: ByteString, visit: (value: T) => void): void {
-  if (node === undefined || (node.reach !== undefined && key >= node.reach)) return;
+  if (node === undefined || (node.maxEnd !== undefined && key >= node.maxEnd)) return;
   visitBelow(node.left, key, visit);
   if (key < node.start) return;
   if (node.end === undefined || key < node.end) for (const value of node.values) visit(value);
@@ -102,32 +102,32 @@ function merge<T>(left: Node<T> | undefined, right: Node<T> | undefined): Node<T
   if (right === undefined) return left;
   if (left.priority > right.priority) {
     left.right = merge(left.right, right);
-    return updateReach(left);
+    return updateMaxEnd(left);
   }
   right.left = merge(left, right.left);
-  return updateReach(right);
+  return updateMaxEnd(right);
 }
 
 function rotateRight<T>(node: Node<T>, left: Node<T>): Node<T> {
   node.left = left.right;
-  left.right = updateReach(node);
-  return updateReach(left);
+  left.right = updateMaxEnd(node);
+  return updateMaxEnd(left);
 }
 
 function rotateLeft<T>(node: Node<T>, right: Node<T>): Node<T> {
   node.right = right.left;
-  right.left = updateReach(node);
-  return updateReach(right);
+  right.left = updateMaxEnd(node);
+  return updateMaxEnd(right);
 }
 
 /** Recomputes the node's `reach` from its children, and returns the node. */
-function updateReach<T>(node: Node<T>): Node<T> {
+function updateMaxEnd<T>(node: Node<T>): Node<T> {
   let reach = node.end;
   for (const child of [node.left, node.right]) {
     if (child === undefined || reach === undefined) continue;
-    if (child.reach === undefined || child.reach > reach) reach = child.reach;
+    if (child.maxEnd === undefined || child.maxEnd > reach) reach = child.maxEnd;
   }
-  node.reach = reach;
+  node.maxEnd = reach;
   return node;
 }
 
@@ -139,7 +139,7 @@ function compareSpans(a: KeySpan, b: KeySpan): number {
 }
 
 /** Merges ranges into the fewest disjoint, ascending ranges that cover the same keys. */
-export function normalized(spans: readonly KeySpan[]): KeySpan[] {
+export function mergeSpans(spans: readonly KeySpan[]): KeySpan[] {
   const found: { start: ByteString; end: ByteString | undefined }[] = [];
   for (const { start, end } of [...spans].sort(compareSpans)) {
     if (end !== undefined && start >= end) continue;

@@ -5,8 +5,8 @@ import { KvorumError } from '../../base/errors.js';
 import type { Version } from '../../kv/records/schema.js';
 import type { Revisions } from '../../kv/state-machine.js';
 import type { WatchRequest } from '../../wire/clients/watches.js';
-import { EventBatch, nameChanges, type BatchSource } from './event-batch.js';
-import { normalized, RangeIndex } from './range-index.js';
+import { EventBatch, changesCacheKey, type BatchSource } from './event-batch.js';
+import { mergeSpans, RangeIndex } from './range-index.js';
 import type { WatcherGroup, Watcher } from './watcher.js';
 
 /** The limit on the total size of all group names. A name contains the group's ranges. */
@@ -31,10 +31,10 @@ export class WatcherGroups {
    * if the memory limit for ranges is reached.
    */
   groupFor(request: WatchRequest): WatcherGroup {
-    const { only, keysOnly, previous } = request;
-    const ranges = normalized(request.ranges);
+    const { only: eventFilter, keysOnly, previous } = request;
+    const ranges = mergeSpans(request.ranges);
     if (ranges.length === 0) throw new KvorumError('INVALID_ARGUMENT', 'a watch needs a non-empty key range');
-    const name = JSON.stringify([only, keysOnly, previous, ranges]);
+    const name = JSON.stringify([eventFilter, keysOnly, previous, ranges]);
     const known = this.byName.get(name);
     if (known !== undefined) return known;
     if (this.nameBytes + name.length > nameBytesMax) {
@@ -43,7 +43,7 @@ export class WatcherGroups {
         `watch ranges on this node have reached the limit of ${nameBytesMax} bytes; try another node, or use shorter range keys`,
       );
     }
-    const group = { name, ranges, only, keysOnly, previous, watchers: new Set<Watcher>(), gathered: [] };
+    const group = { name, ranges, eventFilter, keysOnly, previous, watchers: new Set<Watcher>(), matchedChanges: [] };
     this.nameBytes += name.length;
     this.byName.set(name, group);
     for (const range of ranges) this.index.add(range, group);
@@ -64,20 +64,20 @@ export class WatcherGroups {
    * Yields each group that has matching changes, with those changes. If `wanted` is given, yields only those
    * groups, in that order.
    */
-  *gather(
+  *collectMatches(
     { versions, through }: Revisions,
     wanted: ReadonlySet<WatcherGroup> | undefined,
     source: BatchSource,
   ): Generator<readonly [WatcherGroup, EventBatch]> {
     const shared = new Map<string, EventBatch>();
     for (const group of this.matchingGroups(versions, wanted)) {
-      const { gathered } = group;
-      group.gathered = [];
-      if (gathered.length === 0) continue;
-      const name = gathered.length > sharedChangesMax ? undefined : nameChanges(gathered, group);
+      const { matchedChanges } = group;
+      group.matchedChanges = [];
+      if (matchedChanges.length === 0) continue;
+      const name = matchedChanges.length > sharedChangesMax ? undefined : changesCacheKey(matchedChanges, group);
       let batch = name === undefined ? undefined : shared.get(name);
       if (batch === undefined) {
-        batch = new EventBatch(gathered, through, group, source);
+        batch = new EventBatch(matchedChanges, through, group, source);
         if (name !== undefined) shared.set(name, batch);
       }
       yield [group, batch];
@@ -89,27 +89,27 @@ export class WatcherGroups {
     wanted: ReadonlySet<WatcherGroup> | undefined,
   ): Iterable<WatcherGroup> {
     if (wanted !== undefined && wanted.size <= linearSearchMax) {
-      for (const group of wanted) group.gathered = versions.filter((groupFor) => isFor(group, groupFor));
+      for (const group of wanted) group.matchedChanges = versions.filter((groupFor) => matchesGroup(group, groupFor));
       return wanted;
     }
     const matchingGroups = new Set<WatcherGroup>();
     for (const version of versions) {
       this.index.visitAt(version.key, (group) => {
-        if (!isOfKind(group, version) || wanted?.has(group) === false) return;
+        if (!passesFilter(group, version) || wanted?.has(group) === false) return;
         matchingGroups.add(group);
-        group.gathered.push(version);
+        group.matchedChanges.push(version);
       });
     }
     return wanted ?? matchingGroups;
   }
 }
 
-function isFor(group: WatcherGroup, version: Version): boolean {
+function matchesGroup(group: WatcherGroup, version: Version): boolean {
   const { key } = version;
   const isOwn = group.ranges.some(({ start, end }) => key >= start && (end === undefined || key < end));
-  return isOwn && isOfKind(group, version);
+  return isOwn && passesFilter(group, version);
 }
 
-function isOfKind({ only }: WatcherGroup, { deleted }: Version): boolean {
-  return only === 'all' || deleted === (only === 'deletes');
+function passesFilter({ eventFilter }: WatcherGroup, { deleted }: Version): boolean {
+  return eventFilter === 'all' || deleted === (eventFilter === 'deletes');
 }

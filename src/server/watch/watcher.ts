@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../../kv/commands.js';
 import type { HistoryPosition, Version } from '../../kv/records/schema.js';
 import { largeValueMessage } from '../api/protocol-3.js';
-import type { StreamOut, StreamSource } from '../api/streams.js';
+import type { StreamSink, StreamSource } from '../api/streams.js';
 import type { Payload, DeliveryOptions } from './event-batch.js';
 
 /** A watcher's delivery state. */
@@ -30,7 +30,7 @@ export type Progress =
       readonly start: ByteString;
     };
 
-export type Behind = Extract<Progress, { kind: 'behind' }>;
+export type Unsynced = Extract<Progress, { kind: 'behind' }>;
 export type Entries = Extract<Progress, { kind: 'entries' }>;
 
 export const starting: Progress = { kind: 'starting' };
@@ -41,16 +41,16 @@ export interface WatcherGroup extends DeliveryOptions {
   readonly name: string;
   /** Ascending and disjoint. */
   readonly ranges: readonly KeySpan[];
-  readonly only: 'all' | 'puts' | 'deletes';
+  readonly eventFilter: 'all' | 'puts' | 'deletes';
   readonly watchers: Set<Watcher>;
   /** The changes that match this group in the current delivery pass. */
-  gathered: Version[];
+  matchedChanges: Version[];
 }
 
-interface Waiting {
+interface QueuedPayload {
   readonly payload: Payload;
   /** The watcher's position before this payload. `undefined` if no rewind can start here. */
-  readonly before: Behind | Entries | undefined;
+  readonly before: Unsynced | Entries | undefined;
 }
 
 /** Receives a watcher's notifications. */
@@ -73,25 +73,25 @@ export class Watcher implements StreamSource {
   readonly group: WatcherGroup;
   /** Whether to send the current state (resync) if its revision was compacted. */
   readonly resyncs: boolean;
-  readonly out: StreamOut;
+  readonly out: StreamSink;
   progress: Progress = starting;
   /** The watcher's buffer was full. Delivery resumes when its stream reads. */
   isBlocked = false;
   /** The watcher is in the catch-up queue. */
   isQueued = false;
   /** The watcher's index in the hub's list, or -1 once it is closed. */
-  listedAt = -1;
+  listIndex = -1;
   /** Cancels the read barrier of a watch that has not started. */
   cancelStart: () => void = () => undefined;
   /** The hub's read counter at this watcher's last read. */
-  readAt = 0;
+  lastReadCount = 0;
   /** The client cannot decode large values, so its watch ends before the first one. */
   isProtocol3 = false;
   private waitingBytes = 0;
   private readonly owner: WatcherOwner;
-  private readonly waiting: Waiting[] = [];
+  private readonly waiting: QueuedPayload[] = [];
 
-  constructor(group: WatcherGroup, resyncs: boolean, out: StreamOut, owner: WatcherOwner) {
+  constructor(group: WatcherGroup, resyncs: boolean, out: StreamSink, owner: WatcherOwner) {
     this.group = group;
     this.resyncs = resyncs;
     this.out = out;
@@ -108,10 +108,10 @@ export class Watcher implements StreamSource {
   }
 
   get isClosed(): boolean {
-    return this.listedAt < 0;
+    return this.listIndex < 0;
   }
 
-  put(payload: Payload, before?: Behind | Entries): void {
+  put(payload: Payload, before?: Unsynced | Entries): void {
     this.waiting.push({ payload, before });
     this.waitingBytes += payload.bytes.length;
     if (payload.holders++ === 0) this.owner.bufferedBytesChanged(payload.bytes.length);
@@ -122,7 +122,7 @@ export class Watcher implements StreamSource {
    * Drops the payloads that can be delivered again, and blocks the watcher. Returns the position before the
    * first of them.
    */
-  rewind(): Behind | Entries | undefined {
+  rewind(): Unsynced | Entries | undefined {
     const first = this.waiting.findIndex(({ before }) => before !== undefined);
     const before = this.waiting[first]?.before;
     if (before === undefined) return undefined;

@@ -200,7 +200,7 @@ class LineReader {
     const op = this.oneOf(fields['op'], 'op', kinds);
     const c = this.string(fields['c'], 'c');
     if (c === '') this.fail('c', 'is empty: it must name the client');
-    const keys = this.keyOf(fields, op);
+    const keys = this.parseKeys(fields, op);
     const out = this.outcome(this.object(fields['out'], 'out'), op);
     const keyCount = keys.keys?.length ?? 1;
     if (op === 'delete' && (out.n ?? 0) > keyCount) {
@@ -223,8 +223,8 @@ class LineReader {
       c,
       op,
       ...keys,
-      ...this.argumentsOf(fields, op),
-      ...this.stepsOf(fields, op, keys),
+      ...this.parseArguments(fields, op),
+      ...this.parseSteps(fields, op, keys),
       call,
       ret,
       out,
@@ -239,7 +239,7 @@ class LineReader {
     }
   }
 
-  private keyOf(fields: Fields, op: HistoryKind): Keys {
+  private parseKeys(fields: Fields, op: HistoryKind): Keys {
     const value = fields['k'];
     const mayBeList = op === 'txn' || (op === 'delete' && Array.isArray(value));
     if (!mayBeList) return { k: this.string(value, 'k') };
@@ -255,7 +255,7 @@ class LineReader {
     return { k: keys.join(','), keys };
   }
 
-  private stepsOf({ steps }: Fields, op: HistoryKind, { k, keys }: Keys): Steps {
+  private parseSteps({ steps }: Fields, op: HistoryKind, { k, keys }: Keys): Steps {
     if (op !== 'txn') this.absent(steps, 'steps', op);
     if (steps === undefined || steps === null) return {};
     if (!Array.isArray(steps)) this.fail('steps', `is ${describe(steps)}, not a list`);
@@ -289,7 +289,7 @@ class LineReader {
     return value.map((element: unknown, i) => this.string(element, `${field}[${i}]`));
   }
 
-  private argumentsOf(fields: Fields, op: HistoryKind): { v?: string | null; exp?: string | null } {
+  private parseArguments(fields: Fields, op: HistoryKind): { v?: string | null; exp?: string | null } {
     const { v, exp } = fields;
     switch (op) {
       case 'put':

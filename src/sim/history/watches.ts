@@ -19,7 +19,7 @@ export interface BatchSeen extends Pick<WatchBatch, 'kind' | 'revision' | 'more'
   readonly events: readonly EventSeen[];
 }
 
-export type WatchNote =
+export type WatchObservation =
   /** The watch started, and will deliver everything after this revision. */
   | { readonly kind: 'began'; readonly revision: Revision }
   /** `compactedRevision` is the highest compaction that any node had applied when the batch arrived. */
@@ -36,12 +36,12 @@ export interface WatchSession {
   /** The position to resume after; `undefined` if the node chooses the start. */
   readonly position: WatchPosition | undefined;
   /** In arrival order. */
-  readonly notes: WatchNote[];
+  readonly observations: WatchObservation[];
   /** The number of batches read. Later ones were lost with the process. */
   readCount: number;
 }
 
 export interface WatchRecord extends Pick<WatcherPlan, 'prefix' | 'from' | 'previous'> {
   readonly name: string;
-  readonly lives: WatchSession[];
+  readonly sessions: WatchSession[];
 }

@@ -7,9 +7,9 @@ import { forgeries } from '../world/attacker/forgeries.js';
 import type { Fault } from './faults.js';
 import type { Plan } from './plan.js';
 
-const share = 0.08;
+const attackerShare = 0.08;
 /** A node name that belongs to no member. */
-const noMember = 'n99';
+const nonMemberName = 'n99';
 /** The attacker usually starts after the bootstrap, and in some runs during it. */
 const bootstrappedMs = 2_500;
 
@@ -18,13 +18,13 @@ export function withAttacker(random: Prng, plan: Plan): Plan {
   const { machines, spares, safetyMs } = plan;
   // Skip plans in which nodes join. A joining node, like a bootstrapping one, cannot authenticate its peers
   // yet and has to trust their addresses.
-  if (!random.chance(share) || machines.length < 2 || spares !== undefined) return plan;
+  if (!random.chance(attackerShare) || machines.length < 2 || spares !== undefined) return plan;
   const names = machines.map(({ name }) => name);
   const faults: Fault[] = [];
   const meanGapMs = safetyMs / random.pick([20, 100]);
   const beginMs = random.chance(0.3) ? 0 : bootstrappedMs;
   for (let atMs = beginMs; atMs < safetyMs - 1; atMs += random.integer(1, 2 * meanGapMs)) {
-    const name = random.chance(0.1) ? noMember : random.pick(names);
+    const name = random.chance(0.1) ? nonMemberName : random.pick(names);
     const node = random.integer(0, names.length - 1);
     faults.push({ kind: 'visit', atMs, node, name, says: random.pick(forgeries) });
   }

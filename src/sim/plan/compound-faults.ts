@@ -3,10 +3,10 @@
 
 import type { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault } from './faults.js';
-import { leaderAlone } from './topologies.js';
+import { isolateLeader } from './topologies.js';
 import type { LinkMode } from '../world/network/connection.js';
-import type { UnsyncedFate } from '../world/disk/file.js';
-import type { EntryFate } from '../world/disk/directories.js';
+import type { SurvivingWrites } from '../world/disk/file.js';
+import type { SurvivingEntries } from '../world/disk/directories.js';
 
 export interface FaultScope {
   readonly safetyMs: number;
@@ -18,14 +18,14 @@ export interface FaultScope {
   readonly families?: readonly string[];
 }
 
-const unsyncedFates: readonly UnsyncedFate[] = ['none', 'prefix', 'subset', 'subset', 'all'];
-const entryFates: readonly EntryFate[] = ['none', 'prefix', 'subset', 'all'];
+const unsyncedFates: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'subset', 'all'];
+const entryFates: readonly SurvivingEntries[] = ['none', 'prefix', 'subset', 'all'];
 
 /**
  * Isolates each new leader soon after its election, while the previous one returns with uncommitted entries.
  * Sometimes those entries are still being written to its disk.
  */
-export function succession(random: Prng, scope: FaultScope, atMs: number): Fault[] {
+export function successiveLeaderIsolation(random: Prng, scope: FaultScope, atMs: number): Fault[] {
   const faults: Fault[] = [];
   let beginMs = atMs;
   for (let left = random.integer(2, 4); left > 0; left--) {
@@ -33,7 +33,7 @@ export function succession(random: Prng, scope: FaultScope, atMs: number): Fault
     const untilMs = Math.min(scope.safetyMs, nextMs + random.pick([0, 0, 30, 400]));
     if (beginMs >= scope.safetyMs - 500) break;
     const refuses = random.chance(0.7);
-    faults.push({ kind: 'cut', atMs: beginMs, untilMs, refuses, ways: leaderAlone(random, scope) });
+    faults.push({ kind: 'cut', atMs: beginMs, untilMs, refuses, ways: isolateLeader(random, scope) });
     if (random.chance(0.4)) {
       const forMs = untilMs - beginMs + random.integer(0, 200);
       faults.push({ kind: 'stuckDisk', atMs: beginMs, node: leaderPlaceholder.position, forMs });
@@ -79,7 +79,7 @@ export function clusterPowerLoss(random: Prng, scope: FaultScope): Fault[] {
  * Kills a node, often just before a sync. It restarts from the page cache and loses power before writing
  * much.
  */
-export function killsThenPower(random: Prng, { safetyMs, nodes }: FaultScope): Fault[] {
+export function killThenPowerLoss(random: Prng, { safetyMs, nodes }: FaultScope): Fault[] {
   return Array.from({ length: Math.ceil(safetyMs / 4_000) }, () => ({
     kind: 'crash',
     atMs: random.integer(2_000, Math.max(2_000, safetyMs - 3_000)),
@@ -113,7 +113,7 @@ export function crash(
   return {
     kind: 'crash',
     atMs,
-    node: target(random, nodes),
+    node: pickTarget(random, nodes),
     downMs: Math.max(50, endMs - atMs),
     machine,
     unsynced: random.pick(unsyncedFates),
@@ -123,6 +123,6 @@ export function crash(
 }
 
 /** Picks a random node's index, or the placeholder for the leader. */
-export function target(random: Prng, nodes: readonly string[]): number {
+export function pickTarget(random: Prng, nodes: readonly string[]): number {
   return random.chance(0.3) ? leaderPlaceholder.position : random.integer(0, nodes.length - 1);
 }

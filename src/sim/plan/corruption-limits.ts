@@ -5,7 +5,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Prng } from '../../base/prng.js';
-import { ruleOf, type Harm } from './fault-rules.js';
+import { ruleOf, type DiskDamage } from './fault-rules.js';
 import type { CorruptionKind, Fault } from './faults.js';
 
 /** The corruption kinds that generated plans may use: those for which kvorum guarantees an outcome. */
@@ -32,32 +32,32 @@ export function pickVictims(random: Prng, nodes: number): number[] {
 }
 
 /** The machines that the faults corrupt, ascending. */
-export function corruptedBy(faults: readonly Fault[]): number[] {
-  return hitBy(faults, (harm) => harm === 'recovers' || harm === 'stops');
+export function corruptedNodes(faults: readonly Fault[]): number[] {
+  return affectedNodes(faults, (harm) => harm === 'recovers' || harm === 'stops');
 }
 
 /** The machines that lose their identity and stay down for the rest of the run. */
-export function wipedBy(faults: readonly Fault[]): number[] {
-  return hitBy(faults, (harm) => harm === 'stops');
+export function wipedNodes(faults: readonly Fault[]): number[] {
+  return affectedNodes(faults, (harm) => harm === 'stops');
 }
 
-function hitBy(faults: readonly Fault[], isMeant: (harm: Harm) => boolean): number[] {
+function affectedNodes(faults: readonly Fault[], matches: (harm: DiskDamage) => boolean): number[] {
   const nodes = faults.flatMap((fault) =>
-    'node' in fault && isMeant(ruleOf(fault).harm(fault)) ? [fault.node] : [],
+    'node' in fault && matches(ruleOf(fault).diskDamage(fault)) ? [fault.node] : [],
   );
   return [...new Set(nodes)].sort((a, b) => a - b);
 }
 
 /** Throws INVALID_ARGUMENT if the faults corrupt more than the cluster can survive. */
 export function checkCorruptionLimits(nodes: number, faults: readonly Fault[]): void {
-  const corrupted = corruptedBy(faults);
+  const corrupted = corruptedNodes(faults);
   const max = corruptedMax(nodes);
   if (corrupted.length > max) {
     const message = `the plan corrupts ${corrupted.length} of ${nodes} machines, but the cluster survives at most ${max}; corrupt fewer or add machines`;
     throw new KvorumError('INVALID_ARGUMENT', message);
   }
   // A repair needs a response from every other member, and a wiped member never responds.
-  const wiped = wipedBy(faults);
+  const wiped = wipedNodes(faults);
   if (wiped.length > 0 && wiped.length < corrupted.length) {
     const message =
       'the plan wipes one machine and corrupts another, which could then never be repaired; remove one of the two faults';

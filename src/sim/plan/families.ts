@@ -14,16 +14,16 @@ import {
   clusterPowerLoss,
   crash,
   type FaultScope,
-  killsThenPower,
-  succession,
-  target,
+  killThenPowerLoss,
+  successiveLeaderIsolation,
+  pickTarget,
 } from './compound-faults.js';
 import {
   isolate,
-  leaderAlone,
+  isolateLeader,
   leaderWithoutClients,
   oneWay,
-  patchwork,
+  randomCuts,
   topologyRoutes,
   topologies,
   someRoutes,
@@ -47,12 +47,12 @@ const networkFamilies: Readonly<Record<string, Family>> = {
     return [{ kind: 'cut', atMs, untilMs, ways: isolate(isolated, nodes) }];
   },
   deposition: (random, scope, atMs, untilMs) => [
-    { kind: 'cut', atMs, untilMs, refuses: random.chance(0.5), ways: leaderAlone(random, scope) },
+    { kind: 'cut', atMs, untilMs, refuses: random.chance(0.5), ways: isolateLeader(random, scope) },
   ],
-  succession,
+  succession: successiveLeaderIsolation,
   oneWay: (random, { nodes }, atMs, untilMs) => [{ kind: 'cut', atMs, untilMs, ways: oneWay(random, nodes) }],
   patchwork: (random, { nodes }, atMs, untilMs) => [
-    { kind: 'cut', atMs, untilMs, ways: patchwork(random, nodes) },
+    { kind: 'cut', atMs, untilMs, ways: randomCuts(random, nodes) },
   ],
   shape: (random, { nodes }, atMs, untilMs) => {
     const ways = topologyRoutes(random, random.pick(topologies), nodes);
@@ -85,9 +85,9 @@ const networkFamilies: Readonly<Record<string, Family>> = {
       { kind: 'throttle', atMs, untilMs, ways: someRoutes(random, scope), bytesPerSecond, bufferBytesMax },
     ];
   },
-  storm: (random, { peerMode }, atMs, untilMs) => [storm(random, peerMode, atMs, untilMs)],
+  storm: (random, { peerMode }, atMs, untilMs) => [packetStorm(random, peerMode, atMs, untilMs)],
   lossyWays: (random, scope, atMs, untilMs) => [
-    { ...storm(random, scope.peerMode, atMs, untilMs), ways: someRoutes(random, scope) },
+    { ...packetStorm(random, scope.peerMode, atMs, untilMs), ways: someRoutes(random, scope) },
   ],
   delay: (random, scope, atMs, untilMs) => [
     {
@@ -122,13 +122,13 @@ const processFamilies: Readonly<Record<string, Family>> = {
     return [{ ...fault, during, afterEffects: random.integer(1, 30), downMs: random.integer(50, 1_000) }];
   },
   restart: (random, { nodes }, atMs, endMs) => [
-    { kind: 'restart', atMs, node: target(random, nodes), downMs: Math.max(50, endMs - atMs) },
+    { kind: 'restart', atMs, node: pickTarget(random, nodes), downMs: Math.max(50, endMs - atMs) },
   ],
   pause: (random, { nodes }, atMs, endMs) => [
     {
       kind: 'pause',
       atMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       forMs: Math.min(endMs - atMs, random.pick([100, 400, 1_000, 5_000])),
       resume: random.chance(0.5) ? 'timersFirst' : 'messagesFirst',
     },
@@ -144,18 +144,18 @@ const processFamilies: Readonly<Record<string, Family>> = {
       kind: 'slowProcessor',
       atMs,
       untilMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       eventCostUs: random.pick([500, 2_000, 10_000]),
     },
   ],
   wallJump: (random, { nodes }, atMs) => [
-    { kind: 'wallJump', atMs, node: target(random, nodes), byMs: random.integer(-3_600_000, 3_600_000) },
+    { kind: 'wallJump', atMs, node: pickTarget(random, nodes), byMs: random.integer(-3_600_000, 3_600_000) },
   ],
   freezeClock: (random, { nodes }, atMs, endMs) => [
     {
       kind: 'freezeClock',
       atMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       forMs: Math.min(endMs - atMs, random.pick([200, 1_000, 5_000])),
     },
   ],
@@ -163,14 +163,14 @@ const processFamilies: Readonly<Record<string, Family>> = {
 
 const diskFamilies: Readonly<Record<string, Family>> = {
   slowDisk: (random, { nodes }, atMs, untilMs) => [
-    { kind: 'slowDisk', atMs, untilMs, node: target(random, nodes), factor: random.pick([10, 100, 500]) },
+    { kind: 'slowDisk', atMs, untilMs, node: pickTarget(random, nodes), factor: random.pick([10, 100, 500]) },
   ],
   diskSpikes: (random, { nodes }, atMs, untilMs) => [
     {
       kind: 'diskSpikes',
       atMs,
       untilMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       chance: random.pick([0.02, 0.2]),
       spikeMs: random.pick([50, 300, 1_500]),
     },
@@ -179,7 +179,7 @@ const diskFamilies: Readonly<Record<string, Family>> = {
     {
       kind: 'stuckDisk',
       atMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       forMs: Math.min(endMs - atMs, random.pick([300, 2_000, 8_000])),
     },
   ],
@@ -187,7 +187,7 @@ const diskFamilies: Readonly<Record<string, Family>> = {
     {
       kind: 'failDisk',
       atMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       operation: random.pick(['write', 'shortWrite', 'sync', 'read', 'batch']),
     },
   ],
@@ -196,7 +196,7 @@ const diskFamilies: Readonly<Record<string, Family>> = {
       kind: 'fullDisk',
       atMs,
       untilMs,
-      node: target(random, nodes),
+      node: pickTarget(random, nodes),
       freeBytes: random.pick([0, 777, 100_000, 400_000]),
     },
   ],
@@ -214,7 +214,7 @@ const lastingFamilies = { ...networkFamilies, ...processFamilies, ...diskFamilie
 /** The names of all families, except corruption families that are disabled. */
 export const familyNames: readonly string[] = [
   ...Object.keys(lastingFamilies),
-  ...Object.keys(corruptionFamilies).filter((name) => kindsOf(name).length > 0),
+  ...Object.keys(corruptionFamilies).filter((name) => corruptionKindsIn(name).length > 0),
   'birth',
   'rollback',
 ];
@@ -241,7 +241,7 @@ export function planFaults(random: Prng, scope: FaultScope): { families: string[
       if (name === 'succession') atMs = Math.max(atMs, ...drawn.map((fault) => fault.atMs + 2_000));
     }
     if (name === 'power' && random.chance(0.5)) faults.push(...clusterPowerLoss(random, scope));
-    if (name === 'kill' && random.chance(0.7)) faults.push(...killsThenPower(random, scope));
+    if (name === 'kill' && random.chance(0.7)) faults.push(...killThenPowerLoss(random, scope));
   }
   if (chosen.includes('birth')) faults.push(...bootstrapCrashes(random, scope));
   faults.push(...corruptionFaults(random, scope, chosen));
@@ -283,7 +283,7 @@ function corruptionFaults(random: Prng, scope: FaultScope, chosen: readonly stri
   }
   return victims.flatMap((node) =>
     Array.from({ length: name === 'wipe' ? 1 : random.integer(1, 3) }, (): Fault[] => {
-      const damage = random.pick(kindsOf(name));
+      const damage = random.pick(corruptionKindsIn(name));
       const atMs = randomTime();
       const downMs = random.integer(100, 2_000);
       // Prefer the newest log entries, which the store does not have yet.
@@ -295,7 +295,7 @@ function corruptionFaults(random: Prng, scope: FaultScope, chosen: readonly stri
   );
 }
 
-function kindsOf(family: string): CorruptionKind[] {
+function corruptionKindsIn(family: string): CorruptionKind[] {
   return (corruptionFamilies[family] ?? []).filter((kind) => enabledCorruptionKinds.includes(kind));
 }
 
@@ -304,7 +304,7 @@ function hasEffect(fault: Fault): boolean {
   return !('ways' in fault) || fault.ways === undefined || fault.ways.length > 0;
 }
 
-function storm(
+function packetStorm(
   random: Prng,
   peerMode: LinkMode,
   atMs: number,

@@ -15,13 +15,13 @@ import {
   text,
   type FieldChecks,
   time,
-  ways,
+  routeList,
 } from './file-validators.js';
 import { formatLevels } from '../../kv/format-level.js';
 import { newerLevel } from '../world/machine/versions.js';
 import type { ResumeOrder } from '../world/machine/process.js';
-import type { UnsyncedFate } from '../world/disk/file.js';
-import type { EntryFate } from '../world/disk/directories.js';
+import type { SurvivingWrites } from '../world/disk/file.js';
+import type { SurvivingEntries } from '../world/disk/directories.js';
 import type { Forgery } from '../world/attacker/forgeries.js';
 import type {
   CrashFault,
@@ -50,7 +50,7 @@ export const corruptionOutcomes: Readonly<Record<CorruptionKind, CorruptionOutco
 };
 
 /** What a fault does to a disk beyond what crashes do. */
-export type Harm =
+export type DiskDamage =
   | 'none'
   | CorruptionOutcome
   /** More than the cluster tolerates: acknowledged writes may be lost, and fewer invariants are checked. */
@@ -58,7 +58,7 @@ export type Harm =
 
 interface FaultRule<F extends Fault> {
   /** A description for the coverage report. */
-  readonly words: string;
+  readonly description: string;
   /** Its fields in a plan file, besides `kind`. */
   readonly fields: Omit<FieldChecks<F>, 'kind'>;
   /** The field that holds its end time; `none` if it has a duration or no end. */
@@ -66,19 +66,19 @@ interface FaultRule<F extends Fault> {
   /** Whether the end may be moved earlier. If not, the fault is dropped when the run is cut short. */
   readonly mayEndEarly: boolean;
   /** The duration fields, which the shrinker may reduce. */
-  readonly lengths: readonly Extract<keyof F, 'forMs' | 'downMs'>[];
-  harm(fault: F): Harm;
+  readonly durationFields: readonly Extract<keyof F, 'forMs' | 'downMs'>[];
+  diskDamage(fault: F): DiskDamage;
 }
 
 /** From `atMs` to `untilMs`. */
-const lasting = { atMs: time, untilMs: time };
-const onRoutes = { ...lasting, ways };
-const onNode = { atMs: time, node: integer };
-const onNodeLasting = { ...lasting, node: integer };
+const lastingFields = { atMs: time, untilMs: time };
+const routeFields = { ...lastingFields, ways: routeList };
+const nodeFields = { atMs: time, node: integer };
+const lastingNodeFields = { ...lastingFields, node: integer };
 
 const levels = integerFrom(formatLevels.min, newerLevel);
-const unsyncedFates = oneOf<UnsyncedFate>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const entryFates = oneOf<EntryFate>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const unsyncedFates = oneOf<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const entryFates = oneOf<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
 const corruptionKinds = oneOf<CorruptionKind>({
   bitFlip: 1,
   misdirected: 1,
@@ -99,8 +99,8 @@ const forgeries = oneOf<Forgery>({
   otherVersions: 1,
   refusal: 1,
 });
-const storms = { loss: fraction, duplication: fraction, reordering: fraction, latencyFactor: positive };
-const crashes = {
+const stormFields = { loss: fraction, duplication: fraction, reordering: fraction, latencyFactor: positive };
+const crashFields = {
   machine: oneOf<CrashFault['machine']>({ kill: 1, power: 1 }),
   unsynced: unsyncedFates,
   entries: entryFates,
@@ -110,166 +110,166 @@ const crashes = {
   thenPower: optional(boolean),
 };
 
-const none = (): Harm => 'none';
+const noDamage = (): DiskDamage => 'none';
 /** A fault that is instantaneous or has a duration. */
-const short = { end: 'none', mayEndEarly: false, harm: none } as const;
+const instantRule = { end: 'none', mayEndEarly: false, diskDamage: noDamage } as const;
 /** A fault that lasts until `untilMs` or the end of the run. */
-const until = { end: 'untilMs', mayEndEarly: true, lengths: [], harm: none } as const;
+const lastingRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDamage } as const;
 
 export const faultRules = {
-  cut: { words: 'network routes are cut', fields: { ...onRoutes, refuses: optional(boolean) }, ...until },
+  cut: { description: 'network routes are cut', fields: { ...routeFields, refuses: optional(boolean) }, ...lastingRule },
   flap: {
-    words: 'routes are repeatedly cut and restored',
-    fields: { ...onRoutes, periodMs: positive, shutMs: time },
-    ...until,
+    description: 'routes are repeatedly cut and restored',
+    fields: { ...routeFields, periodMs: positive, shutMs: time },
+    ...lastingRule,
   },
-  clog: { words: 'messages are held, then delivered in one burst', fields: onRoutes, ...until },
-  halfOpen: { words: 'connections silently drop messages, then break', fields: onRoutes, ...until },
-  reset: { words: 'connections are reset', fields: { atMs: time, ways }, ...short, lengths: [] },
+  clog: { description: 'messages are held, then delivered in one burst', fields: routeFields, ...lastingRule },
+  halfOpen: { description: 'connections silently drop messages, then break', fields: routeFields, ...lastingRule },
+  reset: { description: 'connections are reset', fields: { atMs: time, ways: routeList }, ...instantRule, durationFields: [] },
   wrongTerm: {
-    words: 'a bit flips in the term of a message',
+    description: 'a bit flips in the term of a message',
     // Flipping one of these bits changes the term by at least `termJumpMax`, and the result is still a safe
     // integer.
-    fields: { atMs: time, ways, bit: integerFrom(20, 52) },
-    ...short,
-    lengths: [],
+    fields: { atMs: time, ways: routeList, bit: integerFrom(20, 52) },
+    ...instantRule,
+    durationFields: [],
   },
   throttle: {
-    words: 'bandwidth is limited',
-    fields: { ...onRoutes, bytesPerSecond: positive, bufferBytesMax: positive },
-    ...until,
+    description: 'bandwidth is limited',
+    fields: { ...routeFields, bytesPerSecond: positive, bufferBytesMax: positive },
+    ...lastingRule,
   },
   conditions: {
-    words: 'messages are lost, duplicated, reordered or delayed',
-    fields: { ...lasting, ways: optional(ways), ...storms },
-    ...until,
+    description: 'messages are lost, duplicated, reordered or delayed',
+    fields: { ...lastingFields, ways: optional(routeList), ...stormFields },
+    ...lastingRule,
   },
   crash: {
-    words: 'a process is killed, or the machine loses power',
-    fields: { ...onNode, downMs: time, ...crashes },
-    ...short,
-    lengths: ['downMs'],
+    description: 'a process is killed, or the machine loses power',
+    fields: { ...nodeFields, downMs: time, ...crashFields },
+    ...instantRule,
+    durationFields: ['downMs'],
   },
   damage: {
-    words: 'data on a disk is corrupted',
-    fields: { ...onNode, downMs: time, damage: corruptionKinds, position: fraction },
-    ...short,
-    lengths: ['downMs'],
-    harm: ({ damage }) => corruptionOutcomes[damage],
+    description: 'data on a disk is corrupted',
+    fields: { ...nodeFields, downMs: time, damage: corruptionKinds, position: fraction },
+    ...instantRule,
+    durationFields: ['downMs'],
+    diskDamage: ({ damage }) => corruptionOutcomes[damage],
   },
   restart: {
-    words: 'a node restarts gracefully',
-    fields: { ...onNode, downMs: time },
-    ...short,
-    lengths: ['downMs'],
+    description: 'a node restarts gracefully',
+    fields: { ...nodeFields, downMs: time },
+    ...instantRule,
+    durationFields: ['downMs'],
   },
   pause: {
-    words: 'a process is paused',
-    fields: { ...onNode, forMs: time, resume: resumeOrders },
-    ...short,
-    lengths: ['forMs'],
+    description: 'a process is paused',
+    fields: { ...nodeFields, forMs: time, resume: resumeOrders },
+    ...instantRule,
+    durationFields: ['forMs'],
   },
   slowProcessor: {
-    words: 'a CPU is slow',
-    fields: { ...onNodeLasting, eventCostUs: time },
-    ...until,
+    description: 'a CPU is slow',
+    fields: { ...lastingNodeFields, eventCostUs: time },
+    ...lastingRule,
   },
-  slowDisk: { words: 'a disk is slow', fields: { ...onNodeLasting, factor: positive }, ...until },
+  slowDisk: { description: 'a disk is slow', fields: { ...lastingNodeFields, factor: positive }, ...lastingRule },
   diskSpikes: {
-    words: 'a disk has latency spikes',
-    fields: { ...onNodeLasting, chance: fraction, spikeMs: time },
-    ...until,
+    description: 'a disk has latency spikes',
+    fields: { ...lastingNodeFields, chance: fraction, spikeMs: time },
+    ...lastingRule,
   },
   stuckDisk: {
-    words: 'a disk hangs',
-    fields: { ...onNode, forMs: time },
-    ...short,
-    lengths: ['forMs'],
+    description: 'a disk hangs',
+    fields: { ...nodeFields, forMs: time },
+    ...instantRule,
+    durationFields: ['forMs'],
   },
   failDisk: {
-    words: 'a disk operation fails',
-    fields: { ...onNode, operation: operations },
-    ...short,
-    lengths: [],
+    description: 'a disk operation fails',
+    fields: { ...nodeFields, operation: operations },
+    ...instantRule,
+    durationFields: [],
   },
-  fullDisk: { words: 'a disk is full', fields: { ...onNodeLasting, freeBytes: time }, ...until },
-  wallJump: { words: 'the wall clock jumps', fields: { ...onNode, byMs: number }, ...short, lengths: [] },
+  fullDisk: { description: 'a disk is full', fields: { ...lastingNodeFields, freeBytes: time }, ...lastingRule },
+  wallJump: { description: 'the wall clock jumps', fields: { ...nodeFields, byMs: number }, ...instantRule, durationFields: [] },
   freezeClock: {
-    words: 'the monotonic clock freezes',
-    fields: { ...onNode, forMs: time },
-    ...short,
-    lengths: ['forMs'],
+    description: 'the monotonic clock freezes',
+    fields: { ...nodeFields, forMs: time },
+    ...instantRule,
+    durationFields: ['forMs'],
   },
   replaceSoftware: {
-    words: 'a node restarts with another version',
-    fields: { ...onNode, formatLevelMax: levels, downMs: time },
-    ...short,
-    lengths: ['downMs'],
+    description: 'a node restarts with another version',
+    fields: { ...nodeFields, formatLevelMax: levels, downMs: time },
+    ...instantRule,
+    durationFields: ['downMs'],
   },
   raiseFormat: {
-    words: 'a format upgrade is requested',
+    description: 'a format upgrade is requested',
     fields: { atMs: time, level: levels },
-    ...short,
-    lengths: [],
+    ...instantRule,
+    durationFields: [],
   },
   pauseClient: {
-    words: 'a client is paused',
+    description: 'a client is paused',
     fields: { atMs: time, client: integer, forMs: time },
-    ...short,
-    lengths: ['forMs'],
+    ...instantRule,
+    durationFields: ['forMs'],
   },
   rollback: {
-    words: 'a disk is rolled back to an earlier state',
-    fields: { ...onNode, backAtMs: time, downMs: time, atOnce: optional(boolean) },
+    description: 'a disk is rolled back to an earlier state',
+    fields: { ...nodeFields, backAtMs: time, downMs: time, atOnce: optional(boolean) },
     end: 'backAtMs',
     mayEndEarly: false,
-    lengths: ['downMs'],
-    harm: ({ atOnce }) => (atOnce === true ? 'loses' : 'recovers'),
+    durationFields: ['downMs'],
+    diskDamage: ({ atOnce }) => (atOnce === true ? 'loses' : 'recovers'),
   },
   visit: {
-    words: 'an attacker connects to a node, posing as a peer',
-    fields: { ...onNode, name: text, says: forgeries },
-    ...short,
-    lengths: [],
+    description: 'an attacker connects to a node, posing as a peer',
+    fields: { ...nodeFields, name: text, says: forgeries },
+    ...instantRule,
+    durationFields: [],
   },
   impostor: {
-    words: 'an attacker takes over the address of an unreachable node',
-    fields: { ...onNodeLasting, says: forgeries },
-    ...until,
+    description: 'an attacker takes over the address of an unreachable node',
+    fields: { ...lastingNodeFields, says: forgeries },
+    ...lastingRule,
   },
   theft: {
-    words: "another user tries to use a client's session",
+    description: "another user tries to use a client's session",
     fields: { atMs: time, client: integer },
-    ...short,
-    lengths: [],
+    ...instantRule,
+    durationFields: [],
   },
   join: {
-    words: 'a node joins the cluster',
+    description: 'a node joins the cluster',
     fields: {
-      ...onNode,
+      ...nodeFields,
       name: text,
       replaces: optional(integer),
       isLearner: optional(boolean),
       sharesToken: optional(boolean),
     },
-    ...short,
-    lengths: [],
+    ...instantRule,
+    durationFields: [],
   },
   changeMember: {
-    words: 'a membership change is requested',
+    description: 'a membership change is requested',
     fields: {
-      ...onNode,
+      ...nodeFields,
       change: oneOf<MemberRequest['change']>({ promote: 1, remove: 1, replace: 1, transfer: 1, move: 1 }),
       by: optional(integer),
     },
-    ...short,
-    lengths: [],
+    ...instantRule,
+    durationFields: [],
   },
   loss: {
-    words: 'a machine and its disk are lost permanently',
-    fields: onNode,
-    ...short,
-    lengths: [],
+    description: 'a machine and its disk are lost permanently',
+    fields: nodeFields,
+    ...instantRule,
+    durationFields: [],
   },
 } as const satisfies { readonly [K in Fault['kind']]: FaultRule<FaultOf<K>> };
 
@@ -282,8 +282,8 @@ const ruleOfKind: { readonly [K in Fault['kind']]: FaultRule<FaultOf<K>> } = fau
 interface AnyRule {
   readonly end: 'untilMs' | 'backAtMs' | 'none';
   readonly mayEndEarly: boolean;
-  readonly lengths: readonly ('forMs' | 'downMs')[];
-  harm(fault: Fault): Harm;
+  readonly durationFields: readonly ('forMs' | 'downMs')[];
+  diskDamage(fault: Fault): DiskDamage;
 }
 
 export function ruleOf(fault: Fault): AnyRule {
@@ -291,7 +291,7 @@ export function ruleOf(fault: Fault): AnyRule {
 }
 
 /** The fault's end time, if it has one. */
-export function endOf(fault: Fault): number | undefined {
+export function faultEndMs(fault: Fault): number | undefined {
   const { end } = ruleOf(fault);
   return end === 'none' ? undefined : (fault as Fault & Readonly<Record<typeof end, number>>)[end];
 }

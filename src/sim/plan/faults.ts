@@ -3,8 +3,8 @@
 // milliseconds since the start of the run.
 
 import type { ResumeOrder } from '../world/machine/process.js';
-import type { UnsyncedFate } from '../world/disk/file.js';
-import type { EntryFate } from '../world/disk/directories.js';
+import type { SurvivingWrites } from '../world/disk/file.js';
+import type { SurvivingEntries } from '../world/disk/directories.js';
 import type { Forgery } from '../world/attacker/forgeries.js';
 
 /**
@@ -20,35 +20,35 @@ export const followersPlaceholder = 'followers';
 export type Route = readonly [from: string, to: string];
 
 /** A fault that affects routes for a period. */
-interface OnRoutes {
+interface RouteFault {
   readonly atMs: number;
   readonly untilMs: number;
   readonly ways: readonly Route[];
 }
 
 /** A fault on one machine, identified by its index. */
-interface OnNode {
+interface NodeFault {
   readonly atMs: number;
   readonly node: number;
 }
 
 /** A fault on the routes between hosts. */
 export type NetworkFault =
-  | (OnRoutes & {
+  | (RouteFault & {
       readonly kind: 'cut';
       /** If true, connections break immediately; otherwise they break after a timeout. */
       readonly refuses?: boolean;
     })
   /** The routes are cut for the first `shutMs` of every `periodMs`. */
-  | (OnRoutes & { readonly kind: 'flap'; readonly periodMs: number; readonly shutMs: number })
+  | (RouteFault & { readonly kind: 'flap'; readonly periodMs: number; readonly shutMs: number })
   /** Messages are held and then delivered in one burst, without breaking connections. */
-  | (OnRoutes & { readonly kind: 'clog' })
+  | (RouteFault & { readonly kind: 'clog' })
   /** Existing connections silently drop everything sent on the routes, and break when the fault ends. */
-  | (OnRoutes & { readonly kind: 'halfOpen' })
+  | (RouteFault & { readonly kind: 'halfOpen' })
   /** Connections on the routes break immediately and lose some messages in flight. */
   | { readonly kind: 'reset'; readonly atMs: number; readonly ways: readonly Route[] }
   /** Limits the routes' bandwidth, and the bytes buffered before `send` fails. */
-  | (OnRoutes & {
+  | (RouteFault & {
       readonly kind: 'throttle';
       readonly bytesPerSecond: number;
       readonly bufferBytesMax: number;
@@ -77,12 +77,12 @@ export type NetworkFault =
     };
 
 /** A process kill or power loss, followed by a restart. */
-export type CrashFault = OnNode & {
+export type CrashFault = NodeFault & {
   readonly kind: 'crash';
   readonly downMs: number;
   readonly machine: 'kill' | 'power';
-  readonly unsynced: UnsyncedFate;
-  readonly entries: EntryFate;
+  readonly unsynced: SurvivingWrites;
+  readonly entries: SurvivingEntries;
   /**
    * 0 crashes between two events. Otherwise the crash comes mid-event, after this many more effects (writes,
    * syncs, directory changes, store batches or messages).
@@ -103,7 +103,7 @@ export type CrashFault = OnNode & {
 export type CrashPhase = 'install' | 'recovery' | 'delivery';
 
 /** The crash to use for `nextStarts`. */
-export function nextOf(fault: CrashFault): CrashFault {
+export function nextCrash(fault: CrashFault): CrashFault {
   if (fault.thenPower !== true) return fault;
   return { ...fault, machine: 'power', unsynced: 'none', entries: 'none', downMs: 500 };
 }
@@ -112,7 +112,7 @@ export function nextOf(fault: CrashFault): CrashFault {
  * Disk corruption, within the limits of corruption-limits.ts. The machine goes down and restarts on the corrupt
  * disk.
  */
-export type CorruptionFault = OnNode & {
+export type CorruptionFault = NodeFault & {
   readonly kind: 'damage';
   readonly downMs: number;
   /**
@@ -138,31 +138,31 @@ export type MachineFault =
   | CrashFault
   | CorruptionFault
   /** A graceful shutdown with leadership transfer, followed by a restart. */
-  | (OnNode & { readonly kind: 'restart'; readonly downMs: number })
-  | (OnNode & { readonly kind: 'pause'; readonly forMs: number; readonly resume: ResumeOrder })
+  | (NodeFault & { readonly kind: 'restart'; readonly downMs: number })
+  | (NodeFault & { readonly kind: 'pause'; readonly forMs: number; readonly resume: ResumeOrder })
   /** Adds `eventCostUs` of CPU time to each event. */
-  | (OnNode & { readonly kind: 'slowProcessor'; readonly untilMs: number; readonly eventCostUs: number })
+  | (NodeFault & { readonly kind: 'slowProcessor'; readonly untilMs: number; readonly eventCostUs: number })
   /** `factor` multiplies disk latency. */
-  | (OnNode & { readonly kind: 'slowDisk'; readonly untilMs: number; readonly factor: number })
+  | (NodeFault & { readonly kind: 'slowDisk'; readonly untilMs: number; readonly factor: number })
   /** With probability `chance`, an operation takes `spikeMs` longer. */
-  | (OnNode & {
+  | (NodeFault & {
       readonly kind: 'diskSpikes';
       readonly untilMs: number;
       readonly chance: number;
       readonly spikeMs: number;
     })
-  | (OnNode & { readonly kind: 'stuckDisk'; readonly forMs: number })
+  | (NodeFault & { readonly kind: 'stuckDisk'; readonly forMs: number })
   /** The next such operation fails with EIO. A `shortWrite` writes the first part of its data. */
-  | (OnNode & {
+  | (NodeFault & {
       readonly kind: 'failDisk';
       readonly operation: DiskOperation;
     })
-  | (OnNode & { readonly kind: 'fullDisk'; readonly untilMs: number; readonly freeBytes: number })
-  | (OnNode & { readonly kind: 'wallJump'; readonly byMs: number })
+  | (NodeFault & { readonly kind: 'fullDisk'; readonly untilMs: number; readonly freeBytes: number })
+  | (NodeFault & { readonly kind: 'wallJump'; readonly byMs: number })
   /** The monotonic clock freezes, and then continues from the same value. */
-  | (OnNode & { readonly kind: 'freezeClock'; readonly forMs: number })
+  | (NodeFault & { readonly kind: 'freezeClock'; readonly forMs: number })
   /** A graceful restart with software, possibly older, that supports levels up to `formatLevelMax`. */
-  | (OnNode & {
+  | (NodeFault & {
       readonly kind: 'replaceSoftware';
       readonly formatLevelMax: number;
       readonly downMs: number;
@@ -180,7 +180,7 @@ export interface ClientPause {
  * Rolls a machine's disk back to its contents at `atMs`, at the first safe moment after `backAtMs`.
  * ../README.md defines a safe moment and the guarantees that apply.
  */
-export interface Rollback extends OnNode {
+export interface Rollback extends NodeFault {
   readonly kind: 'rollback';
   readonly backAtMs: number;
   readonly downMs: number;
@@ -202,14 +202,14 @@ export interface UpgradeRequest {
  * An attacker connects to a node and impersonates another node. It can reach every address, but cannot
  * eavesdrop and lacks the cluster secret.
  */
-export interface AttackerDial extends OnNode {
+export interface AttackerDial extends NodeFault {
   readonly kind: 'visit';
   readonly name: string;
   readonly says: Forgery;
 }
 
 /** The attacker accepts connections at a node's address whenever that node is unreachable. */
-export interface AttackerListen extends OnNode {
+export interface AttackerListen extends NodeFault {
   readonly kind: 'impostor';
   readonly untilMs: number;
   readonly says: Forgery;
@@ -225,7 +225,7 @@ export interface SessionHijack {
 /**
  * A node joins the cluster with an empty disk, from a spare machine or one whose member was removed or lost.
  */
-export interface Join extends OnNode {
+export interface Join extends NodeFault {
   readonly kind: 'join';
   /** The node's name, which may duplicate another node's. */
   readonly name: string;
@@ -238,7 +238,7 @@ export interface Join extends OnNode {
 }
 
 /** An operator requests a membership change for the node on this machine. */
-export interface MemberRequest extends OnNode {
+export interface MemberRequest extends NodeFault {
   readonly kind: 'changeMember';
   readonly change: 'promote' | 'remove' | 'replace' | 'transfer' | 'move';
   /** The index of the replacement machine; only for `replace`. */
@@ -246,7 +246,7 @@ export interface MemberRequest extends OnNode {
 }
 
 /** Permanently destroys a machine and its disk, provided that the cluster can continue without it. */
-export interface Loss extends OnNode {
+export interface Loss extends NodeFault {
   readonly kind: 'loss';
 }
 

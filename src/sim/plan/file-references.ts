@@ -3,7 +3,7 @@
 // already have been checked. No fault kind is named here, so a new kind needs no change.
 
 import { checkCorruptionLimits } from './corruption-limits.js';
-import { endOf, ruleOf } from './fault-rules.js';
+import { faultEndMs, ruleOf } from './fault-rules.js';
 import { followersPlaceholder, leaderPlaceholder, type CorePlan, type Route } from './faults.js';
 import { reject } from './file-validators.js';
 import type { Plan, PlannedOperation } from './plan.js';
@@ -35,7 +35,7 @@ export function checkReferences(plan: Plan): void {
   for (const [i, fault] of faults.entries()) {
     const fields: Readonly<Record<string, unknown>> = { ...fault };
     const where = `faults[${i}]`;
-    const endMs = endOf(fault);
+    const endMs = faultEndMs(fault);
     if (endMs !== undefined && endMs < fault.atMs) {
       reject(
         `${where}.${ruleOf(fault).end}`,
@@ -107,8 +107,8 @@ function checkIndex(position: number, length: number, min: number, where: string
   reject(where, `is ${position}, but must be an index from ${min} to ${length - 1}`);
 }
 
-function checkRoutes(ways: readonly Route[], known: ReadonlySet<string>, where: string): void {
-  for (const [i, route] of ways.entries()) {
+function checkRoutes(routes: readonly Route[], known: ReadonlySet<string>, where: string): void {
+  for (const [i, route] of routes.entries()) {
     const unknown = route.find((host) => !known.has(host));
     if (unknown !== undefined) {
       reject(`${where}[${i}]`, `names ${JSON.stringify(unknown)}; the hosts are ${[...known].join(', ')}`);

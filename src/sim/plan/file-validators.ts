@@ -61,10 +61,10 @@ export function optional(check: Check): Check {
 
 /** Accepts the members of a string union. The compiler requires `known` to list all of them. */
 export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Check {
-  const words = Object.keys(known);
+  const description = Object.keys(known);
   return (value, where) => {
-    if (typeof value !== 'string' || !words.includes(value)) {
-      reject(where, `is ${formatValue(value)}, not one of ${words.join(', ')}`);
+    if (typeof value !== 'string' || !description.includes(value)) {
+      reject(where, `is ${formatValue(value)}, not one of ${description.join(', ')}`);
     }
   };
 }
@@ -75,7 +75,7 @@ export const text: Check = (value, where) => {
 };
 
 /** Like `textUpTo`, but also accepts the empty string. */
-export function prefixUpTo(bytesMax: number): Check {
+export function prefixText(bytesMax: number): Check {
   const check = textUpTo(bytesMax);
   return (value, where) => {
     if (value !== '') check(value, where);
@@ -95,42 +95,42 @@ export const boolean: Check = (value, where) => {
   if (typeof value !== 'boolean') reject(where, `is ${formatValue(value)}, not true or false`);
 };
 
-export const number: Check = (value, where) => within(value, where, -1e15, 1e15);
+export const number: Check = (value, where) => checkRange(value, where, -1e15, 1e15);
 
 /** A time, a count or a size: 0 or more. */
-export const time: Check = (value, where) => within(value, where, 0, 1e15);
+export const time: Check = (value, where) => checkRange(value, where, 0, 1e15);
 
 export const positive: Check = (value, where) => {
-  within(value, where, 0, 1e15);
+  checkRange(value, where, 0, 1e15);
   if (value === 0) reject(where, 'is 0, but must be positive');
 };
 
 /** 0 to 1. */
-export const fraction: Check = (value, where) => within(value, where, 0, 1);
+export const fraction: Check = (value, where) => checkRange(value, where, 0, 1);
 
 export const integer: Check = (value, where) => {
   if (!Number.isSafeInteger(value)) reject(where, `is ${formatValue(value)}, not a whole number`);
 };
 
 export function numberFrom(min: number, max: number): Check {
-  return (value, where) => within(value, where, min, max);
+  return (value, where) => checkRange(value, where, min, max);
 }
 
 /** A whole number, from `min` to `max`. */
 export function integerFrom(min: number, max: number): Check {
   return (value, where) => {
     integer(value, where);
-    within(value, where, min, max);
+    checkRange(value, where, min, max);
   };
 }
 
 /** Directed routes between hosts: `[["n1", "n2"], …]`. */
-export const ways: Check = list((value, where) => {
+export const routeList: Check = list((value, where) => {
   if (!Array.isArray(value) || value.length !== 2) reject(where, `is ${formatValue(value)}, not [from, to]`);
   list(text)(value, where);
 });
 
-function within(value: unknown, where: string, min: number, max: number): void {
+function checkRange(value: unknown, where: string, min: number, max: number): void {
   if (typeof value !== 'number' || !Number.isFinite(value))
     reject(where, `is ${formatValue(value)}, not a number`);
   if (value < min || value > max) reject(where, `is ${value}, but must be from ${min} to ${max}`);
@@ -139,6 +139,6 @@ function within(value: unknown, where: string, min: number, max: number): void {
 const shownLengthMax = 60;
 
 function formatValue(value: unknown): string {
-  const words = JSON.stringify(value) ?? 'nothing';
-  return words.length > shownLengthMax ? `${words.slice(0, shownLengthMax)}…` : words;
+  const description = JSON.stringify(value) ?? 'nothing';
+  return description.length > shownLengthMax ? `${description.slice(0, shownLengthMax)}…` : description;
 }

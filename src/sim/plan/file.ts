@@ -28,7 +28,7 @@ import {
   type FieldChecks,
   text,
   textUpTo,
-  prefixUpTo,
+  prefixText,
   time,
 } from './file-validators.js';
 import { faultRules } from './fault-rules.js';
@@ -41,10 +41,10 @@ import type {
   Plan,
   PlannedOperation,
   PlannedStep,
-  Steadiness,
+  AvailabilityGoal,
   WatcherPlan,
 } from './plan.js';
-import { nodeConfigOf } from '../world/machine/config.js';
+import { buildNodeConfig } from '../world/machine/config.js';
 import { newerLevel } from '../world/machine/versions.js';
 
 /** The only supported version. */
@@ -100,7 +100,7 @@ const clientFields: FieldChecks<ClientPlan> = {
 const watcherFields: FieldChecks<WatcherPlan> = {
   client: integer,
   atMs: time,
-  prefix: prefixUpTo(kvLimits.keyBytesMax),
+  prefix: prefixText(kvLimits.keyBytesMax),
   from: oneOf<WatcherPlan['from']>({ now: 1, place: 1, current: 1 }),
   afterRevision: integerFrom(0, Number.MAX_SAFE_INTEGER),
   previous: boolean,
@@ -201,7 +201,7 @@ const planFields: FieldChecks<Plan> = {
   faults: list(checkFault, limits.faults),
   core: optional(objectOf(coreFields)),
   steady: optional(
-    objectOf<Steadiness>({ fromMs: time, electionsMax: integerFrom(0, limits.faults), silenceMsMax: time }),
+    objectOf<AvailabilityGoal>({ fromMs: time, electionsMax: integerFrom(0, limits.faults), silenceMsMax: time }),
   ),
 };
 
@@ -253,11 +253,11 @@ export function readPlan(planText: string): Plan {
  * ```
  */
 export function writePlan(plan: Plan): string {
-  const fields = Object.entries(plan).map(([name, value]) => `  ${JSON.stringify(name)}: ${lines(value)}`);
+  const fields = Object.entries(plan).map(([name, value]) => `  ${JSON.stringify(name)}: ${formatLines(value)}`);
   return `{\n${fields.join(',\n')}\n}\n`;
 }
 
-function lines(value: unknown): string {
+function formatLines(value: unknown): string {
   const isTable = Array.isArray(value) && typeof value[0] === 'object';
   if (!isTable) return JSON.stringify(value);
   return `[\n${value.map((row) => `    ${JSON.stringify(row)}`).join(',\n')}\n  ]`;
@@ -266,10 +266,10 @@ function lines(value: unknown): string {
 /** Rejects `knobs` that the node's configuration validation would reject. */
 function checkKnobs(knobs: Knobs): void {
   try {
-    nodeConfigOf(knobs);
+    buildNodeConfig(knobs);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    const [where = '', ...rest] = error.message.replace(configNames, knobOf).split(' ');
+    const [where = '', ...rest] = error.message.replace(configNames, settingToPlanPath).split(' ');
     reject(where, rest.join(' '));
   }
 }
@@ -278,7 +278,7 @@ function checkKnobs(knobs: Knobs): void {
 const configNames = /\b(?:([a-z]+)\.)?(\w+)\b/g;
 
 /** Translates a setting name to its path in the plan. Other text is returned unchanged. */
-function knobOf(description: string, group: string | undefined, name: string): string {
+function settingToPlanPath(description: string, group: string | undefined, name: string): string {
   const knob = group === 'snapshot' ? `snapshot${name.slice(0, 1).toUpperCase()}${name.slice(1)}` : name;
   return Object.hasOwn(knobsFields, knob) ? `knobs.${knob}` : description;
 }

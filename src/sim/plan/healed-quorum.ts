@@ -3,7 +3,7 @@
 // generated.
 
 import type { Prng } from '../../base/prng.js';
-import { corruptedBy, wipedBy } from './corruption-limits.js';
+import { corruptedNodes, wipedNodes } from './corruption-limits.js';
 import type { PermanentFault, CorePlan, Fault } from './faults.js';
 import { forceLeader } from './compound-faults.js';
 
@@ -35,12 +35,12 @@ export function forceLeaderBeforeHealing(
 
 /** Returns `undefined` if every node heals. */
 export function planCore(random: Prng, nodes: number, faults: readonly Fault[]): CorePlan | undefined {
-  const gone = wipedBy(faults);
+  const gone = wipedNodes(faults);
   // In a run with corruption, only wiped nodes are left out of the core, because a member that repairs itself
   // needs a response from every other member.
   const left = new Set<number>(gone);
   const majority = Math.floor(nodes / 2) + 1;
-  const mayLose = corruptedBy(faults).length === 0 && nodes > majority && random.chance(0.5);
+  const mayLose = corruptedNodes(faults).length === 0 && nodes > majority && random.chance(0.5);
   const losses = mayLose ? random.integer(1, nodes - majority) : 0;
   while (left.size < Math.max(losses, gone.length)) left.add(random.integer(0, nodes - 1));
   if (left.size === 0) return undefined;

@@ -175,11 +175,11 @@ export interface Plan {
   /** The nodes that must converge, and the permanent faults of the others. If absent, every node heals. */
   readonly core?: CorePlan;
   /** Availability requirements for the safety phase; none if absent. */
-  readonly steady?: Steadiness;
+  readonly steady?: AvailabilityGoal;
 }
 
 /** Availability requirements from `fromMs` to the end of the safety phase. */
-export interface Steadiness {
+export interface AvailabilityGoal {
   readonly fromMs: number;
   /** The number of elections that the plan's faults justify. */
   readonly electionsMax: number;

@@ -2,13 +2,13 @@
 // finished plan from a separate random stream, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
-import { leases } from './scenarios/leases.js';
+import { leaderLeaseScenario } from './scenarios/leases.js';
 import type { ClientPlan, Plan } from './plan.js';
 
 const leaseShare = 0.15;
 const weakShare = 0.15;
 /** The share of leader lease runs that use the dedicated scenario. */
-const shapedShare = 0.15;
+const leaseScenarioShare = 0.15;
 
 /**
  * Changes the read consistency of some plans. With `hasChosenShape` the plan's scenario is never replaced.
@@ -18,7 +18,7 @@ export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false)
   // Leases delay elections, so they are not used in runs that limit unavailability.
   if (sample < leaseShare && plan.steady === undefined) {
     const isLarge = plan.machines.length >= 3 && plan.spares === undefined;
-    if (isLarge && !hasChosenShape && random.chance(shapedShare)) return leases(random, plan);
+    if (isLarge && !hasChosenShape && random.chance(leaseScenarioShare)) return leaderLeaseScenario(random, plan);
     const clients = plan.clients.map((client): ClientPlan => {
       return random.chance(0.8) ? { ...client, consistency: { kind: 'leaderLease' } } : client;
     });
@@ -27,11 +27,11 @@ export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false)
   if (sample < 1 - weakShare) return plan;
   return {
     ...plan,
-    clients: plan.clients.map((client) => (random.chance(0.7) ? weak(random, client) : client)),
+    clients: plan.clients.map((client) => (random.chance(0.7) ? withWeakReads(random, client) : client)),
   };
 }
 
-function weak(random: Prng, client: ClientPlan): ClientPlan {
+function withWeakReads(random: Prng, client: ClientPlan): ClientPlan {
   const maxStalenessMs = random.pick([undefined, 0, 100, 1_000]);
   return {
     ...client,

@@ -7,42 +7,42 @@ import type { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault, type Route } from './faults.js';
 import { forceLeader } from './compound-faults.js';
 import { churn } from './scenarios/churn.js';
-import { lostHistory, otherStates } from './scenarios/divergence.js';
+import { lostHistory, alteredStates } from './scenarios/divergence.js';
 import type { Knobs, Plan, PlannedOperation } from './plan.js';
-import { farAway, slowDisks, starved, widowed } from './scenarios/slowness.js';
+import { highLatency, slowDisks, cpuStarvation, leaderKilledWhileStalled } from './scenarios/slowness.js';
 import { bothDirections, isolate, routesBetween } from './topologies.js';
-import { briskTiming, quickTiming } from './timings.js';
+import { fastTiming, aggressiveTiming } from './timings.js';
 import { newerLevel } from '../world/machine/versions.js';
 import { planOperations } from './workload.js';
-import type { UnsyncedFate } from '../world/disk/file.js';
-import type { EntryFate } from '../world/disk/directories.js';
+import type { SurvivingWrites } from '../world/disk/file.js';
+import type { SurvivingEntries } from '../world/disk/directories.js';
 
 /** Returns the plan fields that a scenario overrides. */
 type Scenario = (random: Prng, plan: Plan) => Partial<Plan> & { readonly faults: readonly Fault[] };
 
-const unsyncedFates: readonly UnsyncedFate[] = ['none', 'prefix', 'subset', 'all'];
-const entryFates: readonly EntryFate[] = ['none', 'none', 'prefix', 'subset', 'all'];
+const unsyncedFates: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'all'];
+const entryFates: readonly SurvivingEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
 
 /** Compacts the log early, so that a member that is away for a second needs a snapshot of several chunks. */
 const shortLog: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
 
 /** Each scenario with the percentage of seeds that use it. */
 const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scenario]>> = {
-  installs: [8, installs],
-  overtaken: [4, overtaken],
+  installs: [8, crashDuringInstall],
+  overtaken: [4, logOvertakesSnapshot],
   longTail: [4, longTail],
-  forgotten: [6, forgotten],
-  silence: [2, silence],
-  lateCopies: [3, lateCopies],
-  cuts: [2, cuts],
+  forgotten: [6, lostLogOrStore],
+  silence: [2, idleClients],
+  lateCopies: [3, delayedDuplicates],
+  cuts: [2, powerLossDuringCompaction],
   hungReads: [1, hungReads],
-  versions: [4, versions],
+  versions: [4, rollingUpgrade],
   slowDisks: [1, slowDisks],
-  farAway: [1, farAway],
-  starved: [1, starved],
-  widowed: [1, widowed],
+  farAway: [1, highLatency],
+  starved: [1, cpuStarvation],
+  widowed: [1, leaderKilledWhileStalled],
   lostHistory: [2, lostHistory],
-  otherStates: [1, otherStates],
+  otherStates: [1, alteredStates],
   churn: [8, churn],
 };
 
@@ -62,9 +62,9 @@ export function applyScenario(random: Prng, drawn: Plan, only?: string): Plan | 
     sample -= percent;
     if (only === undefined ? sample >= 0 : name !== only) continue;
     const safetyMs = 20_000;
-    // Scenarios rely on election timing, so use `briskTiming` where the plan sets none. An election timeout
+    // Scenarios rely on election timing, so use `fastTiming` where the plan sets none. An election timeout
     // close to the heartbeat interval would only add elections.
-    const knobs = { ...briskTiming, ...drawn.knobs };
+    const knobs = { ...fastTiming, ...drawn.knobs };
     const plan = {
       ...drawn,
       safetyMs,
@@ -80,13 +80,13 @@ export function applyScenario(random: Prng, drawn: Plan, only?: string): Plan | 
 }
 
 /** One member after another needs a snapshot, and crashes during or soon after the install. */
-function installs(random: Prng, plan: Plan): ReturnType<Scenario> {
+function crashDuringInstall(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { safetyMs, machines } = plan;
   const faults: Fault[] = [];
   for (let atMs = 2_500; atMs < safetyMs - 5_000; atMs += 3_500) {
     const node = random.integer(0, machines.length - 1);
     const away = { kind: 'cut', atMs, untilMs: atMs + random.integer(1_000, 2_000) } as const;
-    faults.push({ ...away, ways: isolate(nameOf(plan, node), namesOf(plan)) });
+    faults.push({ ...away, ways: isolate(machineName(plan, node), machineNames(plan)) });
     if (random.chance(0.7)) {
       faults.push(crash(random, { atMs, node, during: 'install', afterEffects: random.integer(1, 20) }));
     }
@@ -112,8 +112,8 @@ function installs(random: Prng, plan: Plan): ReturnType<Scenario> {
  * member that was briefly away, and the leader is killed when the snapshot arrives. The next leader still has
  * the entries, and sends them while the snapshot's store is being opened.
  */
-function overtaken(random: Prng, plan: Plan): ReturnType<Scenario> {
-  const names = namesOf(plan).slice(0, 3);
+function logOvertakesSnapshot(random: Prng, plan: Plan): ReturnType<Scenario> {
+  const names = machineNames(plan).slice(0, 3);
   const short = random.integer(0, 2);
   const faults: Fault[] = [];
   for (let atMs = 2_500; atMs < plan.safetyMs - 3_000; atMs += 3_800) {
@@ -137,7 +137,7 @@ function overtaken(random: Prng, plan: Plan): ReturnType<Scenario> {
     // The next leader must be elected and heard from before the store opens.
     ...fastEnvironment(plan, { latencyUsMin: random.pick([100, 200]), latencyUsMean: 500 }),
     store: { readUsMean: 20_000, batchUsMin: 100, batchUsMean: 2_000 },
-    operations: busy(random, plan),
+    operations: largestWorkload(random, plan),
     machines: plan.machines
       .slice(0, 3)
       .map((machine, i) => (i === short ? { ...machine, snapshotLogEntriesMax: 10 } : machine)),
@@ -170,7 +170,7 @@ function fastEnvironment(
  */
 function longTail(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { safetyMs, clients } = plan;
-  const ways = isolate(leaderPlaceholder.name, namesOf(plan));
+  const ways = isolate(leaderPlaceholder.name, machineNames(plan));
   const rounds = [
     { atMs: 8_000, untilMs: 10_500 },
     { atMs: safetyMs - 3_000, untilMs: safetyMs },
@@ -200,10 +200,10 @@ function longTail(random: Prng, plan: Plan): ReturnType<Scenario> {
  * A member loses its log or store. After the restart, either the first peer it hears from lacks entries that
  * the member had acknowledged, or the member's earlier messages arrive late.
  */
-function forgotten(random: Prng, plan: Plan): ReturnType<Scenario> {
-  const names = namesOf(plan);
+function lostLogOrStore(random: Prng, plan: Plan): ReturnType<Scenario> {
+  const names = machineNames(plan);
   const node = random.integer(0, names.length - 1);
-  const victim = nameOf(plan, node);
+  const victim = machineName(plan, node);
   const others = names.filter((name) => name !== victim);
   const stale = random.pick(others);
   const rest = others.filter((name) => name !== stale);
@@ -249,18 +249,18 @@ function delayLastMessages({ conditions }: Plan, crashMs: number, ways: readonly
  * All clients pause until their sessions expire, most of them at the same time. A member that crashed while
  * receiving a snapshot returns afterwards.
  */
-function silence(random: Prng, plan: Plan): ReturnType<Scenario> {
+function idleClients(random: Prng, plan: Plan): ReturnType<Scenario> {
   const safetyMs = 100_000;
   const fromMs = 15_000;
-  const goesOnMs = fromMs + 66_000;
-  const spoken = planOperations(random, plan.clients, safetyMs, []);
-  const operations = spoken.filter(({ atMs }) => atMs < fromMs || atMs > goesOnMs);
+  const resumeMs = fromMs + 66_000;
+  const earlyOperations = planOperations(random, plan.clients, safetyMs, []);
+  const operations = earlyOperations.filter(({ atMs }) => atMs < fromMs || atMs > resumeMs);
   const node = random.integer(0, plan.machines.length - 1);
   const away: Fault = {
     kind: 'cut',
     atMs: fromMs - 4_000,
     untilMs: fromMs - 1_000,
-    ways: isolate(nameOf(plan, node), namesOf(plan)),
+    ways: isolate(machineName(plan, node), machineNames(plan)),
   };
   const half = crash(random, {
     atMs: away.atMs,
@@ -275,7 +275,7 @@ function silence(random: Prng, plan: Plan): ReturnType<Scenario> {
     kind: 'pauseClient',
     atMs: fromMs,
     client,
-    forMs: goesOnMs - fromMs,
+    forMs: resumeMs - fromMs,
   }));
   const knobs = { ...plan.knobs, ...shortLog };
   return { safetyMs, operations, faults: [away, half, restart, ...pauses], knobs };
@@ -291,7 +291,7 @@ const latencies = [
  * Leadership then moves on, so the original requests may reach a leader long after they were completed and
  * acknowledged.
  */
-function lateCopies(random: Prng, plan: Plan): ReturnType<Scenario> {
+function delayedDuplicates(random: Prng, plan: Plan): ReturnType<Scenario> {
   const machines = plan.machines.slice(0, 3);
   const names = machines.map(({ name }) => name);
   const { clients } = plan;
@@ -324,7 +324,7 @@ function lateCopies(random: Prng, plan: Plan): ReturnType<Scenario> {
     machines,
     clients: clients.map((client) => ({ ...client, timeoutMs: 5_000 })),
     operations,
-    knobs: { ...plan.knobs, ...quickTiming },
+    knobs: { ...plan.knobs, ...aggressiveTiming },
   };
 }
 
@@ -332,7 +332,7 @@ function lateCopies(random: Prng, plan: Plan): ReturnType<Scenario> {
  * WAL segments are small and soon deleted, and power fails between the file and directory operations
  * involved.
  */
-function cuts(random: Prng, plan: Plan): ReturnType<Scenario> {
+function powerLossDuringCompaction(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { machines, safetyMs, knobs } = plan;
   const faults: Fault[] = [];
   for (let atMs = 2_500; atMs < safetyMs - 1_000; atMs += random.integer(500, 1_500)) {
@@ -341,7 +341,7 @@ function cuts(random: Prng, plan: Plan): ReturnType<Scenario> {
     const afterEffects = random.integer(1, 60);
     faults.push(crash(random, { atMs, node, ...fates, afterEffects }));
   }
-  const operations = busy(random, plan).map((operation) =>
+  const operations = largestWorkload(random, plan).map((operation) =>
     operation.kind === 'put' ? { ...operation, valueBytes: random.integer(4_000, 40_000) } : operation,
   );
   const short = { segmentBytes: 65_536, snapshotLogEntriesMax: 10 };
@@ -377,7 +377,7 @@ function hungReads(random: Prng, plan: Plan): ReturnType<Scenario> {
  * downgraded. Repeated format upgrade requests must wait for the last member. A member that is down meanwhile
  * may return with the old version, and may need a snapshot.
  */
-function versions(random: Prng, plan: Plan): ReturnType<Scenario> {
+function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
   const { safetyMs } = plan;
   const older = newerLevel - 1;
   const late = random.integer(0, plan.machines.length - 1);
@@ -458,15 +458,15 @@ function crash(random: Prng, facts: Pick<Crash, 'atMs' | 'node'> & Partial<Crash
 }
 
 /** Generates three workloads and returns the largest. */
-function busy(random: Prng, { clients, safetyMs }: Plan): PlannedOperation[] {
+function largestWorkload(random: Prng, { clients, safetyMs }: Plan): PlannedOperation[] {
   const rounds = Array.from({ length: 3 }, () => planOperations(random, clients, safetyMs, []));
   return rounds.sort((a, b) => b.length - a.length)[0] ?? [];
 }
 
-function namesOf({ machines }: Plan): string[] {
+function machineNames({ machines }: Plan): string[] {
   return machines.map(({ name }) => name);
 }
 
-function nameOf({ machines }: Plan, node: number): string {
+function machineName({ machines }: Plan, node: number): string {
   return machines[node]?.name ?? '';
 }

@@ -3,14 +3,14 @@
 // fault kind is named here, and nothing here runs a plan.
 
 import { checkCorruptionLimits } from './corruption-limits.js';
-import { endOf, ruleOf } from './fault-rules.js';
+import { faultEndMs, ruleOf } from './fault-rules.js';
 import type { CorePlan, Fault, Route } from './faults.js';
 import type { Knobs, LeaseholderPlan, Plan, WatcherPlan } from './plan.js';
 import { ordinaryReplication } from './timings.js';
 
 /** Ends the plan's safety phase at `safetyMs`. */
-export function endingAt(plan: Plan, safetyMs: number): Plan {
-  const faults = plan.faults.filter(({ atMs }) => atMs < safetyMs).flatMap((fault) => cutAt(fault, safetyMs));
+export function truncatePlan(plan: Plan, safetyMs: number): Plan {
+  const faults = plan.faults.filter(({ atMs }) => atMs < safetyMs).flatMap((fault) => truncateFault(fault, safetyMs));
   const operations = plan.operations.filter(({ atMs }) => atMs < safetyMs);
   const extras = mapExtraWorkloads(plan, (all) => all.filter(({ atMs }) => atMs < safetyMs));
   return { ...plan, safetyMs, faults, operations, ...extras };
@@ -31,15 +31,15 @@ function mapExtraWorkloads(
 }
 
 /** Truncates the fault at `timeMs`, or drops it if it cannot end early. */
-function cutAt(fault: Fault, timeMs: number): Fault[] {
+function truncateFault(fault: Fault, timeMs: number): Fault[] {
   const { mayEndEarly } = ruleOf(fault);
-  const endMs = endOf(fault);
+  const endMs = faultEndMs(fault);
   if (endMs === undefined) return [fault];
   if (!mayEndEarly) return endMs < timeMs ? [fault] : [];
-  return endMs > timeMs ? [endingWith(fault, timeMs)] : [fault];
+  return endMs > timeMs ? [withEndTime(fault, timeMs)] : [fault];
 }
 
-function endingWith(fault: Fault, endMs: number): Fault {
+function withEndTime(fault: Fault, endMs: number): Fault {
   return { ...fault, [ruleOf(fault).end]: endMs } as Fault;
 }
 
@@ -51,12 +51,12 @@ export function withoutClient(plan: Plan, client: number): Plan {
     ...mapExtraWorkloads(plan, (extras) =>
       extras
         .filter((extra) => extra.client !== client)
-        .map((extra) => ({ ...extra, client: moved(extra.client, client) })),
+        .map((extra) => ({ ...extra, client: indexAfterRemoval(extra.client, client) })),
     ),
     clients: plan.clients.filter((_, position) => position !== client),
     operations: plan.operations
       .filter((operation) => operation.client !== client)
-      .map((operation) => ({ ...operation, client: moved(operation.client, client) })),
+      .map((operation) => ({ ...operation, client: indexAfterRemoval(operation.client, client) })),
     faults: withoutPosition(withoutHost(plan.faults, name), 'client', client),
   };
 }
@@ -76,7 +76,7 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   const name = [...plan.machines, ...(plan.spares ?? [])][node]?.name ?? '';
   let faults = withoutHost(plan.faults, name);
   for (const field of machineFields) faults = withoutPosition(faults, field, node);
-  const core = planned && coreWithout(planned, node);
+  const core = planned && removeFromCore(planned, node);
   if (core !== undefined && 2 * core.nodes.length <= machines.length) return undefined;
   try {
     checkCorruptionLimits(machines.length, faults);
@@ -87,12 +87,12 @@ export function withoutMachine(plan: Plan, node: number): Plan | undefined {
   return core === undefined ? left : { ...left, core };
 }
 
-function coreWithout({ nodes, others }: CorePlan, removed: number): CorePlan {
+function removeFromCore({ nodes, others }: CorePlan, removed: number): CorePlan {
   return {
-    nodes: nodes.filter((node) => node !== removed).map((node) => moved(node, removed)),
+    nodes: nodes.filter((node) => node !== removed).map((node) => indexAfterRemoval(node, removed)),
     others: others
       .filter(({ node }) => node !== removed)
-      .map(({ node, state }) => ({ node: moved(node, removed), state })),
+      .map(({ node, state }) => ({ node: indexAfterRemoval(node, removed), state })),
   };
 }
 
@@ -243,7 +243,7 @@ function simplifyRoutes(plan: Plan): Plan[] {
 }
 
 function simplifyTimes(plan: Plan): Plan[] {
-  return eachFault(plan, shorter);
+  return eachFault(plan, shorterVariants);
 }
 
 function eachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Plan[] {
@@ -256,26 +256,26 @@ function eachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Plan[] {
 const routesTriedMax = 12;
 
 function fewerRoutes(fault: Fault): Fault[] {
-  const ways = routesOf(fault);
-  if (ways === undefined || ways.length < 2 || ways.length > routesTriedMax) return [];
-  return ways.map((_, i) => ({ ...fault, ways: ways.toSpliced(i, 1) }) as Fault);
+  const routes = routesOf(fault);
+  if (routes === undefined || routes.length < 2 || routes.length > routesTriedMax) return [];
+  return routes.map((_, i) => ({ ...fault, ways: routes.toSpliced(i, 1) }) as Fault);
 }
 
 /** Durations up to this are not shrunk further. */
 const shortMs = 100;
 
-function shorter(fault: Fault): Fault[] {
+function shorterVariants(fault: Fault): Fault[] {
   const candidates: Fault[] = [];
   const fields: Readonly<Record<string, unknown>> = { ...fault };
-  for (const field of ruleOf(fault).lengths) {
+  for (const field of ruleOf(fault).durationFields) {
     const value = fields[field];
     if (typeof value === 'number' && value > shortMs) {
       candidates.push({ ...fault, [field]: Math.floor(value / 2) });
     }
   }
-  const endMs = endOf(fault);
+  const endMs = faultEndMs(fault);
   if (endMs !== undefined && ruleOf(fault).mayEndEarly && endMs - fault.atMs > shortMs) {
-    candidates.push(endingWith(fault, fault.atMs + Math.floor((endMs - fault.atMs) / 2)));
+    candidates.push(withEndTime(fault, fault.atMs + Math.floor((endMs - fault.atMs) / 2)));
   }
   return candidates;
 }
@@ -283,10 +283,10 @@ function shorter(fault: Fault): Fault[] {
 /** Removes the routes from and to a host, and drops faults that have none left. */
 function withoutHost(faults: readonly Fault[], host: string): Fault[] {
   return faults.flatMap((fault) => {
-    const ways = routesOf(fault);
-    if (ways === undefined) return [fault];
-    const kept = ways.filter((route) => !route.includes(host));
-    if (kept.length === ways.length) return [fault];
+    const routes = routesOf(fault);
+    if (routes === undefined) return [fault];
+    const kept = routes.filter((route) => !route.includes(host));
+    if (kept.length === routes.length) return [fault];
     return kept.length === 0 ? [] : [{ ...fault, ways: kept } as Fault];
   });
 }
@@ -300,7 +300,7 @@ function withoutPosition(
   return faults.flatMap((fault): Fault[] => {
     const position = (fault as Readonly<Record<string, unknown>>)[field];
     if (typeof position !== 'number') return [fault];
-    return position === removed ? [] : [{ ...fault, [field]: moved(position, removed) }];
+    return position === removed ? [] : [{ ...fault, [field]: indexAfterRemoval(position, removed) }];
   });
 }
 
@@ -309,6 +309,6 @@ function routesOf(fault: Fault): readonly Route[] | undefined {
 }
 
 /** Adjusts an index after another element was removed. */
-function moved(position: number, removed: number): number {
+function indexAfterRemoval(position: number, removed: number): number {
   return position > removed ? position - 1 : position;
 }

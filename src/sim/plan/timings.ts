@@ -20,9 +20,9 @@ export const ordinaryReplication: Partial<Knobs> = {
 };
 
 /** Fast elections, but no spurious ones without faults. Scenarios and compound faults assume this timing. */
-export const briskTiming: Timing = timing(50, 300, 600);
+export const fastTiming: Timing = timing(50, 300, 600);
 /** Causes spurious elections unless messages and syncs are fast. */
-export const quickTiming: Timing = timing(50, 150, 300);
+export const aggressiveTiming: Timing = timing(50, 150, 300);
 
 /**
  * Picks a run's timing; empty for the production defaults. Some election timeouts are as close to the
@@ -31,10 +31,10 @@ export const quickTiming: Timing = timing(50, 150, 300);
  */
 export function pickTiming(random: Prng, isQuick: boolean): Partial<Timing> {
   const sample = random.fraction();
-  if (sample < 0.5) return briskTiming;
+  if (sample < 0.5) return fastTiming;
   if (sample < 0.7) return {};
   if (sample < 0.8) return timing(100, 300, 400);
-  return isQuick && sample < 0.9 ? timing(20, 60, 120) : quickTiming;
+  return isQuick && sample < 0.9 ? timing(20, 60, 120) : aggressiveTiming;
 }
 
 /**

@@ -26,8 +26,8 @@ export function splitBySize(random: Prng, hosts: readonly string[]): Route[] {
 }
 
 /** Isolates one node from the other nodes. Clients still reach it. */
-export function isolate(lonely: string, nodes: readonly string[]): Route[] {
-  return nodes.filter((name) => name !== lonely).flatMap((name) => bothDirections(lonely, name));
+export function isolate(isolated: string, nodes: readonly string[]): Route[] {
+  return nodes.filter((name) => name !== isolated).flatMap((name) => bothDirections(isolated, name));
 }
 
 /** One node cannot receive from some others, or cannot send to them. */
@@ -39,7 +39,7 @@ export function oneWay(random: Prng, nodes: readonly string[]): Route[] {
 }
 
 /** Cuts each route independently at random. */
-export function patchwork(random: Prng, nodes: readonly string[]): Route[] {
+export function randomCuts(random: Prng, nodes: readonly string[]): Route[] {
   return nodes.flatMap((a) => nodes.filter((b) => a !== b && random.chance(0.25)).map((b): Route => [a, b]));
 }
 
@@ -47,9 +47,9 @@ export function patchwork(random: Prng, nodes: readonly string[]): Route[] {
  * Isolates the leader, or with five or more nodes the leader and one follower. Each client reaches one side
  * or both.
  */
-export function leaderAlone(random: Prng, hosts: Hosts): Route[] {
+export function isolateLeader(random: Prng, hosts: Hosts): Route[] {
   const { nodes, clients } = hosts;
-  if (nodes.length > 4 && random.chance(0.7)) return leaderWithOne(random, hosts);
+  if (nodes.length > 4 && random.chance(0.7)) return isolateLeaderAndOne(random, hosts);
   const sides = clients.map((name) => ({ name, side: random.pick(['leader', 'followers', 'both']) }));
   const outward = random.chance(0.2);
   return [
@@ -66,7 +66,7 @@ export function leaderAlone(random: Prng, hosts: Hosts): Route[] {
 }
 
 /** Isolates the leader and one random node, which may be the leader itself. */
-function leaderWithOne(random: Prng, { nodes, clients }: Hosts): Route[] {
+function isolateLeaderAndOne(random: Prng, { nodes, clients }: Hosts): Route[] {
   const companion = random.pick(nodes);
   const others = nodes.filter((name) => name !== companion);
   const cutOff = clients.filter(() => random.chance(0.3));

@@ -23,7 +23,7 @@ export function planClients(random: Prng): ClientPlan[] {
  * Requests that are clustered after a fault start within this time. A leader typically survives this long
  * without a quorum.
  */
-const closeMs = 300;
+const afterFaultWindowMs = 300;
 
 /** Runs longer than this use a lower request rate, because they test elapsed time, not load. */
 const longRunMs = 100_000;
@@ -48,7 +48,7 @@ export function planOperations(
       const isRead = random.chance(readShare);
       const isMoved = hotspots.length > 0 && random.chance(0.7);
       operations.push({
-        atMs: isMoved ? Math.min(safetyMs - 1, random.pick(hotspots) + random.integer(0, closeMs)) : atMs,
+        atMs: isMoved ? Math.min(safetyMs - 1, random.pick(hotspots) + random.integer(0, afterFaultWindowMs)) : atMs,
         client,
         kind: isRead ? (random.chance(0.25) ? 'range' : 'get') : random.chance(0.2) ? 'delete' : 'put',
         key: random.pick(keys),
@@ -81,7 +81,7 @@ function faultTimes(faults: readonly Fault[], safetyMs: number): number[] {
   return faults
     .flatMap((fault) => {
       if (fault.kind === 'cut') return [fault.atMs, fault.untilMs];
-      if (fault.kind === 'damage') return [fault.atMs - closeMs - 50];
+      if (fault.kind === 'damage') return [fault.atMs - afterFaultWindowMs - 50];
       return fault.kind === 'crash' || fault.kind === 'pause' ? [fault.atMs] : [];
     })
     .filter((atMs) => atMs > 0 && atMs < safetyMs);

@@ -4,14 +4,14 @@
 
 import type { Violations } from '../checkers/violations.js';
 import type { History } from '../history/history.js';
-import type { Steadiness } from '../plan/plan.js';
+import type { AvailabilityGoal } from '../plan/plan.js';
 import type { Scheduler } from '../world/scheduler.js';
 
 export interface AvailabilityOptions {
   readonly scheduler: Scheduler;
   readonly violations: Violations;
   readonly history: History;
-  readonly steady: Steadiness;
+  readonly steady: AvailabilityGoal;
   readonly untilMs: number;
   /** The number of terms that have had a leader. */
   electionCount(): number;

@@ -15,7 +15,7 @@ export interface ConvergenceOptions {
   /** The machines that must converge, under the current membership. */
   readonly core: () => readonly Machine[];
   /** Describes a pending membership change; `undefined` if there is none. */
-  readonly changeToCome: () => string | undefined;
+  readonly pendingChange: () => string | undefined;
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
   readonly mayLead: (machine: Machine) => boolean;
   readonly clients: readonly ClientWorkload[];
@@ -27,11 +27,11 @@ const pollUs = 100_000;
 /** Extra time for everything but elections: detecting a dead link or freed disk space, and reconnecting. */
 const graceMs = 4_000;
 /** A leader must exist within this many maximum election timeouts. */
-const leaderTimeouts = 10;
+const leaderWithinTimeouts = 10;
 /** Each client must have read and written within this many maximum election timeouts. */
-const responseTimeouts = 20;
+const responseWithinTimeouts = 20;
 /** After convergence, the term must not change for this many maximum election timeouts. */
-const quietTimeouts = 20;
+const stableTermTimeouts = 20;
 
 export class ConvergenceChecker {
   private readonly options: ConvergenceOptions;
@@ -51,7 +51,7 @@ export class ConvergenceChecker {
   get isOver(): boolean {
     if (this.convergedAtUs === undefined) return false;
     const { scheduler, electionTimeoutMsMax } = this.options;
-    return scheduler.nowUs >= this.convergedAtUs + quietTimeouts * electionTimeoutMsMax * 1000;
+    return scheduler.nowUs >= this.convergedAtUs + stableTermTimeouts * electionTimeoutMsMax * 1000;
   }
 
   /** Whether the core is converged right now. A lease expiry can add an entry after the first convergence. */
@@ -98,12 +98,12 @@ export class ConvergenceChecker {
   private checkTimes(): void {
     const { scheduler, violations, clients, beginMs, electionTimeoutMsMax } = this.options;
     const spentMs = scheduler.nowUs / 1000 - beginMs;
-    if (!this.leaderSeen && spentMs > leaderTimeouts * electionTimeoutMsMax + graceMs) {
+    if (!this.leaderSeen && spentMs > leaderWithinTimeouts * electionTimeoutMsMax + graceMs) {
       const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? ''}`;
       violations.add('availability', 'cluster', message);
     }
     if (this.probesDone === clients.length) return;
-    if (spentMs <= responseTimeouts * electionTimeoutMsMax + graceMs) return;
+    if (spentMs <= responseWithinTimeouts * electionTimeoutMsMax + graceMs) return;
     const message = `${this.probesDone} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? 'the nodes have converged'}`;
     violations.add('availability', 'cluster', message);
   }
@@ -112,7 +112,7 @@ export class ConvergenceChecker {
   private probe(client: ClientWorkload, key: string): void {
     client.run({ kind: 'get', key }, (early) => {
       if (early.result?.kind !== 'read') return this.probe(client, key);
-      client.run(client.freshPut(key), (put) => {
+      client.run(client.uniquePut(key), (put) => {
         if (put.result?.kind !== 'written') return this.probe(client, key);
         client.run({ kind: 'get', key }, (late) => {
           if (late.result?.kind !== 'read' || late.result.records.length !== 1)
@@ -149,7 +149,7 @@ export class ConvergenceChecker {
       return views.join(', ');
     }
     if (!this.options.mayLead(leader)) return `${leader.name} leads, but has a permanent fault`;
-    const changing = this.options.changeToCome();
+    const changing = this.options.pendingChange();
     if (changing !== undefined) return changing;
     const { raft: first, stateMachine: firstState } = leader.node ?? {};
     const expected =

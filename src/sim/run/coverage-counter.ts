@@ -30,7 +30,7 @@ const eventPoints: {
   historyTold: ({ watches }) => (watches > 1 ? 'history told to several watches' : undefined),
 };
 
-function pointOf(event: NodeEvent): CoveragePointName | undefined {
+function coveragePointFor(event: NodeEvent): CoveragePointName | undefined {
   const point = eventPoints[event.kind] as
     CoveragePointName | ((event: NodeEvent) => CoveragePointName | undefined) | undefined;
   return typeof point === 'function' ? point(event) : point;
@@ -46,8 +46,8 @@ export class CoverageCounter {
   }
 
   /** Handles a node event. `raft` is the node's Raft instance, if it has one. */
-  happened(event: NodeEvent, raft: Raft | undefined): void {
-    const point = pointOf(event);
+  onEvent(event: NodeEvent, raft: Raft | undefined): void {
+    const point = coveragePointFor(event);
     if (point !== undefined) this.count(point);
     if (event.kind === 'historyTold' && event.caughtUp > 0) this.count('watch caught up');
     if (event.kind !== 'snapshotInstalling' || raft === undefined) return;
@@ -74,7 +74,7 @@ export class CoverageCounter {
       case 'hello':
       case 'refusal':
       case 'proof':
-      case 'formation':
+      case 'bootstrap':
       case 'raft':
       case 'snapshotChunk':
       case 'snapshotResult':
@@ -85,7 +85,7 @@ export class CoverageCounter {
   }
 
   /** Handles a Raft step. `before` has the role and commit index before it. */
-  stepped(
+  onRaftStep(
     raft: Raft,
     before: { role: Raft['role']; commitIndex: number },
     input: Input,
@@ -111,7 +111,7 @@ export class CoverageCounter {
         break;
       case 'propose':
       case 'persisted':
-      case 'unitHeldUp':
+      case 'walWriteDelayed':
       case 'applied':
       case 'entriesRead':
       case 'peerApplied':

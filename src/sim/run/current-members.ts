@@ -7,7 +7,7 @@ import type { ClusterMembers } from '../../wire/commands/members.js';
 import type { Machine } from '../world/machine/machine.js';
 
 /** The machines of the current members. `members` is `undefined` if the membership never changed. */
-export function machinesOf(machines: readonly Machine[], members: ClusterMembers | undefined): Machine[] {
+export function memberMachines(machines: readonly Machine[], members: ClusterMembers | undefined): Machine[] {
   const ids = members?.members.map(({ nodeId }) => nodeId);
   return machines.filter((machine) => {
     const isListed = ids === undefined ? machine.isMember : ids.includes(machine.nodeId);
@@ -26,7 +26,7 @@ export function pendingChange(
   const { members } = now;
   if (members.some(({ role }) => role === 'joining' || role === 'leaving'))
     return 'a membership change is in progress';
-  const present = machinesOf(machines, now).map(({ nodeId }) => nodeId);
+  const present = memberMachines(machines, now).map(({ nodeId }) => nodeId);
   const learners = members.filter(({ role, nodeId }) => role === 'newcomer' && present.includes(nodeId));
   const voters = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
   // Each voter can be replaced by only one learner.

@@ -19,7 +19,7 @@ import type {
 import { failNext } from '../world/machine/disk-faults.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { CountName } from './coverage.js';
-import { hasTwoOthers, MemberFaults } from './member-faults.js';
+import { hasTwoOtherVoters, MemberFaults } from './member-faults.js';
 import { NetworkFaults } from './network-faults.js';
 import type { Plan } from '../plan/plan.js';
 import { bothDirections, routesBetween } from '../plan/topologies.js';
@@ -44,13 +44,13 @@ const rollbackPollMs = 20;
 
 /** A flapping node that is not healed comes and goes about once per election timeout. */
 const flapPeriodMs = 900;
-const flapShutMs = 500;
+const flapClosedMs = 500;
 
 /** Longer than any run. */
 const foreverMs = 1e9;
 
 /** The parts of the simulation that faults act on. */
-export interface FaultedWorld {
+export interface FaultTargets {
   readonly plan: Plan;
   readonly scheduler: Scheduler;
   readonly network: VirtualNetwork;
@@ -75,7 +75,7 @@ type DiskFaultKind = 'slowDisk' | 'diskSpikes' | 'stuckDisk' | 'failDisk' | 'ful
 type ProcessFaultKind = Exclude<MachineFault['kind'], DiskFaultKind>;
 
 export class FaultDriver {
-  private readonly world: FaultedWorld;
+  private readonly world: FaultTargets;
   private readonly scheduler: Scheduler;
   private readonly networkFaults: NetworkFaults;
   private readonly machines: readonly Machine[];
@@ -88,14 +88,14 @@ export class FaultDriver {
   /** The permanent fault of each node outside the core, set when the safety phase ends. */
   readonly permanentFaults = new Map<Machine, PermanentFault>();
 
-  constructor(world: FaultedWorld) {
+  constructor(world: FaultTargets) {
     const { plan, scheduler, network, machines, log } = world;
     this.world = world;
     this.scheduler = scheduler;
     this.machines = machines;
-    const ordinary = plan.conditions;
+    const baseline = plan.conditions;
     const leader = (): Machine | undefined => this.leader();
-    this.networkFaults = new NetworkFaults({ scheduler, network, machines, ordinary, log, leader });
+    this.networkFaults = new NetworkFaults({ scheduler, network, machines, baseline, log, leader });
     // The hijacker listens from the start in order to learn session ids. A client sends its session id only
     // until the cluster has assigned it a session slot, a short number that replaces the id.
     if (plan.faults.some(({ kind }) => kind === 'theft')) this.getHijacker();
@@ -104,8 +104,8 @@ export class FaultDriver {
   }
 
   /** Whether the operator is waiting for the response to a membership change. */
-  get isAskingForMembers(): boolean {
-    return this.members?.isAsking === true;
+  get isMemberRequestPending(): boolean {
+    return this.members?.isRequestPending === true;
   }
 
   private begin(fault: Fault): void {
@@ -204,7 +204,7 @@ export class FaultDriver {
       damage: this.onMachine((machine, fault) => {
         // Corrupt a disk only after bootstrap, and only while other voters have copies of its data.
         const leaving = this.members?.leaving ?? [];
-        const isSafe = this.world.plan.spares === undefined || hasTwoOthers(machine, this.machines, leaving);
+        const isSafe = this.world.plan.spares === undefined || hasTwoOtherVoters(machine, this.machines, leaving);
         if (this.isBootstrapped && isSafe) machine.corrupt(fault);
       }),
       restart: this.onMachine((machine, { downMs }) => machine.restart(downMs)),
@@ -366,8 +366,8 @@ export class FaultDriver {
         this.world.network.block(outward);
         return;
       case 'flapping': {
-        const ways = nodes.flatMap((other) => bothDirections(name, other));
-        this.networkFaults.flap(ways, flapPeriodMs, flapShutMs, Infinity);
+        const routes = nodes.flatMap((other) => bothDirections(name, other));
+        this.networkFaults.flap(routes, flapPeriodMs, flapClosedMs, Infinity);
         return;
       }
       default:

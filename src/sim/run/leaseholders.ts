@@ -42,7 +42,7 @@ export class Leaseholders {
   }
 
   /** Call after each event. */
-  happened({ process }: ScheduledEvent): void {
+  onEvent({ process }: ScheduledEvent): void {
     if (process === undefined || this.leaseholders.length === 0) return;
     const revision = this.world.machines[process.ordinal - 1]?.node?.stateMachine?.revision ?? 0;
     while (this.newest < revision) this.appliedUs.set(++this.newest, this.world.scheduler.nowUs);
@@ -60,7 +60,7 @@ export class Leaseholders {
         `${this.leasesLeft} leases have not expired although they are no longer renewed`,
       );
     }
-    const holdings = this.leaseholders.flatMap((leaseholder) => leaseholder.holdings);
+    const holdings = this.leaseholders.flatMap((leaseholder) => leaseholder.tenures);
     const late = checkLeases(holdings, facts, this.appliedUs, violations);
     for (let i = 0; i < late; i++) this.world.count('late write without a guard');
   }
@@ -69,6 +69,6 @@ export class Leaseholders {
   private get leasesLeft(): number {
     const states = this.world.machines.flatMap(({ node }) => node?.stateMachine ?? []);
     const newest = states.reduce((a, b) => (a.appliedIndex >= b.appliedIndex ? a : b), states[0] as never);
-    return newest.sizeOf('leases');
+    return newest.tableSize('leases');
   }
 }

@@ -5,17 +5,17 @@
 import { assertNever } from '../../base/assert.js';
 import type { Configuration } from '../../raft/types.js';
 import type { Join, MemberFault, MemberRequest } from '../plan/faults.js';
-import { nodeConfigOf } from '../world/machine/config.js';
+import { buildNodeConfig } from '../world/machine/config.js';
 import { isFinalRejection } from '../world/machine/joining.js';
 import type { Machine } from '../world/machine/machine.js';
-import { Operator, type OperatedWorld } from './operator.js';
+import { Operator, type OperatorWorld } from './operator.js';
 
 /** The operator's request timeout. */
 const requestTimeoutMs = 5_000;
 /** Extra time, beyond election timeouts, for the leader to notice a lost machine. */
-const noticeMs = 500;
+const detectionMarginMs = 500;
 
-export interface MemberFaultsWorld extends OperatedWorld {
+export interface MemberFaultsWorld extends OperatorWorld {
   log(what: string): void;
   /** Records that an operator asked to promote the node, whether or not it has caught up. */
   allowPromotion(nodeId: string): void;
@@ -30,12 +30,12 @@ export class MemberFaults {
   /** The nodes that those requests would remove. */
   private readonly removals: string[] = [];
   /** The number of requests that the operator is still waiting for. */
-  private awaited = 0;
+  private pendingRequests = 0;
   /**
    * Until this time the leader may believe that a lost machine is alive, and may start a change that needs
    * that machine.
    */
-  private unnoticedUntilUs = 0;
+  private undetectedUntilUs = 0;
 
   constructor(world: MemberFaultsWorld) {
     this.world = world;
@@ -43,8 +43,8 @@ export class MemberFaults {
   }
 
   /** Whether a request is pending. Its retries may continue into the healed phase. */
-  get isAsking(): boolean {
-    return this.awaited > 0;
+  get isRequestPending(): boolean {
+    return this.pendingRequests > 0;
   }
 
   /** Members whose removal was requested and may take effect at any time. */
@@ -84,14 +84,14 @@ export class MemberFaults {
   private lose(machine: Machine): void {
     const { scheduler, plan } = this.world;
     machine.destroy();
-    const { electionTimeoutMsMax } = nodeConfigOf(plan.knobs).raft;
-    this.unnoticedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + noticeMs) * 1000;
+    const { electionTimeoutMsMax } = buildNodeConfig(plan.knobs).raft;
+    this.undetectedUntilUs = scheduler.nowUs + (2 * electionTimeoutMsMax + detectionMarginMs) * 1000;
   }
 
   private requestChange(fault: MemberRequest, machine: Machine): void {
     const { machines, scheduler, log } = this.world;
-    if (scheduler.nowUs < this.unnoticedUntilUs) {
-      scheduler.scheduleAt(this.unnoticedUntilUs, 'fault', undefined, () =>
+    if (scheduler.nowUs < this.undetectedUntilUs) {
+      scheduler.scheduleAt(this.undetectedUntilUs, 'fault', undefined, () =>
         this.requestChange(fault, machine),
       );
       return;
@@ -104,12 +104,12 @@ export class MemberFaults {
     const description = [change, nodeId, replacement, address].filter((part) => part !== undefined).join(' ');
     log(`the operator requests: ${description}`);
     this.undecided++;
-    this.awaited++;
+    this.pendingRequests++;
     if (change === 'remove') this.removals.push(nodeId);
     if (change === 'promote' || change === 'replace') this.world.allowPromotion(replacement ?? nodeId);
     this.operator.requestChange({ change, nodeId, by: replacement, address }, requestTimeoutMs, (error) => {
       log(`${description}: ${error?.message ?? 'done'}`);
-      this.awaited--;
+      this.pendingRequests--;
       // A request that timed out may still take effect, without any notification.
       const isDecided = error === undefined || isFinalRejection(error);
       if (isDecided) this.undecided--;
@@ -122,7 +122,7 @@ export class MemberFaults {
   /** While another member has a corrupt log or store, at least three voters must remain. */
   private mayRemove(removed: Machine): boolean {
     const { machines } = this.world;
-    if (!machines.some((machine) => machine.lacksAcknowledged && machine !== removed)) return true;
+    if (!machines.some((machine) => machine.hasLostAckedData && machine !== removed)) return true;
     const configurations = knownConfigurations(machines);
     return configurations.every(({ voters }) => voters.length - this.undecided - 1 >= 3);
   }
@@ -164,7 +164,7 @@ export class MemberFaults {
  * Whether every known configuration has two other voters, so that each of the node's entries has another
  * copy. Members in `leaving` do not count.
  */
-export function hasTwoOthers(
+export function hasTwoOtherVoters(
   { nodeId }: Machine,
   machines: readonly Machine[],
   leaving: readonly string[],

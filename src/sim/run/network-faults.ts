@@ -17,7 +17,7 @@ export interface NetworkFaultsOptions {
   readonly network: VirtualNetwork;
   readonly machines: readonly Machine[];
   /** The network conditions without faults. */
-  readonly ordinary: Readonly<Conditions>;
+  readonly baseline: Readonly<Conditions>;
   readonly log: (what: string) => void;
   /** Returns the current leader. */
   readonly leader: () => Machine | undefined;
@@ -40,36 +40,36 @@ export class NetworkFaults {
       return;
     }
     const { network, log } = this.options;
-    const ways = this.resolve(fault.ways);
-    log(`${fault.kind}: ${textOf(ways)}`);
+    const routes = this.resolve(fault.ways);
+    log(`${fault.kind}: ${formatRoutes(routes)}`);
     switch (fault.kind) {
       case 'cut':
-        network.block(ways, fault.refuses ?? false);
-        this.endAt(fault.untilMs, `restored: ${textOf(ways)}`, () => network.unblock(ways));
+        network.block(routes, fault.refuses ?? false);
+        this.endAt(fault.untilMs, `restored: ${formatRoutes(routes)}`, () => network.unblock(routes));
         return;
       case 'flap':
-        this.flap(ways, fault.periodMs, fault.shutMs, fault.untilMs);
+        this.flap(routes, fault.periodMs, fault.shutMs, fault.untilMs);
         return;
       case 'clog':
-        network.clog(ways);
-        this.endAt(fault.untilMs, `unclogged: ${textOf(ways)}`, () => network.unclog(ways));
+        network.clog(routes);
+        this.endAt(fault.untilMs, `unclogged: ${formatRoutes(routes)}`, () => network.unclog(routes));
         return;
       case 'halfOpen': {
-        const silenced: Connection[] = network.silence(ways);
-        this.endAt(fault.untilMs, `half-open links break: ${textOf(ways)}`, () => {
+        const silenced: Connection[] = network.silence(routes);
+        this.endAt(fault.untilMs, `half-open links break: ${formatRoutes(routes)}`, () => {
           for (const connection of silenced) connection.reset();
         });
         return;
       }
       case 'reset':
-        network.reset(ways);
+        network.reset(routes);
         return;
       case 'wrongTerm':
-        network.flipTermBit(ways, fault.bit);
+        network.flipTermBit(routes, fault.bit);
         return;
       case 'throttle':
-        network.throttle(ways, fault);
-        this.endAt(fault.untilMs, `unthrottled: ${textOf(ways)}`, () => network.throttle(ways, undefined));
+        network.throttle(routes, fault);
+        this.endAt(fault.untilMs, `unthrottled: ${formatRoutes(routes)}`, () => network.throttle(routes, undefined));
         return;
       default:
         assertNever(fault);
@@ -79,23 +79,23 @@ export class NetworkFaults {
   /**
    * Alternately cuts and restores the routes, starting with a cut, until `untilMs` (which may be `Infinity`).
    */
-  flap(ways: readonly Route[], periodMs: number, shutMs: number, untilMs: number): void {
+  flap(routes: readonly Route[], periodMs: number, shutMs: number, untilMs: number): void {
     const { network, scheduler } = this.options;
     let isShut = false;
     let isOver = false;
     const toggle = (): void => {
       if (isOver) return;
       isShut = !isShut;
-      if (isShut) network.block(ways);
-      else network.unblock(ways);
+      if (isShut) network.block(routes);
+      else network.unblock(routes);
       const forMs = isShut ? shutMs : periodMs - shutMs;
       scheduler.schedule(Math.max(1, forMs) * 1000, 'fault', undefined, toggle);
     };
     toggle();
     if (untilMs === Infinity) return;
-    this.endAt(untilMs, `links stop flapping: ${textOf(ways)}`, () => {
+    this.endAt(untilMs, `links stop flapping: ${formatRoutes(routes)}`, () => {
       isOver = true;
-      if (isShut) network.unblock(ways);
+      if (isShut) network.unblock(routes);
     });
   }
 
@@ -119,8 +119,8 @@ export class NetworkFaults {
   }
 
   private beginConditions(planned: ConditionsFault): void {
-    const ways = planned.ways === undefined ? {} : { ways: this.resolve(planned.ways) };
-    const fault: ConditionsFault = { ...planned, ...ways };
+    const routes = planned.ways === undefined ? {} : { ways: this.resolve(planned.ways) };
+    const fault: ConditionsFault = { ...planned, ...routes };
     this.options.log(`messages: ${JSON.stringify(fault)}`);
     this.conditions.add(fault);
     this.applyConditions();
@@ -133,7 +133,7 @@ export class NetworkFaults {
   private applyConditions(): void {
     const { network } = this.options;
     const everywhere = [...this.conditions].filter(({ ways }) => ways === undefined);
-    Object.assign(network.conditions, this.worstOf(everywhere));
+    Object.assign(network.conditions, this.worstConditions(everywhere));
     // Rebuild the per-route overrides. Routes without one use the global conditions.
     network.clearConditionOverrides();
     const own = new Map<string, ConditionsFault[]>();
@@ -143,16 +143,16 @@ export class NetworkFaults {
         const faults = own.get(name) ?? [...everywhere];
         faults.push(fault);
         own.set(name, faults);
-        network.routeOf(from, to).conditions = this.worstOf(faults);
+        network.routeOf(from, to).conditions = this.worstConditions(faults);
       }
     }
   }
 
-  private worstOf(faults: readonly ConditionsFault[]): Conditions {
-    const { ordinary } = this.options;
-    const { latencyUsMin, latencyUsMean } = ordinary;
+  private worstConditions(faults: readonly ConditionsFault[]): Conditions {
+    const { baseline } = this.options;
+    const { latencyUsMin, latencyUsMean } = baseline;
     const calm = { loss: 0, duplication: 0, reordering: 0, latencyFactor: 1 };
-    const all = [this.healed ? calm : { ...ordinary, latencyFactor: 1 }, ...faults];
+    const all = [this.healed ? calm : { ...baseline, latencyFactor: 1 }, ...faults];
     const worst = (field: keyof typeof calm): number => Math.max(...all.map((fault) => fault[field]));
     return {
       loss: worst('loss'),
@@ -163,19 +163,19 @@ export class NetworkFaults {
     };
   }
 
-  private resolve(ways: readonly Route[]): Route[] {
+  private resolve(routes: readonly Route[]): Route[] {
     const leader = this.options.leader()?.name ?? '';
     const namesOf = (host: string): string[] => {
       if (host === leaderPlaceholder.name) return [leader];
       if (host !== followersPlaceholder) return [host];
       return this.options.machines.map(({ name }) => name).filter((name) => name !== leader);
     };
-    return ways
+    return routes
       .flatMap(([from, to]) => namesOf(from).flatMap((a) => namesOf(to).map((b): Route => [a, b])))
       .filter(([from, to]) => from !== to);
   }
 }
 
-function textOf(ways: readonly Route[]): string {
-  return ways.map(([from, to]) => `${from}>${to}`).join(' ');
+function formatRoutes(routes: readonly Route[]): string {
+  return routes.map(([from, to]) => `${from}>${to}`).join(' ');
 }

@@ -19,7 +19,7 @@ const ordinal = 97;
 const tokenTtlMs = 7 * 24 * 3_600_000;
 
 /** The parts of the simulation that the operator uses. */
-export interface OperatedWorld {
+export interface OperatorWorld {
   readonly plan: Plan;
   readonly scheduler: Scheduler;
   readonly network: VirtualNetwork;
@@ -29,11 +29,11 @@ export interface OperatedWorld {
 export type MemberChange = Omit<EngineChangeMember, 'kind'>;
 
 export class Operator {
-  private readonly world: OperatedWorld;
+  private readonly world: OperatorWorld;
   private readonly client: StartedClient;
   private secret: ClusterSecret | undefined;
 
-  constructor(world: OperatedWorld) {
+  constructor(world: OperatorWorld) {
     const { scheduler, network, plan, machines } = world;
     this.world = world;
     const endpoints = machines.map(({ address }) => address);
@@ -43,7 +43,7 @@ export class Operator {
   /** Returns `undefined` until the cluster has bootstrapped. */
   makeToken(): string | undefined {
     const { scheduler, machines } = this.world;
-    for (const machine of machines) this.secret ??= this.secretOf(machine);
+    for (const machine of machines) this.secret ??= this.readSecret(machine);
     if (this.secret === undefined) return undefined;
     const { clock, entropy } = this.client.process;
     const own = { ...clock, wallMs: () => wallStartMs + scheduler.nowUs / 1000 };
@@ -62,7 +62,7 @@ export class Operator {
   }
 
   /** Reads the cluster secret from a copy of the disk, so that the node is not disturbed. */
-  private secretOf({ name: host, disk, wasMember }: Machine): ClusterSecret | undefined {
+  private readSecret({ name: host, disk, wasMember }: Machine): ClusterSecret | undefined {
     if (!wasMember) return undefined;
     const { scheduler, plan } = this.world;
     const copy = new VirtualDisk(scheduler, plan.seed, host, plan.disk);

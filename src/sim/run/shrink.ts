@@ -8,9 +8,9 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Violation } from '../checkers/violations.js';
-import { roll32, streamOf } from '../world/hash-rng.js';
+import { hashUint32, streamIdFor } from '../world/hash-rng.js';
 import type { Plan } from '../plan/plan.js';
-import { endingAt, simplifications, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
+import { truncatePlan, simplifications, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
 import { runSimulation } from './simulator.js';
 
 /** The progress that `shrinkPlan` reports to `onProgress`. */
@@ -46,14 +46,14 @@ export interface ShrinkResult {
 const defaultRunsMax = 5_000;
 /** How many other seeds a passing candidate is retried with. */
 const otherSeedsMax = 3;
-const seedStream = streamOf('shrink');
+const seedStream = streamIdFor('shrink');
 /** Other seeds are tried only for candidates that keep at most this share of the items. */
 const reseedShareMax = 0.8;
-/** The first rounds remove chunks of at least 1/`coarseParts` of the items. */
-const coarseParts = 8;
+/** The first rounds remove chunks of at least 1/`coarseChunkCount` of the items. */
+const coarseChunkCount = 8;
 
 /** The number of faults and operations, which is what a person has to read. */
-export function sizeOf({ faults, operations }: Plan): number {
+export function planSize({ faults, operations }: Plan): number {
   return faults.length + operations.length;
 }
 
@@ -104,11 +104,11 @@ class Shrinker {
     const keepsSetup = this.violation.id === 'steadiness';
     let previous: Plan | undefined;
     // Remove large chunks first, which makes all later runs shorter.
-    for (let parts = coarseParts; previous !== this.best || parts !== Infinity;) {
+    for (let parts = coarseChunkCount; previous !== this.best || parts !== Infinity;) {
       if (this.isOver) break;
       if (previous === this.best) parts = Infinity;
       previous = this.best;
-      this.cutEnd();
+      this.shortenRun();
       if (!keepsSetup) {
         this.dropClients();
         this.removeOperations(parts);
@@ -116,7 +116,7 @@ class Shrinker {
       this.removeFaults(parts);
       if (!keepsSetup) this.dropMachines();
     }
-    this.cutEnd();
+    this.shortenRun();
     if (!keepsSetup) this.simplify();
     return { plan: this.best, violation: this.violation, runs: this.runs };
   }
@@ -129,7 +129,7 @@ class Shrinker {
   private try(candidate: Plan, otherSeeds: number): boolean {
     for (let i = 0; i <= otherSeeds; i++) {
       if (this.isOver) return false;
-      const seed = i === 0 ? candidate.seed : roll32(candidate.seed, seedStream, this.runs);
+      const seed = i === 0 ? candidate.seed : hashUint32(candidate.seed, seedStream, this.runs);
       const plan = { ...candidate, seed };
       this.runs++;
       const violation = this.check(plan);
@@ -149,13 +149,13 @@ class Shrinker {
   }
 
   /** Tries to end the safety phase right after the violation, and then at several fractions of its length. */
-  private cutEnd(): void {
+  private shortenRun(): void {
     this.phase = 'end';
     const seenMs = Math.ceil(this.violation.timeUs / 1000) + 1;
     const { safetyMs } = this.best;
     const shorter = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 0.9].map((share) => Math.ceil(safetyMs * share));
     for (const endMs of [seenMs, ...shorter]) {
-      if (endMs < safetyMs && this.try(endingAt(this.best, endMs), 0)) return;
+      if (endMs < safetyMs && this.try(truncatePlan(this.best, endMs), 0)) return;
     }
   }
 

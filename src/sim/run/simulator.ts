@@ -17,12 +17,12 @@ import { FaultDriver } from './fault-driver.js';
 import { History } from '../history/history.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { CountName } from './coverage.js';
-import { pendingChange, machinesOf } from './current-members.js';
+import { pendingChange, memberMachines } from './current-members.js';
 import type { ClientPlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
 import { AvailabilityChecker } from './availability.js';
 import { checkStores } from './store-check.js';
-import { nodeConfigOf } from '../world/machine/config.js';
+import { buildNodeConfig } from '../world/machine/config.js';
 import { ClientWorkload } from '../workloads/workload.js';
 import { Leaseholders } from './leaseholders.js';
 import { Watches } from './watches.js';
@@ -85,7 +85,7 @@ class Simulation {
     this.world = world;
     const { scheduler, network, machines, violations, trace } = world;
     const processes = this.startClients(world.endpoints);
-    this.clients = processes.map((client, i) => this.workloadOf(client, i));
+    this.clients = processes.map((client, i) => this.createWorkload(client, i));
     this.watches = new Watches(world, plan, processes);
     this.leaseholders = new Leaseholders(world, plan, processes);
     const { clients } = this;
@@ -120,9 +120,9 @@ class Simulation {
       machines,
       clients,
       beginMs: plan.safetyMs,
-      electionTimeoutMsMax: nodeConfigOf(plan.knobs).raft.electionTimeoutMsMax,
+      electionTimeoutMsMax: buildNodeConfig(plan.knobs).raft.electionTimeoutMsMax,
       core: () => this.core,
-      changeToCome: () => this.pendingMemberChange(driver),
+      pendingChange: () => this.pendingMemberChange(driver),
       mayLead: (machine) => ['sick', undefined].includes(driver.permanentFaults.get(machine)),
     });
   }
@@ -130,14 +130,14 @@ class Simulation {
   private pendingMemberChange(driver: FaultDriver): string | undefined {
     const { plan, world } = this;
     if (plan.spares === undefined) return undefined;
-    if (driver.isAskingForMembers) return 'a membership request is pending';
+    if (driver.isMemberRequestPending) return 'a membership request is pending';
     return pendingChange(world.machines, world.checkers.members.newest);
   }
 
   /** The machines that must converge in the healed phase. */
   private get core(): Machine[] {
     const { plan, world } = this;
-    if (plan.spares !== undefined) return machinesOf(world.machines, world.checkers.members.newest);
+    if (plan.spares !== undefined) return memberMachines(world.machines, world.checkers.members.newest);
     return world.machines.filter((_, i) => plan.core === undefined || plan.core.nodes.includes(i));
   }
 
@@ -157,8 +157,8 @@ class Simulation {
     const { world, observer } = this;
     const event = world.step(endUs);
     if (event !== undefined && event !== 'escaped') {
-      this.watches.happened(event);
-      this.leaseholders.happened(event);
+      this.watches.onEvent(event);
+      this.leaseholders.onEvent(event);
     }
     if (observer !== undefined) {
       if (event !== undefined && event !== 'escaped') {
@@ -215,7 +215,7 @@ class Simulation {
     });
   }
 
-  private workloadOf({ process, engine }: StartedClient, position: number): ClientWorkload {
+  private createWorkload({ process, engine }: StartedClient, position: number): ClientWorkload {
     const { scheduler } = this.world;
     const { history } = this;
     const plan = this.plan.clients[position] as ClientPlan;
@@ -235,7 +235,7 @@ class Simulation {
       if (result.code === 'NO_SPACE') world.count('no space');
     }
     for (const fault of this.plan.faults) {
-      const isLong = fault.kind === 'pauseClient' && fault.forMs > kvLimits.sessionLifeMs;
+      const isLong = fault.kind === 'pauseClient' && fault.forMs > kvLimits.sessionTtlMs;
       if (isLong) world.count('client silent beyond its session');
     }
     const others = this.plan.core?.others ?? [];

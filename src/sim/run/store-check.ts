@@ -6,7 +6,7 @@
 // seen them.
 
 import type { ByteString } from '../../base/bytes.js';
-import { appliedKey, decodeApplied, positionOf } from '../../kv/records/schema.js';
+import { appliedKey, decodeApplied, parseHistoryKey } from '../../kv/records/schema.js';
 import type { StoreRecord } from '../../kv/store.js';
 import { checkReplicas } from '../checkers/raft/replica-equality.js';
 import type { Violations } from '../checkers/violations.js';
@@ -14,7 +14,7 @@ import type { VersionFact } from '../checkers/clients/timeline.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { CorruptedRecord } from '../world/machine/corruption.js';
 import type { RemovedRecord } from '../world/disk/stores.js';
-import { factsOf } from './store-history.js';
+import { readVersionFacts } from './store-history.js';
 
 /** Returns the history that the core agrees on. */
 export function checkStores(
@@ -22,14 +22,14 @@ export function checkStores(
   machines: readonly Machine[],
   violations: Violations,
 ): VersionFact[] {
-  const corrupted = machines.flatMap((machine) => machine.rotten);
+  const corrupted = machines.flatMap((machine) => machine.corrupted);
   const written = (records: readonly StoreRecord[]): readonly StoreRecord[] =>
-    corrupted.length === 0 ? records : records.map((record) => asWritten(record, corrupted));
+    corrupted.length === 0 ? records : records.map((record) => undoCorruption(record, corrupted));
   const recordsOf = (machine: Machine): readonly StoreRecord[] => written(machine.records());
   const replicas = core.map((machine) => ({ name: machine.name, records: recordsOf(machine) }));
   checkReplicas(replicas, violations);
-  const removed = written(removedBy(machines));
-  const histories = replicas.map(({ records }) => factsOf(withRemoved(records, removed)));
+  const removed = written(removedRecords(machines));
+  const histories = replicas.map(({ records }) => readVersionFacts(withRemoved(records, removed)));
   const [first = []] = histories;
   const all = JSON.stringify(first);
   for (const history of histories) {
@@ -39,7 +39,7 @@ export function checkStores(
   for (const machine of machines) {
     if (core.includes(machine)) continue;
     // A node outside the core may lag, but must never diverge.
-    const lagging = factsOf(withRemoved(recordsOf(machine), removed));
+    const lagging = readVersionFacts(withRemoved(recordsOf(machine), removed));
     if (JSON.stringify(lagging) === JSON.stringify(first.slice(0, lagging.length))) continue;
     violations.add(
       'stateMachineSafety',
@@ -54,7 +54,7 @@ export function checkStores(
  * The most recently removed record for each store key. All nodes remove the same record, unless history was
  * lost.
  */
-function removedBy(machines: readonly Machine[]): readonly StoreRecord[] {
+function removedRecords(machines: readonly Machine[]): readonly StoreRecord[] {
   const removed = new Map<ByteString, RemovedRecord>();
   for (const machine of machines) {
     for (const record of machine.removedHistory()) {
@@ -74,16 +74,16 @@ function withRemoved(
   if (compacted === 0) return records;
   const there = new Set(records.map(({ key }) => key));
   const missing = removed.filter(
-    ({ key }) => !there.has(key) && (positionOf(key)?.revision ?? Infinity) <= compacted,
+    ({ key }) => !there.has(key) && (parseHistoryKey(key)?.revision ?? Infinity) <= compacted,
   );
   return [...records, ...missing].sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
 /** Undoes injected corruption of a record, which may have been corrupted more than once. */
-function asWritten(record: StoreRecord, corrupted: readonly CorruptedRecord[]): StoreRecord {
-  for (const { written, isNow } of corrupted) {
-    if (written.key === record.key && Buffer.compare(isNow, record.value) === 0) {
-      return asWritten(written, corrupted);
+function undoCorruption(record: StoreRecord, corrupted: readonly CorruptedRecord[]): StoreRecord {
+  for (const { written, corruptedValue } of corrupted) {
+    if (written.key === record.key && Buffer.compare(corruptedValue, record.value) === 0) {
+      return undoCorruption(written, corrupted);
     }
   }
   return record;

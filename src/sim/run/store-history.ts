@@ -2,7 +2,7 @@
 // depend on the code that serves clients.
 
 import { fromByteString } from '../../base/bytes.js';
-import { positionOf } from '../../kv/records/schema.js';
+import { parseHistoryKey } from '../../kv/records/schema.js';
 import type { StoreRecord } from '../../kv/store.js';
 import { decodeVersion } from '../../kv/records/version-record.js';
 import type { VersionFact } from '../checkers/clients/timeline.js';
@@ -10,10 +10,10 @@ import type { VersionFact } from '../checkers/clients/timeline.js';
 const decoder = new TextDecoder();
 
 /** Returns all versions in the records, by ascending revision. Throws CORRUPT for inconsistent records. */
-export function factsOf(records: readonly StoreRecord[]): VersionFact[] {
+export function readVersionFacts(records: readonly StoreRecord[]): VersionFact[] {
   const facts: VersionFact[] = [];
   for (const { key: storeKey, value: record } of records) {
-    const position = positionOf(storeKey);
+    const position = parseHistoryKey(storeKey);
     if (position === undefined) continue;
     const { revision, sub } = position;
     const version = decodeVersion(record, undefined, revision, sub);

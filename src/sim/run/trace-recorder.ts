@@ -61,7 +61,7 @@ export type TraceKind =
 /** Converts observer calls to trace events, and passes each to `write` immediately. */
 export class TraceRecorder implements SimulationObserver {
   private readonly write: (event: TraceEvent) => void;
-  private callsSeen = 0;
+  private recordedCalls = 0;
   /** Pending calls, by their number. */
   private readonly open = new Map<number, OperationRecord>();
 
@@ -103,17 +103,17 @@ export class TraceRecorder implements SimulationObserver {
   }
 
   asked(timeUs: number, operations: readonly OperationRecord[]): void {
-    for (; this.callsSeen < operations.length; this.callsSeen++) {
-      const operation = operations[this.callsSeen];
+    for (; this.recordedCalls < operations.length; this.recordedCalls++) {
+      const operation = operations[this.recordedCalls];
       if (operation === undefined) return;
-      this.open.set(this.callsSeen, operation);
+      this.open.set(this.recordedCalls, operation);
       const { client: node, call } = operation;
-      this.write({ timeUs, node, kind: 'call', call: this.callsSeen, ...typed(call) });
+      this.write({ timeUs, node, kind: 'call', call: this.recordedCalls, ...kindAsType(call) });
     }
     for (const [call, { client: node, result }] of this.open) {
       if (result === undefined) continue;
       this.open.delete(call);
-      this.write({ timeUs, node, kind: 'answer', call, ...typed(result) });
+      this.write({ timeUs, node, kind: 'answer', call, ...kindAsType(result) });
     }
   }
 
@@ -123,6 +123,6 @@ export class TraceRecorder implements SimulationObserver {
 }
 
 /** Renames a call's or response's `kind` to `type`, because the trace event has its own `kind`. */
-function typed({ kind: type, ...rest }: { readonly kind: string }): Record<string, unknown> {
+function kindAsType({ kind: type, ...rest }: { readonly kind: string }): Record<string, unknown> {
   return { type, ...rest };
 }

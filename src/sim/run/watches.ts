@@ -1,7 +1,7 @@
 // Runs the watches of a simulation plan in client processes, observes them after each event, and checks what
 // they delivered at the end. After the faults are healed, each watch must soon catch up.
 
-import { roll32, streamOf } from '../world/hash-rng.js';
+import { hashUint32, streamIdFor } from '../world/hash-rng.js';
 import { checkWatches } from '../checkers/clients/watches.js';
 import type { VersionFact } from '../checkers/clients/timeline.js';
 import type { OperationRecord } from '../history/history.js';
@@ -42,7 +42,7 @@ export class Watches {
         scheduler,
         healedMs: safetyMs,
         startClient: () => {
-          const own = roll32(seed, streamOf(name), processes++);
+          const own = hashUint32(seed, streamIdFor(name), processes++);
           const host = client.process.name;
           return createClient(scheduler, network, own, host, firstWatcherOrdinal + i, world.endpoints);
         },
@@ -79,7 +79,7 @@ export class Watches {
   }
 
   /** Call after each event. */
-  happened({ process }: ScheduledEvent): void {
+  onEvent({ process }: ScheduledEvent): void {
     if (process === undefined || this.watchers.length === 0) return;
     const { stateMachine } = this.world.machines[process.ordinal - 1]?.node ?? {};
     if (stateMachine !== undefined) {

@@ -5,7 +5,7 @@
 import type { Identity } from '../../base/env.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { decodePeerFrames } from '../../wire/peers/codec.js';
-import { checkInvariants, snapshotOf } from '../../raft/invariants.js';
+import { checkInvariants, captureState } from '../../raft/invariants.js';
 import type { Output } from '../../raft/io.js';
 import type { PeerFrame } from '../../wire/peers/frames.js';
 import type { Message } from '../../raft/messages.js';
@@ -21,7 +21,7 @@ import type { CountName } from './coverage.js';
 import { Machine, type MachineContext } from '../world/machine/machine.js';
 import type { MachinePlan, Plan } from '../plan/plan.js';
 import type { SimulationObserver } from './trace-recorder.js';
-import { nodeConfigOf } from '../world/machine/config.js';
+import { buildNodeConfig } from '../world/machine/config.js';
 import { type ScheduledEvent, Scheduler } from '../world/scheduler.js';
 import { Trace } from './trace.js';
 import { virtualCluster, VirtualNetwork } from '../world/network/network.js';
@@ -65,7 +65,7 @@ export class World {
   /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
   isHistoryLost = false;
   /** The messages sent during the current event. */
-  private sentNow: Message[] = [];
+  private sentInEvent: Message[] = [];
 
   /** Builds the plan's network and machines, and starts the nodes. The owner adds clients and faults. */
   constructor(
@@ -85,7 +85,7 @@ export class World {
       );
     }
     this.network.peerTap = (from, to, message) => this.tap(from, to, message);
-    this.network.linkWatch = this.attackerChecker;
+    this.network.linkObserver = this.attackerChecker;
     if (plan.knobs.certificates === true) this.issueCertificates(plan);
     this.members = plan.machines.map(({ name }, i) => ({
       nodeId: name,
@@ -106,7 +106,7 @@ export class World {
       isHistoryLost: () => this.isHistoryLost,
       restored: ({ index, term }) => this.checkers.beginAfter(index, term),
       isRemoved: (nodeId) => this.checkers.members.isRemoved(nodeId),
-      event: (machine, event) => this.happened(machine, event),
+      event: (machine, event) => this.onEvent(machine, event),
       count: (mark) => this.count(mark),
     };
     for (const machine of [...plan.machines, ...(plan.spares ?? [])]) this.addMachine(machine);
@@ -140,7 +140,7 @@ export class World {
 
   private newCheckers(): RaftCheckers {
     const { knobs } = this.plan;
-    const { electionTimeoutMsMax } = nodeConfigOf(knobs).raft;
+    const { electionTimeoutMsMax } = buildNodeConfig(knobs).raft;
     return new RaftCheckers(this.violations, { inFlight: knobs, electionTimeoutMsMax });
   }
 
@@ -170,8 +170,8 @@ export class World {
   step(untilUs: number): ScheduledEvent | 'escaped' | undefined {
     let event: ScheduledEvent | undefined;
     // Most events send nothing.
-    if (this.sentNow.length > 0) this.sentNow = [];
-    this.attackerChecker.eventBegins();
+    if (this.sentInEvent.length > 0) this.sentInEvent = [];
+    this.attackerChecker.onEventStart();
     try {
       event = this.scheduler.step(untilUs);
     } catch (error) {
@@ -195,7 +195,7 @@ export class World {
 
   private checkMachine(machine: Machine): void {
     const { process, node } = machine;
-    if (process?.doomed === false && node?.raft !== undefined) {
+    if (process?.isCrashing === false && node?.raft !== undefined) {
       this.watchSteps(machine.nodeId, node.raft);
       const change = this.checkers.observe(
         machine.nodeId,
@@ -208,7 +208,7 @@ export class World {
       const member = { name: machine.nodeId, raft: node.raft };
       if (this.leases?.observe(member, node.leaseReads) === true) this.count('read by a lease');
     }
-    for (const message of this.sentNow) this.checkers.sent(message, process?.doomed !== false);
+    for (const message of this.sentInEvent) this.checkers.sent(message, process?.isCrashing !== false);
     machine.afterEvent();
   }
 
@@ -219,15 +219,15 @@ export class World {
     this.checkers.replicaStarted(name, raft);
     const step = raft.step.bind(raft);
     // Only a step changes Raft's state, so one step's `after` is the next one's `before`.
-    let before = snapshotOf(raft);
+    let before = captureState(raft);
     raft.step = (input): Output => {
       const output = step(input);
-      const after = snapshotOf(raft);
+      const after = captureState(raft);
       checkInvariants(before, after);
-      this.coverageCounter.stepped(raft, before, input, output);
+      this.coverageCounter.onRaftStep(raft, before, input, output);
       before = after;
-      this.checkers.stepped(name, input, output, raft);
-      this.attackerChecker.stepped(name, input);
+      this.checkers.onRaftStep(name, input, output, raft);
+      this.attackerChecker.onRaftStep(name, input);
       return output;
     };
   }
@@ -244,10 +244,10 @@ export class World {
         this.sentToAttacker(from, frame);
         continue;
       }
-      if (frame.kind === 'formation') this.attackerChecker.recordSecrets(frame);
+      if (frame.kind === 'bootstrap') this.attackerChecker.recordSecrets(frame);
       this.coverageCounter.sent(from, to, frame);
       if (frame.kind !== 'raft') continue;
-      this.sentNow.push(frame.message);
+      this.sentInEvent.push(frame.message);
       this.trace.sent(frame.message);
     }
   }
@@ -264,7 +264,7 @@ export class World {
     return this.machines.some(({ name, wasMember, isWiped }) => name === nodeId && wasMember && !isWiped);
   }
 
-  private happened(machine: Machine, event: NodeEvent): void {
+  private onEvent(machine: Machine, event: NodeEvent): void {
     const isStateOther = event.kind === 'stateHashesDiffer' && !this.checkers.committed.hasAlteredState;
     if (event.kind === 'historiesDiffer' || isStateOther) {
       // This report is a false alarm, because disk rollbacks normally happen only when no committed entry can
@@ -272,6 +272,6 @@ export class World {
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
     if (event.kind === 'repairBegins') this.checkers.repairBegins(machine.nodeId);
-    this.coverageCounter.happened(event, machine.node?.raft);
+    this.coverageCounter.onEvent(event, machine.node?.raft);
   }
 }

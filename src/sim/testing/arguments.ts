@@ -12,17 +12,17 @@ import type { TestClientOptions, TestClusterOptions } from './types.js';
 export const clientsMax = 100;
 const seedMax = 0xffff_ffff;
 
-function integerOf(value: unknown, name: string, min: number, max: number, fallback: number): number {
+function checkInteger(value: unknown, name: string, min: number, max: number, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
   throw invalid(`${name} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
 }
 
-export function optionsOf(options: TestClusterOptions): { readonly nodes: number; readonly seed: number } {
+export function checkClusterOptions(options: TestClusterOptions): { readonly nodes: number; readonly seed: number } {
   copyOptions(options, 'testCluster', ['nodes', 'seed']);
   return {
-    nodes: integerOf(options.nodes, 'nodes', 1, membersMax, 3),
-    seed: integerOf(options.seed, 'seed', 0, seedMax, 1),
+    nodes: checkInteger(options.nodes, 'nodes', 1, membersMax, 3),
+    seed: checkInteger(options.seed, 'seed', 0, seedMax, 1),
   };
 }
 
@@ -30,7 +30,7 @@ export function optionsOf(options: TestClusterOptions): { readonly nodes: number
  * Returns the name for a new client. `taken` lists all host names, and `count` is the number of clients so
  * far.
  */
-export function clientNameOf(options: TestClientOptions, taken: readonly string[], count: number): string {
+export function chooseClientName(options: TestClientOptions, taken: readonly string[], count: number): string {
   copyOptions(options, 'client', ['name', 'timeoutMs', 'limits', 'token']);
   if (options.token !== undefined && typeof options.token !== 'string') throw invalid('token must be text');
   if (count >= clientsMax) {
@@ -49,7 +49,7 @@ export function clientNameOf(options: TestClientOptions, taken: readonly string[
   throw invalid(`a host named ${name} already exists; the names in use are ${taken.join(', ')}`);
 }
 
-export function nodeOf(node: unknown, machines: readonly Machine[]): Machine {
+export function checkNode(node: unknown, machines: readonly Machine[]): Machine {
   const machine = machines.find(({ name }) => name === node);
   if (machine !== undefined) return machine;
   const names = machines.map(({ name }) => name).join(', ');
@@ -85,7 +85,7 @@ export function checkRoute(from: unknown, to: unknown, hosts: readonly string[])
 }
 
 /** Requires an array of backup chunks. */
-export function backupOf(backup: unknown): readonly Uint8Array[] {
+export function checkBackupChunks(backup: unknown): readonly Uint8Array[] {
   if (Array.isArray(backup) && backup.every((piece) => piece instanceof Uint8Array)) return backup;
   throw invalid(
     `restore takes an array of backup chunks, not ${describeArgument(backup)}: const backup = []; for await (const chunk of await kv.backup()) backup.push(chunk)`,
@@ -93,7 +93,7 @@ export function backupOf(backup: unknown): readonly Uint8Array[] {
 }
 
 /** Virtual milliseconds. */
-export function durationOf(ms: unknown): number {
+export function checkDuration(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
   throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${describeArgument(ms)}`);
 }

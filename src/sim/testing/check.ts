@@ -8,7 +8,7 @@ import type { NodeView } from './types.js';
 
 const traceLinesShown = 30;
 
-export function viewOf({ name: id, process, node, incarnation: starts }: Machine): NodeView {
+export function toNodeView({ name: id, process, node, incarnation: starts }: Machine): NodeView {
   const raft = node?.raft;
   if (process === undefined || node === undefined) return { id, state: 'down', starts };
   const state = process.state === 'paused' ? 'paused' : 'running';

@@ -43,7 +43,7 @@ export class AwaitedEngine extends ClientEngine {
         this.name,
         `  ${description}: ${KvorumError.is(result) ? result.code : describe(responseTexts, result)}`,
       );
-      done(isGone ? closedWith(result) : result);
+      done(isGone ? closedError(result) : result);
     };
   }
 
@@ -67,7 +67,7 @@ export class AwaitedEngine extends ClientEngine {
 }
 
 /** Creates the public client on `engine`, and registers every promise that it returns with `calls`. */
-export function clientOver(engine: ClientEngine, timeoutMs: number, calls: OpenCalls): KvorumClient {
+export function createTrackedClient(engine: ClientEngine, timeoutMs: number, calls: OpenCalls): KvorumClient {
   const client = new KvorumClient(engine, timeoutMs, (done) => done());
   for (const name of Object.getOwnPropertyNames(KvorumClient.prototype)) {
     const method: unknown = Reflect.get(client, name);
@@ -106,17 +106,17 @@ function trackedRange(range: object, calls: OpenCalls): object {
   });
 }
 
-function closedWith(cause: KvorumError): KvorumError {
+function closedError(cause: KvorumError): KvorumError {
   const { code, message } = disposedError();
   return new KvorumError(code, message, { outcome: cause.outcome, cause });
 }
 
 /** The trace text of some kinds of a union. The others are shown by their kind. */
-type Texts<T extends { readonly kind: string }> = {
+type TraceFormatters<T extends { readonly kind: string }> = {
   readonly [Kind in T['kind']]?: (given: Extract<T, { kind: Kind }>) => string;
 };
 
-const requestTexts: Texts<EngineRequest> = {
+const requestTexts: TraceFormatters<EngineRequest> = {
   write: ({ operation }) =>
     operation.kind === 'put' || operation.kind === 'delete'
       ? `${operation.kind} ${shownKey(operation.key)}`
@@ -135,18 +135,18 @@ const requestTexts: Texts<EngineRequest> = {
   join: ({ name }) => `node ${name} joins`,
 };
 
-const responseTexts: Texts<EngineResult> = {
+const responseTexts: TraceFormatters<EngineResult> = {
   written: ({ code, revision }) => `${code} at revision ${revision}`,
-  got: ({ record, revision }) =>
+  getResponse: ({ record, revision }) =>
     `${record === undefined ? 'nothing' : `revision ${record.modRevision}`} at revision ${revision}`,
   leases: ({ leases }) => `${leases.length} leases`,
   leaseKeys: ({ keys }) => `${keys.length} keys`,
-  changed: ({ changes }) => `${changes.length} changes`,
-  dated: ({ revision }) => `revision ${revision}`,
+  changesResponse: ({ changes }) => `${changes.length} changes`,
+  revisionAtResponse: ({ revision }) => `revision ${revision}`,
   transacted: ({ revision }) => `transaction done at revision ${revision}`,
 };
 
-function describe<T extends { readonly kind: string }>(texts: Texts<T>, given: T): string {
+function describe<T extends { readonly kind: string }>(texts: TraceFormatters<T>, given: T): string {
   const text = texts[given.kind as T['kind']] as ((given: T) => string) | undefined;
   return text?.(given) ?? given.kind;
 }

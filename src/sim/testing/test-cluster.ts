@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { setWallEpoch } from '../../client/access/access.js';
-import { timeoutOf } from '../../client/arguments.js';
+import { checkTimeout } from '../../client/arguments.js';
 import type { KvorumClient } from '../../client/client.js';
 import { defaultCallTimeoutMs, resolveLimits } from '../../client/engine/limits.js';
 import type { Violation } from '../checkers/violations.js';
@@ -11,8 +11,8 @@ import { clientProcess } from '../world/client.js';
 import { wallStartMs } from '../world/scheduler.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
-import { AwaitedEngine, clientOver, type ClientContext } from './client.js';
-import { violationError, compareReplicas, viewOf } from './check.js';
+import { AwaitedEngine, createTrackedClient, type ClientContext } from './client.js';
+import { violationError, compareReplicas, toNodeView } from './check.js';
 import * as check from './arguments.js';
 import type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './types.js';
 import { Membership } from './members.js';
@@ -41,7 +41,7 @@ const pollMs = 10;
  * ```
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  const cluster = new TestCluster(check.optionsOf(options));
+  const cluster = new TestCluster(check.checkClusterOptions(options));
   await cluster.waitFor(() => cluster.isReady, { timeoutMs: bootstrapMs });
   return cluster;
 }
@@ -140,8 +140,8 @@ export class TestCluster implements AsyncDisposable {
     this.#assertOpen();
     const { scheduler, network } = this.#world;
     const taken = [...this.nodes, ...this.#clients.keys()];
-    const name = check.clientNameOf(options, taken, this.#clients.size);
-    const timeoutMs = timeoutOf(options.timeoutMs, defaultCallTimeoutMs);
+    const name = check.chooseClientName(options, taken, this.#clients.size);
+    const timeoutMs = checkTimeout(options.timeoutMs, defaultCallTimeoutMs);
     const limits = resolveLimits(options.limits);
     const ordinal = firstClientOrdinal + this.#clients.size;
     if (options.token !== undefined) network.tokens.set(name, options.token);
@@ -156,7 +156,7 @@ export class TestCluster implements AsyncDisposable {
     const endpoints = this.#members.machines.map(({ address }) => address);
     const engine = new AwaitedEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
-    const client = clientOver(engine, timeoutMs, this.#calls);
+    const client = createTrackedClient(engine, timeoutMs, this.#calls);
     setWallEpoch(client.access, wallStartMs);
     this.#clients.set(name, client);
     this.#processes.set(name, process);
@@ -192,9 +192,9 @@ export class TestCluster implements AsyncDisposable {
   heal(): void {
     this.#assertOpen();
     this.#record('heal');
-    const ways = [...this.#cuts].map((route) => route.split('>') as [string, string]);
+    const routes = [...this.#cuts].map((route) => route.split('>') as [string, string]);
     this.#cuts.clear();
-    this.#world.network.unblock(ways);
+    this.#world.network.unblock(routes);
   }
 
   /**
@@ -202,7 +202,7 @@ export class TestCluster implements AsyncDisposable {
    * gone. The node stays down until `restart`.
    */
   crash(node: string | undefined): void {
-    const machine = this.#machineThatRuns(node, 'crash');
+    const machine = this.#requireRunningMachine(node, 'crash');
     this.#record(`crash ${machine.name}`);
     this.#takeDown(machine, 'power');
   }
@@ -212,7 +212,7 @@ export class TestCluster implements AsyncDisposable {
    * down until `restart`.
    */
   kill(node: string | undefined): void {
-    const machine = this.#machineThatRuns(node, 'kill');
+    const machine = this.#requireRunningMachine(node, 'kill');
     this.#record(`kill ${machine.name}`);
     this.#takeDown(machine, 'kill');
   }
@@ -280,7 +280,7 @@ export class TestCluster implements AsyncDisposable {
    * corrupt.
    */
   restore(backup: readonly Uint8Array[]): Promise<void> {
-    return this.#change('restore', () => this.#members.restore(check.backupOf(backup)));
+    return this.#change('restore', () => this.#members.restore(check.checkBackupChunks(backup)));
   }
 
   /** The nodes' machines, for kvorum's own tests. @internal */
@@ -300,7 +300,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Returns a snapshot of a node's current state. */
   status(node: string | undefined): NodeView {
-    return viewOf(this.#machine(node));
+    return toNodeView(this.#machine(node));
   }
 
   /**
@@ -310,7 +310,7 @@ export class TestCluster implements AsyncDisposable {
   advance(ms: number): Promise<void> {
     return this.#calls.make(async () => {
       this.#assertOpen();
-      await this.#time.wait(this.#microsecondsFrom(check.durationOf(ms)));
+      await this.#time.wait(this.#microsecondsFrom(check.checkDuration(ms)));
     });
   }
 
@@ -391,12 +391,12 @@ export class TestCluster implements AsyncDisposable {
   async #waitFor<T>(condition: () => T | Promise<T>, { timeoutMs }: WaitOptions): Promise<Exclude<T, Falsy>> {
     this.#assertOpen();
     check.checkCondition(condition);
-    const limitMs = timeoutOf(timeoutMs, defaultCallTimeoutMs);
+    const limitMs = checkTimeout(timeoutMs, defaultCallTimeoutMs);
     const untilUs = this.#microsecondsFrom(limitMs);
     for (;;) {
       let result = condition();
       const isAsynchronous = result instanceof Promise;
-      const value = await this.#time.waitOutside(result);
+      const value = await this.#time.awaitExternal(result);
       if (isTruthy(value)) return value;
       if (this.#world.scheduler.nowUs >= untilUs) throw this.#waitTimeoutError(limitMs);
       if (isAsynchronous) {
@@ -407,7 +407,7 @@ export class TestCluster implements AsyncDisposable {
         result = condition();
         return Boolean(result);
       });
-      const seen = await this.#time.waitOutside(result);
+      const seen = await this.#time.awaitExternal(result);
       if (isTruthy(seen)) return seen;
     }
   }
@@ -460,10 +460,10 @@ export class TestCluster implements AsyncDisposable {
 
   #machine(node: string | undefined): Machine {
     this.#assertOpen();
-    return check.nodeOf(node, this.#members.machines);
+    return check.checkNode(node, this.#members.machines);
   }
 
-  #machineThatRuns(node: string | undefined, action: string): Machine {
+  #requireRunningMachine(node: string | undefined, action: string): Machine {
     const machine = this.#machine(node);
     const { name } = machine;
     if (!machine.isUp) throw check.wrongState(name, 'down', action, `start it with restart('${name}')`);
@@ -477,7 +477,7 @@ export class TestCluster implements AsyncDisposable {
       const { state } = process;
       return { name: host, state, pause: () => process.pause(), resume: () => process.resume('timersFirst') };
     }
-    const machine = action === 'pause' ? this.#machineThatRuns(host, action) : this.#machine(host);
+    const machine = action === 'pause' ? this.#requireRunningMachine(host, action) : this.#machine(host);
     const { state } = this.status(host);
     const { name } = machine;
     return { name, state, pause: () => machine.pause(), resume: () => machine.resume('messagesFirst') };
@@ -496,8 +496,8 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
-  #block(ways: readonly (readonly [from: string, to: string])[]): void {
-    const open = ways.filter(([from, to]) => !this.#cuts.has(`${from}>${to}`));
+  #block(routes: readonly (readonly [from: string, to: string])[]): void {
+    const open = routes.filter(([from, to]) => !this.#cuts.has(`${from}>${to}`));
     for (const [from, to] of open) this.#cuts.add(`${from}>${to}`);
     this.#world.network.block(open);
   }

@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { World } from '../run/world.js';
 
 /** Captured at load time, so that fake timers installed by a test cannot stop the simulation. */
-const runSoon = globalThis.setImmediate;
+const realSetImmediate = globalThis.setImmediate;
 
 /** The number of events per slice, a few milliseconds of real time. */
 const sliceEvents = 256;
@@ -18,7 +18,7 @@ interface Waiter {
   /** The deadline in virtual microseconds. No later event runs while this waiter is pending. */
   readonly untilUs: number;
   /** Evaluated after every event; `undefined` waits only for the deadline. */
-  readonly holds: (() => boolean) | undefined;
+  readonly condition: (() => boolean) | undefined;
   readonly resolve: (held: boolean) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -31,10 +31,10 @@ export class VirtualTime {
   /** The number of completed calls. */
   private completions = 0;
   private waiters: Waiter[] = [];
-  /** The reject functions of pending `waitOutside` calls. */
+  /** The reject functions of pending `awaitExternal` calls. */
   private readonly externalWaits = new Set<(error: Error) => void>();
   /** Once set, every wait fails with this error. */
-  private abandonedWith: Error | undefined;
+  private abandonError: Error | undefined;
   /** Whether a slice is scheduled or running. */
   private isRunning = false;
   private isStopped = false;
@@ -50,7 +50,7 @@ export class VirtualTime {
     this.awaited++;
     if (this.isRunning) return;
     this.isRunning = true;
-    runSoon(() => this.slice());
+    realSetImmediate(() => this.slice());
   }
 
   /** Completes a pending call. */
@@ -60,17 +60,17 @@ export class VirtualTime {
   }
 
   /**
-   * Resolves with true as soon as `holds` returns true after an event, or with false once all events up to
-   * `untilUs` (an integer, not before now) have run. Rejects with an error thrown by `holds`, an invariant
+   * Resolves with true as soon as `condition` returns true after an event, or with false once all events up to
+   * `untilUs` (an integer, not before now) have run. Rejects with an error thrown by `condition`, an invariant
    * violation, or CLOSED.
    */
-  wait(untilUs: number, holds?: () => boolean): Promise<boolean> {
+  wait(untilUs: number, condition?: () => boolean): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      if (this.abandonedWith !== undefined) {
-        reject(this.abandonedWith);
+      if (this.abandonError !== undefined) {
+        reject(this.abandonError);
         return;
       }
-      const waiter: Waiter = { untilUs, holds, resolve, reject };
+      const waiter: Waiter = { untilUs, condition, resolve, reject };
       this.begin();
       this.waiters.push(waiter);
     });
@@ -80,10 +80,10 @@ export class VirtualTime {
    * Awaits `value`, or rejects with CLOSED. It does not advance virtual time: the promise may depend on real
    * work, and the time that passed would then depend on the machine's speed.
    */
-  async waitOutside<T>(value: T): Promise<Awaited<T>> {
-    const { promise: end, reject } = rejectable();
-    if (this.abandonedWith === undefined) this.externalWaits.add(reject);
-    else reject(this.abandonedWith);
+  async awaitExternal<T>(value: T): Promise<Awaited<T>> {
+    const { promise: end, reject } = rejectablePromise();
+    if (this.abandonError === undefined) this.externalWaits.add(reject);
+    else reject(this.abandonError);
     try {
       // An already settled value wins the race.
       return await Promise.race([value, end]);
@@ -104,7 +104,7 @@ export class VirtualTime {
 
   /** Rejects all current and future waits with the error. */
   abandon(error: Error): void {
-    this.abandonedWith = error;
+    this.abandonError = error;
     for (const waiter of [...this.waiters]) this.remove(waiter, () => waiter.reject(error));
     for (const reject of this.externalWaits) reject(error);
   }
@@ -122,7 +122,7 @@ export class VirtualTime {
       }
       this.step();
     }
-    runSoon(() => this.slice());
+    realSetImmediate(() => this.slice());
   }
 
   private step(): void {
@@ -140,7 +140,7 @@ export class VirtualTime {
       return;
     }
     try {
-      if (waiter.holds?.() === true) this.remove(waiter, () => waiter.resolve(true));
+      if (waiter.condition?.() === true) this.remove(waiter, () => waiter.resolve(true));
       else if (isDue) this.remove(waiter, () => waiter.resolve(false));
     } catch (error) {
       this.remove(waiter, () => waiter.reject(error));
@@ -157,7 +157,7 @@ export class VirtualTime {
   }
 }
 
-function rejectable(): { readonly promise: Promise<never>; readonly reject: (error: Error) => void } {
+function rejectablePromise(): { readonly promise: Promise<never>; readonly reject: (error: Error) => void } {
   let reject: (error: Error) => void = () => undefined;
   const promise = new Promise<never>((_, fail) => {
     reject = fail;
@@ -181,7 +181,7 @@ export class OpenCalls {
     const promise = result.then();
     this.promises.add(promise);
     // Drop it a tick later, so that calls that fail together with the test's last call are silenced too.
-    const drop = (): void => void runSoon(() => this.promises.delete(promise));
+    const drop = (): void => void realSetImmediate(() => this.promises.delete(promise));
     result.then(drop, drop);
     return promise as T;
   }

@@ -13,16 +13,16 @@ export function usingEtcdOptions(engine: Submitter): Submitter {
       if (!hasBegun)
         engine.submit({ kind: 'write', operation: { kind: 'beginRevisions' } }, timeoutMs, () => undefined);
       hasBegun = true;
-      engine.submit(rewritten(request), timeoutMs, done);
+      engine.submit(rewriteRequest(request), timeoutMs, done);
     },
   };
 }
 
-function rewritten(request: EngineRequest): EngineRequest {
-  return request.kind === 'write' ? { ...request, operation: equivalentOf(request.operation) } : request;
+function rewriteRequest(request: EngineRequest): EngineRequest {
+  return request.kind === 'write' ? { ...request, operation: withEtcdOption(request.operation) } : request;
 }
 
-function equivalentOf(operation: ClientOperation): ClientOperation {
+function withEtcdOption(operation: ClientOperation): ClientOperation {
   if (operation.kind === 'compact') return { ...operation, keepsChanges: true };
   if (operation.kind === 'delete' && operation.condition === undefined) {
     return { kind: 'deleteRange', start: operation.key, end: `${operation.key}\x00`, bulk: true };

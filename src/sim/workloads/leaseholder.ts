@@ -21,7 +21,7 @@ export const leaseKeys = {
 } as const;
 
 /** One period of holding the lock. */
-export interface Holding {
+export interface LockTenure {
   readonly name: string;
   readonly token: Revision;
   /** When the holder believes its lease expires. Updated after each event of its process. */
@@ -40,7 +40,7 @@ const writesEveryMs = 100;
 const retryMs = 150;
 
 export class Leaseholder {
-  readonly holdings: Holding[] = [];
+  readonly tenures: LockTenure[] = [];
   private readonly context: LeaseholderContext;
   private readonly name: string;
   private readonly plan: LeaseholderPlan;
@@ -48,7 +48,7 @@ export class Leaseholder {
   private readonly renewer: LeaseRenewer;
   private lease: OpenLease | undefined;
   /** Set while it believes that it holds the lock. */
-  private holding: Holding | undefined;
+  private tenure: LockTenure | undefined;
 
   constructor(context: LeaseholderContext, name: string, plan: LeaseholderPlan, client: StartedClient) {
     this.context = context;
@@ -65,10 +65,10 @@ export class Leaseholder {
 
   /** Records the lease's remaining time. Call after each event of the holder's process. */
   observe(): void {
-    const { lease, holding } = this;
-    if (holding === undefined || lease === undefined) return;
+    const { lease, tenure } = this;
+    if (tenure === undefined || lease === undefined) return;
     const leftMs = lease.remainingMs;
-    if (leftMs > 0) holding.aliveUntilUs = this.context.scheduler.nowUs + leftMs * 1_000;
+    if (leftMs > 0) tenure.aliveUntilUs = this.context.scheduler.nowUs + leftMs * 1_000;
   }
 
   private get isHealed(): boolean {
@@ -81,7 +81,7 @@ export class Leaseholder {
     const { engine } = this.client;
     const { ttlMs } = this.plan;
     const sent = engine.readClocks();
-    const id = engine.drawId();
+    const id = engine.randomId();
     this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (response) => {
       if (KvorumError.is(response)) return this.after(retryMs, () => this.begin());
       const calls = {
@@ -111,33 +111,33 @@ export class Leaseholder {
         return;
       }
       const holding = { name: this.name, token: response.revision, aliveUntilUs: 0 };
-      this.holding = holding;
-      this.holdings.push(holding);
+      this.tenure = holding;
+      this.tenures.push(holding);
       this.context.count('lock taken');
       this.work(holding);
       this.after(this.plan.holdsMs, () => {
-        if (this.holding === holding) this.endHolding(holding);
+        if (this.tenure === holding) this.endTenure(holding);
       });
     });
   }
 
-  private endHolding({ token }: Holding): void {
+  private endTenure({ token }: LockTenure): void {
     const { endsBy, ttlMs } = this.plan;
     this.release(endsBy === 'revoking');
     if (endsBy !== 'stalling') return;
     this.after(3 * ttlMs, () => {
-      if (!this.isHealed) this.writeUnder(token);
+      if (!this.isHealed) this.writeFenced(token);
     });
   }
 
-  private work(holding: Holding): void {
-    if (this.holding !== holding || this.lease?.isAlive !== true) return;
+  private work(holding: LockTenure): void {
+    if (this.tenure !== holding || this.lease?.isAlive !== true) return;
     if (this.isHealed) return this.release(false);
-    this.writeUnder(holding.token);
+    this.writeFenced(holding.token);
     this.after(writesEveryMs, () => this.work(holding));
   }
 
-  private writeUnder(token: Revision): void {
+  private writeFenced(token: Revision): void {
     const value = toBytes(`${token}`);
     const guard = { key: leaseKeys.lock, createRevision: token };
     this.write({ operation: { kind: 'put', key: leaseKeys.guarded, value }, guard }, (response) => {
@@ -148,10 +148,10 @@ export class Leaseholder {
 
   /** Gives up the lease. Without `isRevoked` it is left to expire. */
   private release(isRevoked: boolean): void {
-    const { lease, holding } = this;
+    const { lease, tenure } = this;
     if (lease === undefined) return;
-    if (holding !== undefined) {
-      holding.aliveUntilUs = Math.min(holding.aliveUntilUs, this.context.scheduler.nowUs);
+    if (tenure !== undefined) {
+      tenure.aliveUntilUs = Math.min(tenure.aliveUntilUs, this.context.scheduler.nowUs);
     }
     lease.close(new KvorumError('ABORTED', 'the holder released the lease'));
     if (!isRevoked) return;
@@ -161,7 +161,7 @@ export class Leaseholder {
   /** Called when the holder learns that its lease has ended, for any reason. */
   private ended(): void {
     if (KvorumError.is(this.lease?.end, 'LEASE_NOT_FOUND')) this.context.count('lease lost');
-    this.holding = undefined;
+    this.tenure = undefined;
     this.lease = undefined;
     this.after(retryMs, () => this.begin());
   }

@@ -9,7 +9,7 @@ import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { OperationResult } from '../history/history.js';
 import { type HistoryStep, isWriting } from '../history/steps.js';
 import { readAt, type Submitter } from './requests.js';
-import { keyOf, readingOf, unchangedSince } from './steps.js';
+import { textToKey, toReadStep, unchangedSince } from './steps.js';
 
 const decoder = new TextDecoder();
 
@@ -56,11 +56,11 @@ export class ReadThenWrite {
       this.read();
       return;
     }
-    const request = { kind: 'get', key: keyOf(step.k), ...readAt(this.revision, this.readFrom) } as const;
+    const request = { kind: 'get', key: textToKey(step.k), ...readAt(this.revision, this.readFrom) } as const;
     this.engine.submit(request, this.timeLeftMs(), (response) => {
       // The read revision was compacted, so start again.
       if (KvorumError.is(response, 'COMPACTED')) this.begin();
-      else if (KvorumError.is(response) || response.kind !== 'got') this.fail(response);
+      else if (KvorumError.is(response) || response.kind !== 'getResponse') this.fail(response);
       else {
         if (this.found.length === 0) this.revision = response.revision;
         this.found.push(response.record);
@@ -92,7 +92,7 @@ export class ReadThenWrite {
     const success = this.steps.flatMap((step, i) => {
       const before = decoder.decode(this.found[i]?.value);
       const after = step.op === 'append' ? `${before}${step.v},` : `${Number(before) + 1}`;
-      return isWriting(step.op) ? [{ kind: 'put', key: keyOf(step.k), value: toBytes(after) } as const] : [];
+      return isWriting(step.op) ? [{ kind: 'put', key: textToKey(step.k), value: toBytes(after) } as const] : [];
     });
     return { kind: 'transaction', compare, success, failure: [] };
   }
@@ -100,7 +100,7 @@ export class ReadThenWrite {
   private readings(): HistoryStep[] {
     return this.steps.map((step, i) => {
       const record = this.found[i];
-      return readingOf(step, record === undefined ? [] : [decoder.decode(record.value)]);
+      return toReadStep(step, record === undefined ? [] : [decoder.decode(record.value)]);
     });
   }
 

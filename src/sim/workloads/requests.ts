@@ -7,7 +7,7 @@ import type { EngineRequest, EngineResult, ReadFrom } from '../../client/engine/
 import type { KeyRecord, TransactionOperation } from '../../kv/commands.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import type { OperationCall, OperationResult, RecordSeen } from '../history/history.js';
-import { keyOf, type ReadOptions, requestOfSteps, resultOfSteps } from './steps.js';
+import { textToKey, type ReadOptions, stepsToRequest, stepsToResult } from './steps.js';
 
 /** The part of the production engine that the workload uses. */
 export interface Submitter {
@@ -18,40 +18,40 @@ export interface Submitter {
 const decoder = new TextDecoder();
 
 /** Builds the engine request for a call. A transaction's steps run on the server. */
-export function requestOf(call: OperationCall, readFrom: ReadFrom): EngineRequest {
+export function toEngineRequest(call: OperationCall, readFrom: ReadFrom): EngineRequest {
   const linearizable = readAt(0, readFrom);
   switch (call.kind) {
     case 'put':
-      if (call.twin !== undefined) return { kind: 'transaction', operation: withTwinOf(call, call.twin) };
+      if (call.twin !== undefined) return { kind: 'transaction', operation: putWithTwin(call, call.twin) };
       return {
         kind: 'write',
         operation: {
           kind: 'put',
-          key: keyOf(call.key),
+          key: textToKey(call.key),
           value: toBytes(call.value),
-          ...conditionOf(call.condition),
+          ...toCondition(call.condition),
         },
       };
     case 'delete':
       return {
         kind: 'write',
-        operation: { kind: 'delete', key: keyOf(call.key), ...conditionOf(call.condition) },
+        operation: { kind: 'delete', key: textToKey(call.key), ...toCondition(call.condition) },
       };
     case 'get':
-      return { kind: 'get', key: keyOf(call.key), ...linearizable, ...levelOf(call) };
+      return { kind: 'get', key: textToKey(call.key), ...linearizable, ...consistencyField(call) };
     case 'range':
       return {
         kind: 'range',
-        start: keyOf(call.start),
+        start: textToKey(call.start),
         end: undefined,
         limit: call.limit,
         reverse: false,
         keysOnly: false,
         ...linearizable,
-        ...levelOf(call),
+        ...consistencyField(call),
       };
     case 'transaction':
-      return requestOfSteps(call.steps, linearizable);
+      return stepsToRequest(call.steps, linearizable);
     default:
       return assertNever(call);
   }
@@ -62,15 +62,15 @@ export function readAt(revision: number, readFrom: ReadFrom): ReadOptions {
   return { consistency: { kind: 'linearizable' }, revision, minRevision: 0, readFrom };
 }
 
-function levelOf({ consistency }: { consistency?: Consistency }): { consistency?: Consistency } {
+function consistencyField({ consistency }: { consistency?: Consistency }): { consistency?: Consistency } {
   return consistency === undefined ? {} : { consistency };
 }
 
-function withTwinOf(
+function putWithTwin(
   { key, value, condition }: Extract<OperationCall, { kind: 'put' }>,
   twin: string,
 ): TransactionOperation {
-  const [of, other, bytes] = [keyOf(key), keyOf(twin), toBytes(value)];
+  const [of, other, bytes] = [textToKey(key), textToKey(twin), toBytes(value)];
   const before = { kind: 'get', key: of } as const;
   return {
     kind: 'transaction',
@@ -85,19 +85,19 @@ function withTwinOf(
   };
 }
 
-function conditionOf(revision: number | undefined): {
+function toCondition(revision: number | undefined): {
   condition?: { readonly kind: 'modRevision'; readonly revision: number };
 } {
   return revision === undefined ? {} : { condition: { kind: 'modRevision', revision } };
 }
 
-export function resultOf(call: OperationCall, response: EngineResult | KvorumError): OperationResult {
+export function toOperationResult(call: OperationCall, response: EngineResult | KvorumError): OperationResult {
   if (KvorumError.is(response)) return { kind: 'failed', code: response.code, outcome: response.outcome };
-  if (call.kind === 'transaction') return resultOfSteps(call.steps, response);
+  if (call.kind === 'transaction') return stepsToResult(call.steps, response);
   if (response.kind === 'written') {
     return { kind: 'written', code: response.code, revision: response.revision, count: response.count };
   }
-  if (response.kind === 'got') {
+  if (response.kind === 'getResponse') {
     const records = response.record === undefined ? [] : [recordSeen(response.record)];
     return { kind: 'read', revision: response.revision, records };
   }
@@ -122,7 +122,7 @@ export function resultOf(call: OperationCall, response: EngineResult | KvorumErr
 function recordSeen(record: KeyRecord): RecordSeen {
   const { modRevision, createRevision, version } = record;
   return {
-    key: textOf(record.key),
+    key: keyToText(record.key),
     value: decoder.decode(record.value),
     modRevision,
     createRevision,
@@ -130,6 +130,6 @@ function recordSeen(record: KeyRecord): RecordSeen {
   };
 }
 
-function textOf(key: string): string {
+function keyToText(key: string): string {
   return decoder.decode(fromByteString(key));
 }

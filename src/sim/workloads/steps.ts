@@ -12,7 +12,7 @@ export type ReadOptions = Omit<EngineGet, 'kind' | 'key'>;
 
 const decoder = new TextDecoder();
 
-export function keyOf(key: string): ByteString {
+export function textToKey(key: string): ByteString {
   return toByteString(toBytes(key));
 }
 
@@ -21,7 +21,7 @@ export function memberKey(set: string, member: string): string {
   return `${set}/${member}`;
 }
 
-function elementsOf(value: string): string[] {
+function parseElements(value: string): string[] {
   const elements = value.split(',');
   // Text after the last comma is malformed. Return it as an element so that the checker reports it.
   return elements.at(-1) === '' ? elements.slice(0, -1) : elements;
@@ -31,40 +31,40 @@ function elementsOf(value: string): string[] {
  * Builds one request for all steps: a read-only transaction if none writes, or a conditional put for a single
  * `add`.
  */
-export function requestOfSteps(steps: readonly HistoryStep[], read: ReadOptions): EngineRequest {
+export function stepsToRequest(steps: readonly HistoryStep[], read: ReadOptions): EngineRequest {
   const [first] = steps;
   if (steps.length === 1 && first?.op === 'add') {
     const condition = { kind: 'modRevision', revision: 0 } as const;
-    const key = keyOf(memberKey(first.k, first.v));
+    const key = textToKey(memberKey(first.k, first.v));
     return { kind: 'write', operation: { kind: 'put', key, value: toBytes(first.v), condition } };
   }
   const compare = steps.flatMap((step) =>
     step.op === 'add' ? [unchangedSince(0, memberKey(step.k, step.v))] : [],
   );
-  const operation = { kind: 'transaction', compare, success: steps.map(kvStepOf), failure: [] } as const;
+  const operation = { kind: 'transaction', compare, success: steps.map(toKvStep), failure: [] } as const;
   if (steps.some(({ op }) => isWriting(op))) return { kind: 'transaction', operation };
   return { kind: 'readTransaction', operation, ...read };
 }
 
 /** A comparison that the key has this modRevision; 0 means that it does not exist. */
 export function unchangedSince(revision: number, key: string): CompareNumber {
-  return { kind: 'modRevision', of: keyOf(key), relation: '=', number: revision };
+  return { kind: 'modRevision', of: textToKey(key), relation: '=', number: revision };
 }
 
-function kvStepOf(step: HistoryStep): KvStep {
-  const key = keyOf(step.k);
+function toKvStep(step: HistoryStep): KvStep {
+  const key = textToKey(step.k);
   switch (step.op) {
     case 'append':
       return { kind: 'mutate', key, how: 'append', operand: toBytes(`${step.v},`) };
     case 'increment':
       return { kind: 'mutate', key, how: 'increment', operand: toBytes('1') };
     case 'add':
-      return { kind: 'put', key: keyOf(memberKey(step.k, step.v)), value: toBytes(step.v) };
+      return { kind: 'put', key: textToKey(memberKey(step.k, step.v)), value: toBytes(step.v) };
     case 'list':
     case 'number':
       return { kind: 'get', key };
     case 'set': {
-      const [start, end] = [keyOf(memberKey(step.k, '')), keyOf(`${step.k}0`)];
+      const [start, end] = [textToKey(memberKey(step.k, '')), textToKey(`${step.k}0`)];
       return { kind: 'range', start, end, limit: kvLimits.commandKeysMax, reverse: false, keysOnly: false };
     }
     default:
@@ -72,8 +72,8 @@ function kvStepOf(step: HistoryStep): KvStep {
   }
 }
 
-/** Converts the response to `requestOfSteps` into the executed steps with their results. */
-export function resultOfSteps(steps: readonly HistoryStep[], response: EngineResult): OperationResult {
+/** Converts the response to `stepsToRequest` into the executed steps with their results. */
+export function stepsToResult(steps: readonly HistoryStep[], response: EngineResult): OperationResult {
   if (response.kind === 'written') {
     const { code, revision } = response;
     return { kind: 'transacted', code, revision, steps: code === 'OK' ? steps : [] };
@@ -92,7 +92,7 @@ export function resultOfSteps(steps: readonly HistoryStep[], response: EngineRes
     // A put has no result, and no step has one if history was compacted before the response was built.
     const records = step.op === 'add' ? undefined : results[resultIndex++]?.records;
     if (records === undefined) return [step];
-    const reading = readingOf(
+    const reading = toReadStep(
       step,
       records.map(({ value }) => decoder.decode(value)),
     );
@@ -104,11 +104,11 @@ export function resultOfSteps(steps: readonly HistoryStep[], response: EngineRes
 /**
  * Builds the read step for the stored values: at most one for a list or counter, one per member for a set.
  */
-export function readingOf({ op, k }: HistoryStep, values: readonly string[]): HistoryStep {
+export function toReadStep({ op, k }: HistoryStep, values: readonly string[]): HistoryStep {
   switch (op) {
     case 'append':
     case 'list':
-      return { op: 'list', k, v: elementsOf(values[0] ?? '') };
+      return { op: 'list', k, v: parseElements(values[0] ?? '') };
     case 'add':
     case 'set':
       return { op: 'set', k, v: values };

@@ -4,12 +4,12 @@
 import type { StreamReader } from '../../client/engine/streams.js';
 import type { Entry } from '../../client/entry.js';
 import type { WatchPosition } from '../../client/options.js';
-import { queryOf } from '../../client/watch/arguments.js';
-import { Subscription, type Arrived, type SubscriptionEngine } from '../../client/watch/subscription.js';
+import { parseWatchQuery } from '../../client/watch/arguments.js';
+import { Subscription, type ReceivedBatch, type SubscriptionEngine } from '../../client/watch/subscription.js';
 import type { WatchEvent } from '../../client/watch/types.js';
 import type { Revision } from '../../kv/commands.js';
 import type { RecordSeen } from '../history/history.js';
-import type { EventSeen, WatchSession, WatchNote, WatchRecord } from '../history/watches.js';
+import type { EventSeen, WatchSession, WatchObservation, WatchRecord } from '../history/watches.js';
 import type { WatcherPlan } from '../plan/plan.js';
 import type { CoveragePointName } from '../run/coverage.js';
 import type { StartedClient } from '../world/client.js';
@@ -36,10 +36,10 @@ export class Watcher {
   private client: StartedClient;
   private subscription: Subscription | undefined;
   private session: WatchSession | undefined;
-  private unread: Arrived[] = [];
+  private unread: ReceivedBatch[] = [];
   /** The resume position; `undefined` until the watch's start is known. */
   private position: WatchPosition | undefined;
-  private marked: Revision = 0;
+  private progressRevision: Revision = 0;
   /** The highest revision that the status has reported in any process. */
   private furthest: Revision = 0;
   private nodeId: string | undefined;
@@ -47,7 +47,7 @@ export class Watcher {
   /** The watch starts in the process of `client`, which other workloads share. */
   constructor(context: WatcherContext, name: string, plan: WatcherPlan, client: StartedClient) {
     const { prefix, from, previous, atMs, afterRevision } = plan;
-    this.record = { name, prefix, from, previous, lives: [] };
+    this.record = { name, prefix, from, previous, sessions: [] };
     this.context = context;
     this.plan = plan;
     this.client = client;
@@ -72,8 +72,8 @@ export class Watcher {
   /** Records the revision in the watch's status. Call after each event of its process. */
   observe(): void {
     const revision = this.subscription?.status.revision ?? 0;
-    if (revision === this.marked) return;
-    this.marked = revision;
+    if (revision === this.progressRevision) return;
+    this.progressRevision = revision;
     this.note({ kind: 'mark', revision });
     if (revision <= this.furthest) return;
     this.furthest = revision;
@@ -83,13 +83,13 @@ export class Watcher {
   private open(): void {
     const { context, plan, position, client } = this;
     const { scheduler, healedMs } = context;
-    const session: WatchSession = { openedUs: scheduler.nowUs, position, notes: [], readCount: 0 };
+    const session: WatchSession = { openedUs: scheduler.nowUs, position, observations: [], readCount: 0 };
     this.session = session;
-    this.record.lives.push(session);
-    this.marked = 0;
+    this.record.sessions.push(session);
+    this.progressRevision = 0;
     const { prefix, previous, from, readsEveryMs, restartsEveryMs } = plan;
     const start = position === undefined ? { current: from === 'current' } : { startAfter: position };
-    this.subscription = new Subscription(this.engineOf(client), queryOf({ prefix, previous, ...start }), {
+    this.subscription = new Subscription(this.withPlannedWindow(client), parseWatchQuery({ prefix, previous, ...start }), {
       arrived: (arrived) => this.arrive(arrived),
       began: (revision) => {
         this.note({ kind: 'began', revision });
@@ -114,13 +114,13 @@ export class Watcher {
     subscription?.close();
     this.unread = [];
     // The first process is shared, so it must keep running.
-    if (this.record.lives.length > 1) client.engine.close(() => client.process.kill());
+    if (this.record.sessions.length > 1) client.engine.close(() => client.process.kill());
     this.client = context.startClient();
     context.count('watch went on in another process');
     this.open();
   }
 
-  private arrive(arrived: Arrived): void {
+  private arrive(arrived: ReceivedBatch): void {
     const { kind, revision, more, isFirst, reason, events } = arrived.batch;
     const batch = { kind, revision, more, isFirst, reason, events: events.map(eventSeen) };
     this.note({ kind: 'batch', batch, compactedRevision: this.context.compactedRevision() });
@@ -147,12 +147,12 @@ export class Watcher {
     });
   }
 
-  private note(note: WatchNote): void {
-    this.session?.notes.push(note);
+  private note(note: WatchObservation): void {
+    this.session?.observations.push(note);
   }
 
   /** Wraps the engine to use the plan's window size, so that watchers often fall behind. */
-  private engineOf({ engine }: StartedClient): SubscriptionEngine {
+  private withPlannedWindow({ engine }: StartedClient): SubscriptionEngine {
     return {
       alarm: (callback) => engine.alarm(callback),
       nodes: () => engine.nodes(),

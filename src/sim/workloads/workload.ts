@@ -12,7 +12,7 @@ import type { Scheduler } from '../world/scheduler.js';
 import type { VirtualProcess } from '../world/machine/process.js';
 import { usingEtcdOptions } from './etcd-options.js';
 import { ReadThenWrite } from './read-then-write.js';
-import { requestOf, resultOf, type Submitter } from './requests.js';
+import { toEngineRequest, toOperationResult, type Submitter } from './requests.js';
 
 export interface WorkloadContext {
   readonly scheduler: Scheduler;
@@ -43,7 +43,7 @@ export class ClientWorkload {
     this.context =
       plan.usesEtcdOptions === true ? { ...context, engine: usingEtcdOptions(context.engine) } : context;
     this.plan = plan;
-    this.readFrom = plan.readFrom ?? 'leaderOrQuicker';
+    this.readFrom = plan.readFrom ?? 'leaderOrFaster';
     this.planned = operations.length;
     for (const operation of operations) {
       context.scheduler.schedule(operation.atMs * 1000, 'workload', context.process, () => {
@@ -121,7 +121,7 @@ export class ClientWorkload {
       this.open.delete(operation);
       operation.returnedUs = scheduler.nowUs;
       operation.result = result;
-      this.learn(operation);
+      this.recordResult(operation);
       done(operation);
       // Unplanned calls also count toward the limit, so any completion may free a slot.
       this.begin();
@@ -132,17 +132,17 @@ export class ClientWorkload {
       new ReadThenWrite(engine, call.steps, this.readFrom, timeLeftMs, end).begin();
       return;
     }
-    engine.submit(requestOf(call, this.readFrom), this.plan.timeoutMs, (response) =>
-      end(resultOf(call, response)),
+    engine.submit(toEngineRequest(call, this.readFrom), this.plan.timeoutMs, (response) =>
+      end(toOperationResult(call, response)),
     );
   }
 
   /** Builds a put whose value is unique in the run. */
-  freshPut(key: string, condition?: number, valueBytes = 0): Extract<OperationCall, { kind: 'put' }> {
-    return { kind: 'put', key, value: `${this.freshName()}-`.padEnd(valueBytes, '.'), condition };
+  uniquePut(key: string, condition?: number, valueBytes = 0): Extract<OperationCall, { kind: 'put' }> {
+    return { kind: 'put', key, value: `${this.uniqueName()}-`.padEnd(valueBytes, '.'), condition };
   }
 
-  private freshName(): string {
+  private uniqueName(): string {
     return `${this.plan.name}-${this.nextNumber++}`;
   }
 
@@ -150,19 +150,19 @@ export class ClientWorkload {
     while (this.outstanding < this.plan.concurrency) {
       const operation = this.waiting.shift();
       if (operation === undefined) return;
-      this.run(this.callOf(operation), () => undefined);
+      this.run(this.toCall(operation), () => undefined);
     }
   }
 
-  private callOf(operation: PlannedOperation): OperationCall {
+  private toCall(operation: PlannedOperation): OperationCall {
     const { kind, key, condition, valueBytes, withTwin, steps = [], readsFirst = false } = operation;
-    const expected = this.expected(condition, key);
+    const expected = this.expectedRevision(condition, key);
     const { consistency } = this.plan;
     const level = consistency === undefined ? {} : { consistency };
     switch (kind) {
       case 'put':
         return {
-          ...this.freshPut(key, expected, valueBytes),
+          ...this.uniquePut(key, expected, valueBytes),
           ...(withTwin === true ? { twin: `${key}/twin` } : {}),
         };
       case 'delete':
@@ -172,18 +172,18 @@ export class ClientWorkload {
       case 'range':
         return { kind, start: key, limit: rangeLimit, ...level };
       case 'transaction':
-        return { kind, steps: steps.map((step) => this.stepOf(step)), readsFirst };
+        return { kind, steps: steps.map((step) => this.toHistoryStep(step)), readsFirst };
       default:
         return assertNever(kind);
     }
   }
 
-  private stepOf({ op, key: k }: PlannedStep): HistoryStep {
-    return op === 'append' || op === 'add' ? { op, k, v: this.freshName() } : { op, k };
+  private toHistoryStep({ op, key: k }: PlannedStep): HistoryStep {
+    return op === 'append' || op === 'add' ? { op, k, v: this.uniqueName() } : { op, k };
   }
 
   /** The revision that the key must have; `undefined`: any. */
-  private expected(condition: PlannedOperation['condition'], key: string): number | undefined {
+  private expectedRevision(condition: PlannedOperation['condition'], key: string): number | undefined {
     switch (condition) {
       case 'any':
         return undefined;
@@ -196,7 +196,7 @@ export class ClientWorkload {
     }
   }
 
-  private learn({ call, result }: OperationRecord): void {
+  private recordResult({ call, result }: OperationRecord): void {
     if (result !== undefined && result.kind !== 'failed')
       this.newest = Math.max(this.newest, result.revision);
     if (result?.kind === 'read') {

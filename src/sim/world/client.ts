@@ -4,7 +4,7 @@
 
 import { ClientEngine } from '../../client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../client/engine/env.js';
-import { roll32, streamOf } from './hash-rng.js';
+import { hashUint32, streamIdFor } from './hash-rng.js';
 import type { Scheduler } from './scheduler.js';
 import { VirtualClientNetwork } from './network/client-network.js';
 import type { VirtualNetwork } from './network/network.js';
@@ -27,7 +27,7 @@ export function clientProcess(
   const process = new VirtualProcess(scheduler, {
     name,
     ordinal,
-    seed: roll32(seed, streamOf(`client ${name}`), 0),
+    seed: hashUint32(seed, streamIdFor(`client ${name}`), 0),
     clockRate: 1,
     clockStartMs: 0,
     wallOffsetMs: 0,

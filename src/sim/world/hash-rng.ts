@@ -3,7 +3,7 @@
 // shrinking stable. This file must never hold global state.
 
 /** 32 uniform bits determined by the three numbers (each taken modulo 2^32). */
-export function roll32(seed: number, stream: number, counter: number): number {
+export function hashUint32(seed: number, stream: number, counter: number): number {
   let h = Math.imul(seed ^ 0x9e3779b9, 0x85ebca6b);
   h = mix(h ^ Math.imul(stream + 0x7f4a7c15, 0xc2b2ae35));
   h = mix(h ^ Math.imul(counter + 0x165667b1, 0x27d4eb2f));
@@ -11,12 +11,12 @@ export function roll32(seed: number, stream: number, counter: number): number {
 }
 
 /** A uniform number in [0, 1) determined by the three numbers. */
-export function roll(seed: number, stream: number, counter: number): number {
-  return roll32(seed, stream, counter) / 0x1_0000_0000;
+export function hashFraction(seed: number, stream: number, counter: number): number {
+  return hashUint32(seed, stream, counter) / 0x1_0000_0000;
 }
 
 /** Derives a stream id from a name, so that different components get independent streams. */
-export function streamOf(name: string): number {
+export function streamIdFor(name: string): number {
   let h = 0x811c9dc5;
   for (let i = 0; i < name.length; i++) h = Math.imul(h ^ name.charCodeAt(i), 0x01000193);
   return mix(h) >>> 0;
@@ -31,12 +31,12 @@ export class HashRng {
 
   constructor(seed: number, name: string) {
     this.seed = seed;
-    this.stream = streamOf(name);
+    this.stream = streamIdFor(name);
   }
 
   /** A uniform number in [0, 1). */
   fraction(): number {
-    return roll(this.seed, this.stream, this.counter++);
+    return hashFraction(this.seed, this.stream, this.counter++);
   }
 
   /** True with the given probability, 0 to 1. */

@@ -59,7 +59,7 @@ export class Scheduler {
   private nextSequence = 1;
   /** The sequence number of the running event. */
   private currentSequence = 0;
-  private readonly rolling = new Hash64();
+  private readonly rollingHash = new Hash64();
   /** Microseconds since the world began. Never goes back. */
   nowUs = 0;
   /** Events run so far; dropped and cancelled ones are not counted. */
@@ -151,26 +151,26 @@ export class Scheduler {
 
   /** Hash of all events so far: equal for equal seeds, 16 hexadecimal digits. */
   hash(): string {
-    return this.rolling.hex();
+    return this.rollingHash.hex();
   }
 
   /** Adds a fact to the hash that is not an event, for example a state hash. */
   note(text: string): void {
-    this.rolling.text(text);
+    this.rollingHash.text(text);
   }
 
   private addToHash(event: ScheduledEvent): void {
-    this.rolling.number(event.timeUs);
-    this.rolling.number(eventKinds[event.kind] * 256 + (event.process?.ordinal ?? 0));
+    this.rollingHash.number(event.timeUs);
+    this.rollingHash.number(eventKinds[event.kind] * 256 + (event.process?.ordinal ?? 0));
     const payload = event.payload;
     if (payload === undefined) return;
     if (payload.length <= 2 * payloadHashBytes) {
-      this.rolling.bytes(payload);
+      this.rollingHash.bytes(payload);
       return;
     }
-    this.rolling.number(payload.length);
-    this.rolling.bytes(payload.subarray(0, payloadHashBytes));
-    this.rolling.bytes(payload.subarray(payload.length - payloadHashBytes));
+    this.rollingHash.number(payload.length);
+    this.rollingHash.bytes(payload.subarray(0, payloadHashBytes));
+    this.rollingHash.bytes(payload.subarray(payload.length - payloadHashBytes));
   }
 
   private push(event: ScheduledEvent): void {

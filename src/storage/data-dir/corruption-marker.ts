@@ -65,11 +65,11 @@ export function clearCorruptionMarker(disk: Disk): void {
 }
 
 /** The marker to write for a fatal error, or `undefined` if the next start need not know about it. */
-export function corruptionMarkerOf(error: unknown, current: Current): CorruptionMarker | undefined {
+export function markerForError(error: unknown, current: Current): CorruptionMarker | undefined {
   if (KvorumError.is(error, 'DIVERGED') && error.details['diverged'] === 'history') {
     return { what: 'history', name: current.log, message: error.message };
   }
-  return corruptionOf(error, current);
+  return corruptionFromError(error, current);
 }
 
 /**
@@ -77,7 +77,7 @@ export function corruptionMarkerOf(error: unknown, current: Current): Corruption
  * not corruption. Not every `CORRUPT` error means local corruption either: an undecodable entry is the same
  * on all members.
  */
-export function corruptionOf(error: unknown, current: Current): Corruption | undefined {
+export function corruptionFromError(error: unknown, current: Current): Corruption | undefined {
   if (KvorumError.is(error, 'DIVERGED')) {
     const { message, details } = error;
     if (details['diverged'] === 'state') return { what: 'store', name: current.store, message };

@@ -18,7 +18,7 @@ export interface DataDirectoryOptions {
   readonly entropy: Entropy;
   readonly nodeId: NodeId;
   /** The node is not yet in a cluster, so its id may change. Default false. */
-  readonly isFree?: boolean;
+  readonly isUnassigned?: boolean;
 }
 
 const identityPath = 'identity.json';
@@ -37,16 +37,16 @@ export function openDataDirectory({
   disk,
   entropy,
   nodeId,
-  isFree,
+  isUnassigned,
 }: DataDirectoryOptions): DirectoryIdentity {
-  const found = identityOf(disk);
+  const found = readIdentity(disk);
   if (found === undefined) {
     const identity = { nodeId, instanceId: toHex(entropy.bytes(16)) };
     writeJsonFile(disk, identityPath, formatVersion, identity);
     return identity;
   }
   const { nodeId: ownerId, instanceId } = found;
-  if (ownerId !== nodeId && isFree === true) {
+  if (ownerId !== nodeId && isUnassigned === true) {
     writeJsonFile(disk, identityPath, formatVersion, { nodeId, instanceId });
     return { nodeId, instanceId };
   }
@@ -65,7 +65,7 @@ export function openDataDirectory({
 }
 
 /** The directory's identity, or `undefined` if no node has used it. Throws `FORMAT`, `CORRUPT` or `DISK`. */
-export function identityOf(disk: Disk): DirectoryIdentity | undefined {
+export function readIdentity(disk: Disk): DirectoryIdentity | undefined {
   const fields = readJsonFile(disk, identityPath, formatVersion);
   if (fields === undefined) return undefined;
   const { nodeId, instanceId } = fields;

@@ -27,7 +27,7 @@ export function readJsonFile(
   }
   const { checksum, ...contents } = parseObject(path, text);
   const { formatVersion: found, ...fields } = contents;
-  if (checksum !== checksumOf(contents)) throw corruptFile(path, 'its checksum does not match');
+  if (checksum !== computeChecksum(contents)) throw corruptFile(path, 'its checksum does not match');
   if (typeof found !== 'number' || found < 1) throw corruptFile(path, 'it has no formatVersion');
   if (found > formatVersion) {
     const message = `${path} has format ${found}, but this version supports only ${formatVersion}: use a newer kvorum`;
@@ -62,7 +62,7 @@ export function prepareJsonFile(
   if (disk.existsSync(temporary)) disk.removeSync(temporary);
   const file = disk.openSync(temporary, { create: true });
   const contents = { formatVersion, ...fields };
-  const text = JSON.stringify({ ...contents, checksum: checksumOf(contents) }, undefined, 2);
+  const text = JSON.stringify({ ...contents, checksum: computeChecksum(contents) }, undefined, 2);
   try {
     file.writeSync(0, Buffer.from(`${text}\n`, 'utf8'));
     file.syncSync();
@@ -78,7 +78,7 @@ export function commitJsonFile(disk: Disk, path: string): void {
 }
 
 /** Covers the fields and their order, but not whitespace. Returns 8 hexadecimal digits. */
-function checksumOf(contents: Record<string, unknown>): string {
+function computeChecksum(contents: Record<string, unknown>): string {
   return crc32(JSON.stringify(contents)).toString(16).padStart(8, '0');
 }
 

@@ -135,7 +135,7 @@ async function openLock(directory: string): Promise<Level> {
 
 /** The `IDENTITY` error for a locked subdirectory of the data directory. */
 export function directoryInUse(directory: string, cause: unknown): KvorumError {
-  const pid = holderOf(join(dirname(directory), lockName)) ?? holderOf(directory);
+  const pid = readHolderPid(join(dirname(directory), lockName)) ?? readHolderPid(directory);
   const holder =
     pid === undefined ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
   const dataDirectory = dirname(directory);
@@ -152,7 +152,7 @@ function writeHolder(directory: string): void {
   }
 }
 
-function holderOf(directory: string): number | undefined {
+function readHolderPid(directory: string): number | undefined {
   try {
     const pid = Number(readFileSync(join(directory, holderName), 'utf8').trim());
     return Number.isInteger(pid) && pid > 0 ? pid : undefined;

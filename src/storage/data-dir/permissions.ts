@@ -11,10 +11,10 @@ import { syncAncestors } from './ancestors.js';
 
 const directoryMode = 0o700;
 const fileMode = 0o600;
-const others = 0o077;
+const groupAndOtherBits = 0o077;
 
 /** The names that a node creates in its data directory (`storage/README.md`). Other files are left alone. */
-const ownName = /^(lock|\w+\.json(\.tmp)?|db(-\d+)?(\.opening|\.removed)?|wal(-\d+)?)$/;
+const ownFilePattern = /^(lock|\w+\.json(\.tmp)?|db(-\d+)?(\.opening|\.removed)?|wal(-\d+)?)$/;
 
 /** Windows has no POSIX modes; a directory inherits its parent's permissions. */
 const hasModes = process.platform !== 'win32';
@@ -46,7 +46,7 @@ export function writePrivateFile(path: string, text: string): void {
 function restrict(directory: string, report: Report<StorageEvent>): void {
   const { mode } = statSync(directory);
   // Restrict the directory first, so that no other user can plant a symlink for the later steps.
-  if ((mode & others) !== 0) {
+  if ((mode & groupAndOtherBits) !== 0) {
     try {
       restrictOne(directory, mode);
       report({ kind: 'folderNarrowed', directory, mode: octal(mode) });
@@ -55,7 +55,7 @@ function restrict(directory: string, report: Report<StorageEvent>): void {
       report({ kind: 'folderOpenToOthers', directory, mode: octal(mode), error: (error as Error).message });
     }
   }
-  for (const name of readdirSync(directory)) if (ownName.test(name)) restrictTree(join(directory, name));
+  for (const name of readdirSync(directory)) if (ownFilePattern.test(name)) restrictTree(join(directory, name));
 }
 
 /** Skips symbolic links and ignores failures, since the data directory's mode protects the contents. */
@@ -63,7 +63,7 @@ function restrictTree(path: string): void {
   try {
     const stats = lstatSync(path);
     if (stats.isSymbolicLink()) return;
-    if ((stats.mode & others) !== 0) restrictOne(path, stats.mode);
+    if ((stats.mode & groupAndOtherBits) !== 0) restrictOne(path, stats.mode);
     if (stats.isDirectory()) for (const name of readdirSync(path)) restrictTree(join(path, name));
   } catch {
     // The file belongs to another user or has been removed.
@@ -71,7 +71,7 @@ function restrictTree(path: string): void {
 }
 
 function restrictOne(path: string, mode: number): void {
-  chmodSync(path, mode & 0o7777 & ~others);
+  chmodSync(path, mode & 0o7777 & ~groupAndOtherBits);
 }
 
 function octal(mode: number): string {

@@ -23,7 +23,7 @@ export interface DescriptorsOptions {
   readonly spares?: number;
   readonly report?: Report<StorageEvent>;
   /** Frees less important descriptors, such as those of connections. */
-  readonly shed?: () => void;
+  readonly freeDescriptors?: () => void;
   readonly calls?: DescriptorCalls;
 }
 
@@ -35,7 +35,7 @@ const pauseMsMax = 500;
 /** The limit on consecutive retries that fail although descriptors are available. */
 const futileRetriesMax = 10;
 /** With this many free descriptors, a failure is not caused by a shortage. Opening a store needs several. */
-const plentyDescriptors = 12;
+const ampleDescriptors = 12;
 /** A synchronous retry blocks the whole process, so it gives up after pausing for this long in total. */
 const syncWaitMsMax = 5_000;
 /** The system's text for EMFILE and ENFILE, which is all that LevelDB reports. The second is musl's. */
@@ -64,7 +64,7 @@ export class Descriptors {
   private readonly calls: DescriptorCalls;
   private readonly spares: number[] = [];
   private readonly sparesMax: number;
-  private isShort = false;
+  private isExhausted = false;
   private isClosed = false;
 
   constructor(options: DescriptorsOptions = {}) {
@@ -120,7 +120,7 @@ export class Descriptors {
         return;
       }
       this.reportShortage(action, error);
-      futileRetries = this.reserveSpares() && this.hasPlenty() ? futileRetries + 1 : 0;
+      futileRetries = this.reserveSpares() && this.hasAmpleDescriptors() ? futileRetries + 1 : 0;
       // The operation may keep the descriptor, and synchronous operations need a spare more urgently.
       if (this.spares.length > this.sparesMax / 2) this.releaseSpare();
       setTimeout(() => begin(ended), pauseMs);
@@ -152,11 +152,11 @@ export class Descriptors {
   }
 
   private reportShortage(action: string, error: unknown): void {
-    if (!this.isShort) {
-      this.isShort = true;
+    if (!this.isExhausted) {
+      this.isExhausted = true;
       this.options.report?.({ kind: 'descriptorsShort', action, errno: errnoOf(error) ?? 'EMFILE' });
     }
-    this.options.shed?.();
+    this.options.freeDescriptors?.();
   }
 
   /** Releases one spare descriptor. Returns false if there was none. */
@@ -169,16 +169,16 @@ export class Descriptors {
 
   /** Refills the reserve. The shortage is over once it is full. */
   private refill(): void {
-    if (this.spares.length === this.sparesMax && !this.isShort) return;
-    if (!this.reserveSpares() || !this.isShort) return;
-    this.isShort = false;
+    if (this.spares.length === this.sparesMax && !this.isExhausted) return;
+    if (!this.reserveSpares() || !this.isExhausted) return;
+    this.isExhausted = false;
     this.options.report?.({ kind: 'descriptorsAgain' });
   }
 
-  private hasPlenty(): boolean {
+  private hasAmpleDescriptors(): boolean {
     const opened: number[] = [];
     try {
-      while (opened.length < plentyDescriptors) opened.push(this.calls.open());
+      while (opened.length < ampleDescriptors) opened.push(this.calls.open());
       return true;
     } catch {
       return false;

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { Descriptors } from './descriptors.js';
 import { FreeSpaceMeter } from './free-space-meter.js';
-import { attempt, diskError, DiskUsage, NodeFile, type WriteCalls } from './node-file.js';
+import { withDiskError, diskError, DiskUsage, NodeFile, type WriteCalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
 
 /**
@@ -16,7 +16,7 @@ import { writeZeros } from './zeros.js';
  * during unlink and closed in the thread pool. The limit is half of the pool's threads, because WAL syncs
  * need the pool too.
  */
-const freedLaterMax = 2;
+const backgroundFreesMax = 2;
 
 /** A `Disk` whose paths are relative to `root`, an existing directory. */
 export class NodeDisk implements Disk {
@@ -25,7 +25,7 @@ export class NodeDisk implements Disk {
   private readonly descriptors: Descriptors;
   private readonly usage = new DiskUsage();
   private readonly freeSpace: FreeSpaceMeter;
-  private freedLaterCount = 0;
+  private backgroundFrees = 0;
 
   /** Tests replace `calls` to inject short writes. `descriptors` is closed with the disk. */
   constructor(root: string, calls: WriteCalls = fs, descriptors: Descriptors = new Descriptors()) {
@@ -37,9 +37,9 @@ export class NodeDisk implements Disk {
 
   openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile {
     const flags = options.create ? 'wx+' : options.readOnly === true ? 'r' : 'r+';
-    return attempt('open', path, undefined, () => {
+    return withDiskError('open', path, undefined, () => {
       this.usage.assertOpen();
-      const open = (): number => fs.openSync(this.full(path), flags, 0o600);
+      const open = (): number => fs.openSync(this.fullPath(path), flags, 0o600);
       return new NodeFile(path, this.descriptors.retrySync(`open ${path}`, open), this.calls, this.usage);
     });
   }
@@ -64,14 +64,14 @@ export class NodeDisk implements Disk {
   }
 
   existsSync(path: string): boolean {
-    return fs.existsSync(this.full(path));
+    return fs.existsSync(this.fullPath(path));
   }
 
   listSync(directory: string): string[] {
-    return attempt('list', directory, undefined, () => {
+    return withDiskError('list', directory, undefined, () => {
       try {
         return this.descriptors.retrySync(`list ${directory}`, () =>
-          fs.readdirSync(this.full(directory)).sort(),
+          fs.readdirSync(this.fullPath(directory)).sort(),
         );
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
@@ -81,19 +81,19 @@ export class NodeDisk implements Disk {
   }
 
   makeDirectorySync(directory: string): void {
-    attempt('create the directory', directory, undefined, () => {
-      fs.mkdirSync(this.full(directory), { recursive: true, mode: 0o700 });
+    withDiskError('create the directory', directory, undefined, () => {
+      fs.mkdirSync(this.fullPath(directory), { recursive: true, mode: 0o700 });
     });
   }
 
   renameSync(from: string, to: string): void {
-    attempt('rename', from, undefined, () => fs.renameSync(this.full(from), this.full(to)));
+    withDiskError('rename', from, undefined, () => fs.renameSync(this.fullPath(from), this.fullPath(to)));
   }
 
   removeSync(path: string, options?: { mayFreeLater: boolean }): void {
     const held = options?.mayFreeLater === true ? this.holdOpen(path) : undefined;
     try {
-      attempt('remove', path, undefined, () => fs.unlinkSync(this.full(path)));
+      withDiskError('remove', path, undefined, () => fs.unlinkSync(this.fullPath(path)));
     } finally {
       if (held !== undefined) this.closeInBackground(held);
     }
@@ -101,8 +101,8 @@ export class NodeDisk implements Disk {
 
   syncDirectorySync(directory: string): void {
     if (!canSyncDirectories) return;
-    attempt('sync the directory', directory, undefined, () => {
-      const open = (): number => fs.openSync(this.full(directory), 'r');
+    withDiskError('sync the directory', directory, undefined, () => {
+      const open = (): number => fs.openSync(this.fullPath(directory), 'r');
       const descriptor = this.descriptors.retrySync(`open the directory ${directory}`, open);
       try {
         fs.fsyncSync(descriptor);
@@ -113,7 +113,7 @@ export class NodeDisk implements Disk {
   }
 
   syncDirectory(directory: string, done: Done): void {
-    syncDirectoryAt(this.full(directory), directory, this.usage.begin(done), this.descriptors);
+    syncDirectoryAt(this.fullPath(directory), directory, this.usage.begin(done), this.descriptors);
   }
 
   freeBytes(whenDone: (error: Error | undefined, bytes: number) => void): void {
@@ -136,9 +136,9 @@ export class NodeDisk implements Disk {
 
   /** Opens the file to defer freeing its space, if possible. Removal works without this too. */
   private holdOpen(path: string): number | undefined {
-    if (this.freedLaterCount >= freedLaterMax) return undefined;
+    if (this.backgroundFrees >= backgroundFreesMax) return undefined;
     try {
-      return fs.openSync(this.full(path), 'r');
+      return fs.openSync(this.fullPath(path), 'r');
     } catch {
       return undefined;
     }
@@ -146,8 +146,8 @@ export class NodeDisk implements Disk {
 
   /** Closes the descriptor in the background. Nothing was written through it, so errors are ignored. */
   private closeInBackground(descriptor: number): void {
-    this.freedLaterCount++;
-    const closed = this.usage.begin(() => void this.freedLaterCount--);
+    this.backgroundFrees++;
+    const closed = this.usage.begin(() => void this.backgroundFrees--);
     fs.close(descriptor, closed);
   }
 
@@ -155,13 +155,13 @@ export class NodeDisk implements Disk {
     this.descriptors.retry<number>(
       `create ${path}`,
       (opened) => {
-        fs.open(this.full(path), 'wx+', 0o600, (error, descriptor) => opened(error ?? undefined, descriptor));
+        fs.open(this.fullPath(path), 'wx+', 0o600, (error, descriptor) => opened(error ?? undefined, descriptor));
       },
       done,
     );
   }
 
-  private full(path: string): string {
+  private fullPath(path: string): string {
     return join(this.root, path);
   }
 }

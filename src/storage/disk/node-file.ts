@@ -58,11 +58,11 @@ export class NodeFile implements DiskFile {
   }
 
   sizeSync(): number {
-    return attempt('get the size of', this.path, undefined, () => fs.fstatSync(this.descriptor).size);
+    return withDiskError('get the size of', this.path, undefined, () => fs.fstatSync(this.descriptor).size);
   }
 
   readSync(offset: number, length: number): Uint8Array {
-    return attempt('read', this.path, offset, () => {
+    return withDiskError('read', this.path, offset, () => {
       this.usage.assertOpen(this);
       const buffer = Buffer.allocUnsafeSlow(length);
       let read = 0;
@@ -111,7 +111,7 @@ export class NodeFile implements DiskFile {
   }
 
   writeSync(offset: number, bytes: Uint8Array): void {
-    attempt('write to', this.path, offset, () => {
+    withDiskError('write to', this.path, offset, () => {
       this.usage.assertOpen(this);
       this.writeAll(offset, [bytes]);
     });
@@ -130,7 +130,7 @@ export class NodeFile implements DiskFile {
   }
 
   syncSync(): void {
-    attempt('sync', this.path, undefined, () => {
+    withDiskError('sync', this.path, undefined, () => {
       this.usage.assertOpen(this);
       fs.fdatasyncSync(this.descriptor);
     });
@@ -138,7 +138,7 @@ export class NodeFile implements DiskFile {
 
   closeSync(): void {
     if (!this.usage.files.delete(this)) return;
-    attempt('close', this.path, undefined, () => fs.closeSync(this.descriptor));
+    withDiskError('close', this.path, undefined, () => fs.closeSync(this.descriptor));
   }
 
   /** Closes a file that is no longer needed, ignoring errors. */
@@ -153,7 +153,7 @@ export class NodeFile implements DiskFile {
   /** The error for an operation started now, if the file or disk is closed. */
   private closedError(action: string, offset?: number): Error | undefined {
     try {
-      attempt(action, this.path, offset, () => this.usage.assertOpen(this));
+      withDiskError(action, this.path, offset, () => this.usage.assertOpen(this));
       return undefined;
     } catch (error) {
       return error as Error;
@@ -175,12 +175,12 @@ export class NodeFile implements DiskFile {
   }
 
   private writeAll(offset: number, parts: readonly Uint8Array[]): void {
-    let rest: readonly Uint8Array[] = afterBytes(parts, 0);
+    let rest: readonly Uint8Array[] = skipBytes(parts, 0);
     for (let at = offset; rest.length > 0;) {
       const bytes = this.calls.writevSync(this.descriptor, rest as Uint8Array[], at);
       if (bytes === 0) throw new Error('nothing was written');
       at += bytes;
-      rest = afterBytes(rest, bytes);
+      rest = skipBytes(rest, bytes);
     }
   }
 
@@ -191,7 +191,7 @@ export class NodeFile implements DiskFile {
         done(diskError('write to', this.path, offset, error));
         return;
       }
-      const rest = afterBytes(given, bytes);
+      const rest = skipBytes(given, bytes);
       if (rest.length === 0) done(undefined);
       else if (bytes === 0) done(diskError('write to', this.path, offset, new Error('nothing was written')));
       else this.writeInPool(offset + bytes, rest, done);
@@ -213,7 +213,7 @@ const poolWriteBytesMin = 65_536;
 const noBytes = new Uint8Array(0);
 
 /** What is left of the parts after their first `bytes` bytes. */
-function afterBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
+function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   const rest: Uint8Array[] = [];
   let skip = bytes;
   for (const part of parts) {
@@ -227,7 +227,7 @@ function afterBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   return rest;
 }
 
-export function attempt<T>(action: string, path: string, offset: number | undefined, operation: () => T): T {
+export function withDiskError<T>(action: string, path: string, offset: number | undefined, operation: () => T): T {
   try {
     return operation();
   } catch (error) {

@@ -19,21 +19,21 @@ export const heldSyncsMarker = 'hold';
 /** The polling interval for that marker. */
 const holdPollMs = 5;
 /** The size of a note, which is two 64-bit integers: the synced end offset and the written end offset. */
-export const syncNoteBytes = 16;
+export const syncOffsetsBytes = 16;
 
 /** The name of the note for a file in the data directory. */
-export function syncNoteName(path: string): string {
+export function syncOffsetsName(path: string): string {
   return `${path.replaceAll('/', '~')}.note`;
 }
 
-/** Wraps `disk` and keeps its notes in `notesDirectory`, which is created if needed. */
-export function withSyncNotes(disk: Disk, notesDirectory: string): Disk {
-  mkdirSync(notesDirectory, { recursive: true, mode: 0o700 });
-  const notePath = (path: string): string => join(notesDirectory, syncNoteName(path));
-  const note = (path: string, fresh: boolean): SyncNote =>
-    new SyncNote(notePath(path), fresh, join(notesDirectory, heldSyncsMarker));
+/** Wraps `disk` and keeps its notes in `offsetsDirectory`, which is created if needed. */
+export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
+  mkdirSync(offsetsDirectory, { recursive: true, mode: 0o700 });
+  const notePath = (path: string): string => join(offsetsDirectory, syncOffsetsName(path));
+  const note = (path: string, fresh: boolean): SyncOffsets =>
+    new SyncOffsets(notePath(path), fresh, join(offsetsDirectory, heldSyncsMarker));
   const fullError = (action: string, path: string): KvorumError | undefined =>
-    existsSync(join(notesDirectory, fullDiskMarker))
+    existsSync(join(offsetsDirectory, fullDiskMarker))
       ? new KvorumError('DISK', `cannot ${action} ${path}: ENOSPC`, { details: { path, errno: 'ENOSPC' } })
       : undefined;
   const throwIfFull = (action: string, path: string): void => {
@@ -43,7 +43,7 @@ export function withSyncNotes(disk: Disk, notesDirectory: string): Disk {
   return {
     openSync: (path, options) => {
       if (options.create) throwIfFull('create', path);
-      return new NotedFile(disk.openSync(path, options), note(path, options.create));
+      return new TrackedFile(disk.openSync(path, options), note(path, options.create));
     },
     createZeroed: (path, bytes, done) => {
       const error = fullError('create', path);
@@ -53,7 +53,7 @@ export function withSyncNotes(disk: Disk, notesDirectory: string): Disk {
       }
       disk.createZeroed(path, bytes, (createError, file) => {
         // The initial zeros do not count as written.
-        done(createError, file === undefined ? undefined : new NotedFile(file, note(path, true)));
+        done(createError, file === undefined ? undefined : new TrackedFile(file, note(path, true)));
       });
     },
     existsSync: (path) => disk.existsSync(path),
@@ -73,16 +73,16 @@ export function withSyncNotes(disk: Disk, notesDirectory: string): Disk {
     syncDirectory: (directory, done) => disk.syncDirectory(directory, done),
     freeBytes: (done) => {
       disk.freeBytes((error, bytes) =>
-        done(error, fullError('use', notesDirectory) === undefined ? bytes : 0),
+        done(error, fullError('use', offsetsDirectory) === undefined ? bytes : 0),
       );
     },
   };
 }
 
 /** The synced and written offsets of one file. Invariant: synced <= written. */
-class SyncNote {
+class SyncOffsets {
   private readonly descriptor: number;
-  private readonly buffer = Buffer.alloc(syncNoteBytes);
+  private readonly buffer = Buffer.alloc(syncOffsetsBytes);
   private synced = 0;
   private written = 0;
   private readonly holdMarker: string;
@@ -92,7 +92,7 @@ class SyncNote {
     this.holdMarker = holdMarker;
     const known = !fresh && existsSync(path);
     this.descriptor = openSync(path, known ? 'r+' : 'w+', 0o600);
-    if (known && readSync(this.descriptor, this.buffer, 0, syncNoteBytes, 0) === syncNoteBytes) {
+    if (known && readSync(this.descriptor, this.buffer, 0, syncOffsetsBytes, 0) === syncOffsetsBytes) {
       this.synced = Number(this.buffer.readBigUInt64LE(0));
       this.written = Number(this.buffer.readBigUInt64LE(8));
     }
@@ -133,18 +133,18 @@ class SyncNote {
   private store(): void {
     this.buffer.writeBigUInt64LE(BigInt(this.synced), 0);
     this.buffer.writeBigUInt64LE(BigInt(this.written), 8);
-    writeSync(this.descriptor, this.buffer, 0, syncNoteBytes, 0);
+    writeSync(this.descriptor, this.buffer, 0, syncOffsetsBytes, 0);
   }
 }
 
-class NotedFile implements DiskFile {
+class TrackedFile implements DiskFile {
   private readonly file: DiskFile;
-  private readonly note: SyncNote;
+  private readonly offsets: SyncOffsets;
   private closed = false;
 
-  constructor(file: DiskFile, note: SyncNote) {
+  constructor(file: DiskFile, note: SyncOffsets) {
     this.file = file;
-    this.note = note;
+    this.offsets = note;
   }
 
   get path(): string {
@@ -166,37 +166,37 @@ class NotedFile implements DiskFile {
   write(offset: number, parts: readonly Uint8Array[], done: Done): void {
     let end = offset;
     for (const part of parts) end += part.length;
-    this.note.writing(offset, end, parts);
+    this.offsets.writing(offset, end, parts);
     this.file.write(offset, parts, done);
   }
 
   writeSync(offset: number, bytes: Uint8Array): void {
-    this.note.writing(offset, offset + bytes.length, [bytes]);
+    this.offsets.writing(offset, offset + bytes.length, [bytes]);
     this.file.writeSync(offset, bytes);
   }
 
   sync(done: Done): void {
-    if (this.note.isHeld && !this.closed) {
+    if (this.offsets.isHeld && !this.closed) {
       setTimeout(() => this.sync(done), holdPollMs);
       return;
     }
-    const end = this.note.syncing;
+    const end = this.offsets.syncing;
     this.file.sync((error) => {
-      if (error === undefined && !this.closed) this.note.wasSynced(end);
+      if (error === undefined && !this.closed) this.offsets.wasSynced(end);
       done(error);
     });
   }
 
   syncSync(): void {
-    const end = this.note.syncing;
+    const end = this.offsets.syncing;
     this.file.syncSync();
-    this.note.wasSynced(end);
+    this.offsets.wasSynced(end);
   }
 
   closeSync(): void {
     if (this.closed) return;
     this.closed = true;
-    this.note.close();
+    this.offsets.close();
     this.file.closeSync();
   }
 }

@@ -50,14 +50,14 @@ export function crc32c(bytes: Buffer): number {
   let crc = -1;
   let at = 0;
   for (; at + 8 <= length; at += 8) {
-    crc = shareOf(crc ^ view.getInt32(at, true), 1_024) ^ shareOf(view.getInt32(at + 4, true), 0);
+    crc = crcOfWord(crc ^ view.getInt32(at, true), 1_024) ^ crcOfWord(view.getInt32(at + 4, true), 0);
   }
   for (; at < length; at++) crc = (crc >>> 8) ^ (tables[(crc ^ view.getUint8(at)) & 0xff] as number);
   return ~crc >>> 0;
 }
 
 /** The contribution of four bytes, using the four tables from `first` on. */
-function shareOf(word: number, first: number): number {
+function crcOfWord(word: number, first: number): number {
   return (
     (tables[first + 768 + (word & 0xff)] as number) ^
     (tables[first + 512 + ((word >>> 8) & 0xff)] as number) ^

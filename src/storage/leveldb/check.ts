@@ -34,7 +34,7 @@ export async function findStoreCorruption(
   directory: string,
   dataBytesMax = Infinity,
 ): Promise<string | undefined> {
-  const names = await namesIn(directory);
+  const names = await listFiles(directory);
   if (!names.some((name) => /^(CURRENT|\d+\.(log|ldb|sst))$/.test(name))) return undefined;
   const manifest = await readManifest(directory);
   if (typeof manifest === 'string') return manifest;
@@ -114,12 +114,12 @@ export async function checkLogs(directory: string, manifest: Manifest): Promise<
 
 /** The names of the logs whose batches are not in the tables yet, oldest first. */
 export async function logsInUse(directory: string, { firstLog }: Manifest): Promise<string[]> {
-  return (await namesIn(directory))
+  return (await listFiles(directory))
     .filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= firstLog)
     .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10));
 }
 
-async function namesIn(directory: string): Promise<string[]> {
+async function listFiles(directory: string): Promise<string[]> {
   try {
     return await readdir(directory);
   } catch (error) {

@@ -54,7 +54,7 @@ export class HistoryFrontier {
    * Records a deletion of `key`. If the key is at or above the frontier, returns an operation that saves the
    * frontier and must be written in the same batch.
    */
-  recordOfDeletion(key: ByteString): StoreOperation | undefined {
+  recordDeletion(key: ByteString): StoreOperation | undefined {
     if (key < this.highest) return undefined;
     this.highest = key;
     return { type: 'put', key: frontierKey, value: Buffer.from(key, 'latin1') };

@@ -153,7 +153,7 @@ async function endAndCheck(iterator: LevelIterator, signal: IteratorSignal): Pro
 }
 
 /** For each closed native iterator, an untouched buffer as large as the memory that it still holds. */
-const charges = new WeakMap<object, Buffer>();
+const heapCharges = new WeakMap<object, Buffer>();
 let contextSymbol: symbol | undefined;
 
 /**
@@ -164,5 +164,5 @@ let contextSymbol: symbol | undefined;
 function chargeToHeap(iterator: LevelIterator, bytes: number): void {
   contextSymbol ??= Object.getOwnPropertySymbols(iterator).find((each) => each.description === 'context');
   const context = contextSymbol && (Reflect.get(iterator, contextSymbol) as object);
-  charges.set(context ?? iterator, Buffer.allocUnsafeSlow(bytes));
+  heapCharges.set(context ?? iterator, Buffer.allocUnsafeSlow(bytes));
 }

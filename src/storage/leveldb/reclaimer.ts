@@ -63,7 +63,7 @@ export class Reclaimer {
   private readonly history: Database;
   private garbage: Garbage | undefined;
   /** Deletions of the batch that is being written. */
-  private staged: Garbage | undefined;
+  private pendingGarbage: Garbage | undefined;
   private sampleBytes = 0;
   private running: Promise<void> | undefined;
   private isCheckDue = false;
@@ -72,13 +72,13 @@ export class Reclaimer {
    * The databases to sweep (compact in full) when disk space is low. Both start in the set, because the
    * deletions of an earlier process are unknown.
    */
-  private readonly unswept: Set<Database>;
+  private readonly needFullCompaction: Set<Database>;
   private maySweep = false;
 
   constructor(main: Database, history: Database) {
     this.main = main;
     this.history = history;
-    this.unswept = new Set([this.history, this.main]);
+    this.needFullCompaction = new Set([this.history, this.main]);
   }
 
   /**
@@ -86,12 +86,12 @@ export class Reclaimer {
    * record's size is read from the database.
    */
   noteDeletion(key: ByteString): void {
-    const { records = 0, bytes = 0 } = this.staged ?? {};
+    const { records = 0, bytes = 0 } = this.pendingGarbage ?? {};
     const isExact = records < exactRecordsMax && bytes < exactBytesMax;
     if (isExact || records % sampleInterval === 0) {
       this.sampleBytes = key.length + (this.history.getSync(borrowKey(key))?.length ?? 0);
     }
-    this.staged = merged(this.staged, { records: 1, bytes: this.sampleBytes, first: key, last: key });
+    this.pendingGarbage = mergeGarbage(this.pendingGarbage, { records: 1, bytes: this.sampleBytes, first: key, last: key });
   }
 
   /**
@@ -99,12 +99,12 @@ export class Reclaimer {
    * accumulated.
    */
   deletionsWritten(): void {
-    if (this.staged === undefined) return;
-    this.garbage = merged(this.garbage, this.staged);
-    this.staged = undefined;
+    if (this.pendingGarbage === undefined) return;
+    this.garbage = mergeGarbage(this.garbage, this.pendingGarbage);
+    this.pendingGarbage = undefined;
     // The main database now has garbage too, because the records that referred to this history were also
     // deleted.
-    this.unswept.add(this.main);
+    this.needFullCompaction.add(this.main);
     this.start();
   }
 
@@ -142,8 +142,8 @@ export class Reclaimer {
       await compactInSlices(this.history, first, last);
     }
     if (!isUrgent || !this.maySweep) return;
-    for (const database of [...this.unswept]) {
-      this.unswept.delete(database);
+    for (const database of [...this.needFullCompaction]) {
+      this.needFullCompaction.delete(database);
       await compactInSlices(database, '', afterAllKeys);
     }
   }
@@ -151,11 +151,11 @@ export class Reclaimer {
   private async isWorthCompacting({ records, bytes, first, last }: Garbage): Promise<boolean> {
     if (records >= garbageRecordsMax) return true;
     if (bytes < garbageBytesMin) return false;
-    return bytes >= garbageShareMin * (await this.history.approximateSize(bytesOf(first), bytesOf(last)));
+    return bytes >= garbageShareMin * (await this.history.approximateSize(keyToBuffer(first), keyToBuffer(last)));
   }
 }
 
-function merged(a: Garbage | undefined, b: Garbage): Garbage {
+function mergeGarbage(a: Garbage | undefined, b: Garbage): Garbage {
   if (a === undefined) return b;
   return {
     records: a.records + b.records,
@@ -168,10 +168,10 @@ function merged(a: Garbage | undefined, b: Garbage): Garbage {
 async function compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
   // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
   // LevelDB chooses the levels to compact before it flushes.
-  await database.compactRange(bytesOf(afterAllKeys), bytesOf(afterAllKeys));
+  await database.compactRange(keyToBuffer(afterAllKeys), keyToBuffer(afterAllKeys));
   for (let start = first; ;) {
     const end = await endOfSlice(database, start, last);
-    await database.compactRange(bytesOf(start), bytesOf(end));
+    await database.compactRange(keyToBuffer(start), keyToBuffer(end));
     if (end === last) return;
     start = end;
   }
@@ -183,33 +183,33 @@ async function compactInSlices(database: Database, first: ByteString, last: Byte
  */
 async function endOfSlice(database: Database, start: ByteString, last: ByteString): Promise<ByteString> {
   const sizeThrough = (end: ByteString): Promise<number> =>
-    database.approximateSize(bytesOf(start), bytesOf(end));
+    database.approximateSize(keyToBuffer(start), keyToBuffer(end));
   if ((await sizeThrough(last)) <= sliceBytesMax) return last;
-  let low = numberOf(start);
-  let high = numberOf(last);
+  let low = keyToNumber(start);
+  let high = keyToNumber(last);
   let end = last;
   while (high - low > 1n) {
     const middle = (low + high) / 2n;
-    const bytes = await sizeThrough(keyOf(middle));
+    const bytes = await sizeThrough(numberToKey(middle));
     if (bytes < sliceBytesMax / 2) {
       low = middle;
       continue;
     }
     high = middle;
-    end = keyOf(middle);
+    end = numberToKey(middle);
     if (bytes <= sliceBytesMax) break;
   }
   return end;
 }
 
-function numberOf(key: ByteString): bigint {
-  return BigInt(`0x${bytesOf(key.slice(0, keyWidthBytes).padEnd(keyWidthBytes, '\0')).toString('hex')}`);
+function keyToNumber(key: ByteString): bigint {
+  return BigInt(`0x${keyToBuffer(key.slice(0, keyWidthBytes).padEnd(keyWidthBytes, '\0')).toString('hex')}`);
 }
 
-function keyOf(number: bigint): ByteString {
+function numberToKey(number: bigint): ByteString {
   return toByteString(Buffer.from(number.toString(16).padStart(2 * keyWidthBytes, '0'), 'hex'));
 }
 
-function bytesOf(key: ByteString): Buffer {
+function keyToBuffer(key: ByteString): Buffer {
   return Buffer.from(key, 'latin1');
 }

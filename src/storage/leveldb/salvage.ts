@@ -32,9 +32,9 @@ export class SalvagedRecords {
   /** Adds the readable records of one LevelDB directory. Returns a description of each corrupt file. */
   async addDatabase(directory: string): Promise<string[]> {
     const names = await readdir(directory).catch(() => []);
-    const manifest = await readManifest(directory).catch(messageOf);
+    const manifest = await readManifest(directory).catch(errorMessage);
     const isListed = typeof manifest !== 'string';
-    const problem = isListed ? await checkLogs(directory, manifest).catch(messageOf) : manifest;
+    const problem = isListed ? await checkLogs(directory, manifest).catch(errorMessage) : manifest;
     const problems = problem === undefined ? [] : [`${directory}: ${problem}`];
     const unread = new Set(isListed ? manifest.tables.keys() : []);
     const newest = [...unread].reduce((a, b) => Math.max(a, b), 0);
@@ -58,8 +58,8 @@ export class SalvagedRecords {
   }
 
   get(key: ByteString): Uint8Array | undefined {
-    const tagged = this.tagged(key);
-    return tagged && valueOf(tagged);
+    const tagged = this.getTagged(key);
+    return tagged && untagValue(tagged);
   }
 
   /** Stores a working record of the caller, under a prefix that no store uses. */
@@ -68,11 +68,11 @@ export class SalvagedRecords {
   }
 
   /** The records under a prefix that ends in `/`, in order. Do not put any there meanwhile. */
-  async *under(prefix: ByteString): AsyncGenerator<StoreRecord, void> {
+  async *scanPrefix(prefix: ByteString): AsyncGenerator<StoreRecord, void> {
     await this.flush();
     for await (const page of readPages(this.database, { start: prefix, end: `${prefix.slice(0, -1)}0` })) {
       for (const { key, value: tagged } of page) {
-        const value = valueOf(asBuffer(tagged));
+        const value = untagValue(asBuffer(tagged));
         if (value !== undefined) yield { key, value };
       }
     }
@@ -96,7 +96,7 @@ export class SalvagedRecords {
 
   /** The operation with the highest sequence number wins, as in LevelDB. */
   private async add({ key, value, sequence, isDeletion }: TableEntry): Promise<void> {
-    if ((this.tagged(key)?.readDoubleLE(0) ?? 0) > sequence) return;
+    if ((this.getTagged(key)?.readDoubleLE(0) ?? 0) > sequence) return;
     const tagged = Buffer.allocUnsafe(tagBytes + value.length);
     tagged.writeDoubleLE(sequence, 0);
     tagged[tagBytes - 1] = Number(isDeletion);
@@ -106,14 +106,14 @@ export class SalvagedRecords {
     if (this.pendingBytes >= pendingBytesMax) await this.flush();
   }
 
-  private tagged(key: ByteString): Buffer | undefined {
-    const tagged = this.pending.get(key) ?? this.database.getSync(bytesOf(key));
+  private getTagged(key: ByteString): Buffer | undefined {
+    const tagged = this.pending.get(key) ?? this.database.getSync(keyToBuffer(key));
     return tagged && asBuffer(tagged);
   }
 
   private async flush(): Promise<void> {
     await this.database.batch(
-      [...this.pending].map(([key, value]) => ({ type: 'put', key: bytesOf(key), value })),
+      [...this.pending].map(([key, value]) => ({ type: 'put', key: keyToBuffer(key), value })),
     );
     this.pending.clear();
     this.pendingBytes = 0;
@@ -136,18 +136,18 @@ async function* orReadError<T>(parts: AsyncIterable<T>): AsyncGenerator<T | stri
   try {
     yield* parts;
   } catch (error) {
-    yield messageOf(error);
+    yield errorMessage(error);
   }
 }
 
-function valueOf(tagged: Buffer): Buffer | undefined {
+function untagValue(tagged: Buffer): Buffer | undefined {
   return tagged[tagBytes - 1] === 1 ? undefined : tagged.subarray(tagBytes);
 }
 
-function bytesOf(key: ByteString): Buffer {
+function keyToBuffer(key: ByteString): Buffer {
   return Buffer.from(key, 'latin1');
 }
 
-function messageOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return (error as Error).message;
 }

@@ -19,7 +19,7 @@ export async function scrubStore(
   options: Omit<TableCheckOptions, 'skipsData'>,
 ): Promise<string | undefined> {
   for (const database of databases) {
-    const problem = await scrubDatabase(join(directory, database), options).catch(unreadable);
+    const problem = await scrubDatabase(join(directory, database), options).catch(describeReadError);
     if (problem !== undefined) return database === '.' ? problem : `in ${database}, ${problem}`;
   }
   return undefined;
@@ -69,7 +69,7 @@ async function checkLiveLogs(directory: string): Promise<string | undefined> {
  * Reports EIO as corruption, and rethrows other errors. An unreadable sector is lost data, and would crash
  * the process if LevelDB read it through a memory mapping.
  */
-function unreadable(error: unknown): string {
+function describeReadError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== 'EIO') throw error;
   return `one of its files cannot be read: ${message}`;

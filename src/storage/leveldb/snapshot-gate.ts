@@ -11,7 +11,7 @@
 import { assert } from '../../base/assert.js';
 
 /** Starts an operation, which calls `release` exactly once when it has finished. */
-export type Admitted = (release: () => void) => void;
+export type GatedOperation = (release: () => void) => void;
 
 /**
  * A readers-writer lock for one database that admits operations in arrival order. A read waits for at most
@@ -19,20 +19,20 @@ export type Admitted = (release: () => void) => void;
  * callers' pending reads.
  */
 export class SnapshotGate {
-  private readonly queue: { readonly isWrite: boolean; readonly start: Admitted }[] = [];
+  private readonly queue: { readonly isWrite: boolean; readonly start: GatedOperation }[] = [];
   private readers = 0;
   private isWriting = false;
 
   /**
    * Starts a read that takes a snapshot. The read starts immediately, unless a write is running or waiting.
    */
-  read(start: Admitted): void {
+  read(start: GatedOperation): void {
     this.queue.push({ isWrite: false, start });
     this.admit();
   }
 
   /** Starts a write as soon as no snapshot is open. */
-  write(start: Admitted): void {
+  write(start: GatedOperation): void {
     this.queue.push({ isWrite: true, start });
     this.admit();
   }

@@ -27,7 +27,7 @@ import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { Batch } from './batch.js';
 import { openDatabase, type Database } from './database.js';
-import { renewGateMarker, wasAlwaysGated } from './gate-marker.js';
+import { renewGateMarker, wasOnlyOpenedWithGate } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryFrontier } from './history-frontier.js';
 import { beginOpening, endOpening } from './crash-marker.js';
@@ -140,7 +140,7 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
       await syncDirectoryAsync(directory, descriptors);
     }
     const options = { ...databaseOptions, maxOpenFiles: Math.ceil(filesMax / 2) };
-    const needsRebuild = !(await wasAlwaysGated(directory));
+    const needsRebuild = !(await wasOnlyOpenedWithGate(directory));
     // The main database's lock protects both databases.
     const main = await openDatabase(directory, { ...options, writeBufferSize: writeBufferBytes.main });
     let history: Database | undefined;
@@ -205,10 +205,10 @@ export class LevelStore implements OpenStore {
 
   getSync(key: ByteString): Uint8Array | undefined {
     try {
-      return this.databaseOf(key).getSync(key);
+      return this.databaseFor(key).getSync(key);
     } catch (error) {
       if (isOutOfDescriptors(error)) return this.retryGet(key);
-      throw this.failed('read of', error);
+      throw this.storeError('read of', error);
     }
   }
 
@@ -217,9 +217,9 @@ export class LevelStore implements OpenStore {
     done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
   ): void {
     settle(
-      this.retried('read from the store', () => this.readRange(range)),
+      this.retryOnDescriptorLimit('read from the store', () => this.readRange(range)),
       (records) => done(undefined, records),
-      (error) => done(this.failed('range read of', error), []),
+      (error) => done(this.storeError('range read of', error), []),
     );
   }
 
@@ -228,9 +228,9 @@ export class LevelStore implements OpenStore {
     done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
   ): void {
     settle(
-      this.retried('read from the store', () => this.getMany(keys)),
+      this.retryOnDescriptorLimit('read from the store', () => this.getMany(keys)),
       (values) => done(undefined, values),
-      (error) => done(this.failed('read of', error), []),
+      (error) => done(this.storeError('read of', error), []),
     );
   }
 
@@ -244,7 +244,7 @@ export class LevelStore implements OpenStore {
     this.writing = true;
     const finish = (error: Error | undefined): void => {
       this.writing = false;
-      if (error !== undefined) this.writeError = this.failed('write to', error);
+      if (error !== undefined) this.writeError = this.storeError('write to', error);
       done(this.writeError);
     };
     settle(this.writeOrReopen(operations, isAwaited), () => finish(undefined), finish);
@@ -263,7 +263,7 @@ export class LevelStore implements OpenStore {
     let bytes = 0;
     try {
       for (const directory of [this.directory, join(this.directory, historySubdirectory)]) {
-        for (const name of await readdir(directory)) bytes += await sizeOf(join(directory, name));
+        for (const name of await readdir(directory)) bytes += await directorySize(join(directory, name));
       }
     } catch {
       // The directory is unreadable. Keep the last measurement; the next write will report the error.
@@ -283,22 +283,22 @@ export class LevelStore implements OpenStore {
         .then(() => history.close())
         .finally(() => main.close()),
       () => done(undefined),
-      (error) => done(this.failed('closing of', error)),
+      (error) => done(this.storeError('closing of', error)),
     );
   }
 
-  private databaseOf(key: ByteString): GatedDatabase {
-    return isOfHistory(key) ? this.gated.history : this.gated.main;
+  private databaseFor(key: ByteString): GatedDatabase {
+    return isHistoryKey(key) ? this.gated.history : this.gated.main;
   }
 
   private async readRange(range: StoreRange): Promise<StoreRecord[]> {
-    const parts = partsOf(range).map(({ name, start, end }) =>
+    const parts = splitByDatabase(range).map(({ name, start, end }) =>
       this.gated[name].range({ ...range, start, end }),
     );
     const records: StoreRecord[][] = [];
     for (const part of await Promise.all(parts)) {
       // The previous part may have been cut by bytes, and then this one would follow a gap.
-      if (bytesIn(records.at(-1) ?? []) >= (range.bytesMax ?? Infinity)) break;
+      if (totalBytes(records.at(-1) ?? []) >= (range.bytesMax ?? Infinity)) break;
       records.push(part);
     }
     return records.flat().slice(0, range.limit);
@@ -307,12 +307,12 @@ export class LevelStore implements OpenStore {
   private async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
     // Read the main database first. The history read afterwards then contains every version that a main
     // record refers to.
-    const others = await this.gated.main.getMany(keys.filter((key) => !isOfHistory(key)));
+    const others = await this.gated.main.getMany(keys.filter((key) => !isHistoryKey(key)));
     if (others.length === keys.length) return others;
-    const versions = await this.gated.history.getMany(keys.filter(isOfHistory));
+    const versions = await this.gated.history.getMany(keys.filter(isHistoryKey));
     let nextOther = 0;
     let nextVersion = 0;
-    return keys.map((key) => (isOfHistory(key) ? versions[nextVersion++] : others[nextOther++]));
+    return keys.map((key) => (isHistoryKey(key) ? versions[nextVersion++] : others[nextOther++]));
   }
 
   /**
@@ -322,9 +322,9 @@ export class LevelStore implements OpenStore {
   private async writeOrReopen(operations: Iterable<StoreOperation>, isAwaited: boolean): Promise<void> {
     for (let reopenings = 0; ; reopenings++) {
       try {
-        return await this.retried('write to the store', () => this.write(operations, isAwaited));
+        return await this.retryOnDescriptorLimit('write to the store', () => this.write(operations, isAwaited));
       } catch (error) {
-        const isStuck = codeOf(error) === 'LEVEL_IO_ERROR' && isOutOfDescriptors(error);
+        const isStuck = errorCode(error) === 'LEVEL_IO_ERROR' && isOutOfDescriptors(error);
         if (!isStuck || this.isClosed || reopenings === reopeningsMax) throw error;
         // LevelDB's message has the path of the file that it could not open.
         const isHistory = (error as Error).message.includes(this.databases.history.location);
@@ -338,7 +338,7 @@ export class LevelStore implements OpenStore {
     await this.gated[name].reopen(this.descriptors);
     this.batches = createBatches(this.databases);
     if (name === 'main' && !this.needsRebuild)
-      await this.retried('write to the store', () => renewGateMarker(this.directory));
+      await this.retryOnDescriptorLimit('write to the store', () => renewGateMarker(this.directory));
   }
 
   /** Builds the batch in time slices, because it may be large. */
@@ -359,13 +359,13 @@ export class LevelStore implements OpenStore {
         else await nextTick();
         sliceBeganMs = performance.now();
       }
-      if (!isOfHistory(operation.key)) {
+      if (!isHistoryKey(operation.key)) {
         batch.add(operation);
         continue;
       }
       if (operation.type === 'delete') {
         removals.add(operation);
-        const frontierRecord = this.frontier.recordOfDeletion(operation.key);
+        const frontierRecord = this.frontier.recordDeletion(operation.key);
         if (frontierRecord !== undefined) removals.add(frontierRecord);
         this.reclaimer.noteDeletion(operation.key);
         continue;
@@ -386,16 +386,16 @@ export class LevelStore implements OpenStore {
   }
 
   private retryGet(key: ByteString): Uint8Array | undefined {
-    const read = (): Uint8Array | undefined => this.databaseOf(key).getSync(key);
+    const read = (): Uint8Array | undefined => this.databaseFor(key).getSync(key);
     try {
       return this.descriptors.retrySync('read from the store', read);
     } catch (error) {
-      throw this.failed('read of', error);
+      throw this.storeError('read of', error);
     }
   }
 
   /** Retries only operations that fail because file descriptors are exhausted. */
-  private async retried<T>(action: string, begin: () => Promise<T>): Promise<T> {
+  private async retryOnDescriptorLimit<T>(action: string, begin: () => Promise<T>): Promise<T> {
     try {
       return await begin();
     } catch (error) {
@@ -404,11 +404,11 @@ export class LevelStore implements OpenStore {
     }
   }
 
-  private failed(action: string, cause: unknown): KvorumError {
+  private storeError(action: string, cause: unknown): KvorumError {
     if (KvorumError.is(cause)) return cause;
     const reason = cause instanceof Error ? cause.message : String(cause);
     // The errors of `getSync` have no code.
-    if (codeOf(cause) === 'LEVEL_CORRUPTION' || reason.startsWith('Corruption: '))
+    if (errorCode(cause) === 'LEVEL_CORRUPTION' || reason.startsWith('Corruption: '))
       return corruptStore(this.directory, reason, cause);
     const details = { path: this.directory, errno: reason };
     return new KvorumError('DISK', `${action} the store in ${this.directory} failed: ${reason}`, {
@@ -422,24 +422,24 @@ function createBatches({ main, history }: PerDatabase<Database>): Batches {
   return { main: new Batch(main), history: new Batch(history), removals: new Batch(history) };
 }
 
-function bytesIn(records: readonly StoreRecord[]): number {
+function totalBytes(records: readonly StoreRecord[]): number {
   return records.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
 }
 
-function larger(a: ByteString, b: ByteString): ByteString {
+function maxKey(a: ByteString, b: ByteString): ByteString {
   return a > b ? a : b;
 }
 
-function smaller(a: ByteString, b: ByteString): ByteString {
+function minKey(a: ByteString, b: ByteString): ByteString {
   return a < b ? a : b;
 }
 
-function isOfHistory(key: ByteString): boolean {
+function isHistoryKey(key: ByteString): boolean {
   return key[0] === historyPrefix[0] && key[1] === historyPrefix[1];
 }
 
 /** Splits a range by database, in read order. */
-function partsOf({
+function splitByDatabase({
   start,
   end,
   reverse,
@@ -450,7 +450,7 @@ function partsOf({
     { name: 'main', start: historyEnd, end },
   ] as const;
   const parts = spans.flatMap((span) => {
-    const part = { name: span.name, start: larger(start, span.start), end: smaller(end, span.end) };
+    const part = { name: span.name, start: maxKey(start, span.start), end: minKey(end, span.end) };
     return part.start < part.end ? [part] : [];
   });
   return reverse ? parts.reverse() : parts;
@@ -486,7 +486,7 @@ function settle<T>(
   );
 }
 
-async function sizeOf(path: string): Promise<number> {
+async function directorySize(path: string): Promise<number> {
   try {
     return (await stat(path)).size;
   } catch {
@@ -498,14 +498,14 @@ async function sizeOf(path: string): Promise<number> {
 function openError(directory: string, error: unknown): KvorumError {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   const reason = cause instanceof Error ? cause.message : String(cause);
-  const code = codeOf(cause);
+  const code = errorCode(cause);
   if (code === 'LEVEL_LOCKED') return directoryInUse(directory, error);
   if (code === 'LEVEL_CORRUPTION') return corruptStore(directory, reason, cause);
   const details = { path: directory, errno: reason };
   return new KvorumError('DISK', `the store in ${directory} cannot be opened: ${reason}`, { details, cause });
 }
 
-function codeOf(error: unknown): unknown {
+function errorCode(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }
 

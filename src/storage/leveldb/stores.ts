@@ -55,7 +55,7 @@ export class LevelStores implements Stores {
     const opened: Opened = { name, opening: this.openDurably(name, closing), closed: undefined };
     this.opened.add(opened);
     opened.opening.then(
-      (store) => setImmediate(done, undefined, this.tracked(opened, store)),
+      (store) => setImmediate(done, undefined, this.trackStore(opened, store)),
       (error: unknown) => {
         this.opened.delete(opened);
         setImmediate(done, asError(error), undefined);
@@ -64,16 +64,16 @@ export class LevelStores implements Stores {
   }
 
   list(done: (error: Error | undefined, names: readonly string[]) => void): void {
-    this.listAndClear().then(
+    this.listAndRemoveLeftovers().then(
       (names) => setImmediate(done, undefined, names),
-      (error: unknown) => setImmediate(done, this.failed('list the stores in', error), []),
+      (error: unknown) => setImmediate(done, this.storeError('list the stores in', error), []),
     );
   }
 
   remove(name: string, done: Done): void {
     this.removeAtomically(name).then(
       () => setImmediate(done, undefined),
-      (error: unknown) => setImmediate(done, this.failed(`remove the store ${name} in`, error)),
+      (error: unknown) => setImmediate(done, this.storeError(`remove the store ${name} in`, error)),
     );
   }
 
@@ -85,7 +85,7 @@ export class LevelStores implements Stores {
     }
   }
 
-  private tracked(opened: Opened, store: LevelStore): OpenStore {
+  private trackStore(opened: Opened, store: LevelStore): OpenStore {
     return {
       getSync: (key) => store.getSync(key),
       fetchRange: (range, done) => store.fetchRange(range, done),
@@ -126,7 +126,7 @@ export class LevelStores implements Stores {
     return store;
   }
 
-  private async listAndClear(): Promise<string[]> {
+  private async listAndRemoveLeftovers(): Promise<string[]> {
     const list = (): Promise<string[]> => readdir(this.dataDirectory);
     const names = await this.descriptors.retryAsync('list the stores', list);
     // Finish removals that a crash interrupted after the rename.
@@ -156,7 +156,7 @@ export class LevelStores implements Stores {
     });
   }
 
-  private failed(action: string, cause: unknown): KvorumError {
+  private storeError(action: string, cause: unknown): KvorumError {
     if (KvorumError.is(cause)) return cause;
     const { message, code } = asError(cause) as NodeJS.ErrnoException;
     const details = { path: this.dataDirectory, errno: code ?? message };

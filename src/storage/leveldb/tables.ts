@@ -33,7 +33,7 @@ export interface TableCheckOptions {
    * An optional check for each record in a block with a valid checksum. Returns a description of the problem,
    * if there is one.
    */
-  readonly problemOfRecord?: (key: ByteString, value: Uint8Array) => string | undefined;
+  readonly findRecordProblem?: (key: ByteString, value: Uint8Array) => string | undefined;
   /**
    * Awaited after each run of adjacent blocks. It receives the size of the run, and how long its verification
    * blocked the event loop.
@@ -61,7 +61,7 @@ export async function checkBlocks(
     const table = { file, bytes };
     const dataOptions = options.skipsData === true ? undefined : options;
     return (
-      (await checkIndexedBlocks(table, metaindex, { ...options, problemOfRecord: undefined })) ??
+      (await checkIndexedBlocks(table, metaindex, { ...options, findRecordProblem: undefined })) ??
       (await checkIndexedBlocks(table, index, dataOptions))
     );
   } finally {
@@ -96,7 +96,7 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
     }
     for (const block of blocks) {
       const entries: TableEntry[] = [];
-      const visit = (key: ByteString, value: Buffer): void => void entries.push(tableEntryOf(key, value));
+      const visit = (key: ByteString, value: Buffer): void => void entries.push(parseTableEntry(key, value));
       yield (await visitBlock({ file, bytes: size }, block, visit)) ?? entries;
     }
   } finally {
@@ -128,7 +128,7 @@ async function visitBlock(
   handle: BlockHandle,
   visit: (key: ByteString, value: Buffer) => void,
 ): Promise<string | undefined> {
-  if (!isWithin(handle, table.bytes)) return badChecksum(handle);
+  if (!fitsInFile(handle, table.bytes)) return badChecksum(handle);
   const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(
     () => undefined,
   );
@@ -138,7 +138,7 @@ async function visitBlock(
   return findInBlock(block, (key, value) => void visit(key, value));
 }
 
-function tableEntryOf(internalKey: ByteString, value: Uint8Array): TableEntry {
+function parseTableEntry(internalKey: ByteString, value: Uint8Array): TableEntry {
   const suffix = Buffer.from(internalKey.slice(-keySuffixBytes), 'latin1').readBigUInt64LE(0);
   const key = internalKey.slice(0, -keySuffixBytes);
   return { key, value, sequence: Number(suffix >> 8n), isDeletion: Number(suffix & 0xffn) === kindDeletion };
@@ -150,7 +150,7 @@ interface Table {
 }
 
 interface BlockCheck extends Pick<TableCheckOptions, 'pace'> {
-  readonly problemOfRecord?: TableCheckOptions['problemOfRecord'] | undefined;
+  readonly findRecordProblem?: TableCheckOptions['findRecordProblem'] | undefined;
 }
 
 /** Verifies an index block and, unless `check` is `undefined`, the blocks that it lists. */
@@ -159,7 +159,7 @@ async function checkIndexedBlocks(
   indexHandle: BlockHandle,
   check: BlockCheck | undefined,
 ): Promise<string | undefined> {
-  if (!isWithin(indexHandle, table.bytes)) return badChecksum(indexHandle);
+  if (!fitsInFile(indexHandle, table.bytes)) return badChecksum(indexHandle);
   const index = await read(table.file, {
     offset: indexHandle.offset,
     bytes: indexHandle.bytes + trailerBytes,
@@ -170,11 +170,11 @@ async function checkIndexedBlocks(
   const problem = findInBlock(index, (_key, handle) => {
     const blockHandle = readHandle(new FieldReader(handle));
     blockHandles.push(blockHandle);
-    return isWithin(blockHandle, table.bytes) ? undefined : badChecksum(blockHandle);
+    return fitsInFile(blockHandle, table.bytes) ? undefined : badChecksum(blockHandle);
   });
   if (problem !== undefined) return problem;
   await check.pace?.(index.length, 0);
-  for (const run of runsOf(blockHandles)) {
+  for (const run of groupIntoRuns(blockHandles)) {
     const found = await checkRun(table.file, run, check);
     if (found !== undefined) return found;
   }
@@ -188,7 +188,7 @@ interface Run {
   readonly blocks: BlockHandle[];
 }
 
-function runsOf(blocks: readonly BlockHandle[]): Run[] {
+function groupIntoRuns(blocks: readonly BlockHandle[]): Run[] {
   const runs: Run[] = [];
   for (const blockHandle of blocks) {
     let run = runs.at(-1);
@@ -209,7 +209,7 @@ function runsOf(blocks: readonly BlockHandle[]): Run[] {
 async function checkRun(
   file: FileHandle,
   run: Run,
-  { problemOfRecord, pace }: BlockCheck,
+  { findRecordProblem, pace }: BlockCheck,
 ): Promise<string | undefined> {
   const buffer = await read(file, run);
   const startedMs = performance.now();
@@ -217,11 +217,11 @@ async function checkRun(
     const begin = blockHandle.offset - run.offset;
     const block = buffer.subarray(begin, begin + blockHandle.bytes + trailerBytes);
     if (!hasValidChecksum(block)) return badChecksum(blockHandle);
-    if (problemOfRecord === undefined) continue;
+    if (findRecordProblem === undefined) continue;
     const problem = findInBlock(block, (key, value) =>
       key.charCodeAt(key.length - keySuffixBytes) === kindDeletion
         ? undefined
-        : problemOfRecord(key.slice(0, -keySuffixBytes), value),
+        : findRecordProblem(key.slice(0, -keySuffixBytes), value),
     );
     if (problem !== undefined) return problem;
   }
@@ -258,7 +258,7 @@ function readHandle(fields: FieldReader): BlockHandle {
   return { offset, bytes: fields.number() };
 }
 
-function isWithin({ offset, bytes }: BlockHandle, fileBytes: number): boolean {
+function fitsInFile({ offset, bytes }: BlockHandle, fileBytes: number): boolean {
   return offset + bytes + trailerBytes <= fileBytes - footerBytes;
 }
 

@@ -5,12 +5,12 @@ import { asBuffer } from '../../base/bytes.js';
 import type { DiskFile } from '../../base/env.js';
 import {
   claimedFrameBytes,
-  commitOf,
+  decodeCommit,
   decodeFrame,
-  frameHeadBytes,
+  frameHeaderBytes,
   frameKinds,
   nextChain,
-  segmentStartOf,
+  decodeSegmentStart,
   type DecodedCommit,
   type Frame,
 } from './format.js';
@@ -62,13 +62,13 @@ export class SegmentBatches {
     let at = this.offset;
     for (;;) {
       const frame = this.frameAt(at);
-      if (frame === undefined || !this.belongs(frame, at)) return undefined;
+      if (frame === undefined || !this.belongsToBatch(frame, at)) return undefined;
       at += frame.bytes;
       if (frame.kind !== frameKinds.commit) {
         frames.push(frame);
         continue;
       }
-      const commit = this.commitOf(frame, frames, at - frame.bytes);
+      const commit = this.checkCommit(frame, frames, at - frame.bytes);
       if (commit === undefined) return undefined;
       const batch = { offset: this.offset, end: at, frames, commit };
       this.previous = commit;
@@ -81,11 +81,11 @@ export class SegmentBatches {
    * Whether the frame has this batch's sequence number, and is a start frame exactly if it is first in the
    * segment.
    */
-  private belongs(frame: Frame, at: number): boolean {
+  private belongsToBatch(frame: Frame, at: number): boolean {
     const isStart = frame.kind === frameKinds.segmentStart;
     if (isStart !== (at === this.firstOffset)) return false;
     if (isStart) {
-      const start = segmentStartOf(frame);
+      const start = decodeSegmentStart(frame);
       if (start === undefined) return false;
       this.previous ??= { sequence: start.sequence - 1, chain: start.chain };
       if (start.sequence !== this.previous.sequence + 1 || start.chain !== this.previous.chain) return false;
@@ -93,8 +93,8 @@ export class SegmentBatches {
     return this.previous !== undefined && frame.sequenceLow === (this.previous.sequence + 1) % 0x1_0000_0000;
   }
 
-  private commitOf(frame: Frame, frames: readonly Frame[], at: number): DecodedCommit | undefined {
-    const commit = commitOf(frame);
+  private checkCommit(frame: Frame, frames: readonly Frame[], at: number): DecodedCommit | undefined {
+    const commit = decodeCommit(frame);
     if (commit === undefined || this.previous === undefined) return undefined;
     if (commit.sequence !== this.previous.sequence + 1 || commit.batchBytes !== at - this.offset)
       return undefined;
@@ -104,7 +104,7 @@ export class SegmentBatches {
   }
 
   private frameAt(offset: number): Frame | undefined {
-    if (!this.load(offset, frameHeadBytes)) return undefined;
+    if (!this.load(offset, frameHeaderBytes)) return undefined;
     const bytes = claimedFrameBytes(this.window, offset - this.windowStart);
     if (!this.load(offset, bytes)) return undefined;
     return decodeFrame(this.window, offset - this.windowStart, this.seed);

@@ -9,7 +9,7 @@ import {
   commitBodyBytes,
   entryKindCodes,
   frameBytes,
-  frameHeadBytes,
+  frameHeaderBytes,
   frameKinds,
   nextChain,
   startBodyBytes,
@@ -120,8 +120,8 @@ export class BatchEncoder {
   private frame(kind: number, detail: number, index: number, term: number, body: Uint8Array): void {
     const inline = body.length <= inlineBodyBytesMax;
     const at = this.used;
-    const padding = frameBytes(body.length) - frameHeadBytes - body.length;
-    this.reserve(frameHeadBytes + (inline ? body.length : 0) + padding);
+    const padding = frameBytes(body.length) - frameHeaderBytes - body.length;
+    this.reserve(frameHeaderBytes + (inline ? body.length : 0) + padding);
     const buffer = this.buffer;
     buffer.writeUInt32LE(body.length, at + 4);
     buffer[at + 8] = kind;
@@ -131,7 +131,7 @@ export class BatchEncoder {
     buffer.writeUInt32LE(this.sequence % twoTo32, at + 12);
     writeUint64(buffer, index, at + 16);
     writeUint64(buffer, term, at + 24);
-    let end = at + frameHeadBytes;
+    let end = at + frameHeaderBytes;
     let crc: number;
     if (inline) {
       buffer.set(body, end);
@@ -145,7 +145,7 @@ export class BatchEncoder {
     buffer.fill(0, end, end + padding);
     buffer.writeUInt32LE(crc, at);
     this.used = end + padding;
-    if (this.crcs.length < (this.frames + 1) * 4) this.crcs = grown(this.crcs, this.crcs.length * 2);
+    if (this.crcs.length < (this.frames + 1) * 4) this.crcs = growBuffer(this.crcs, this.crcs.length * 2);
     this.crcs.writeUInt32LE(crc, this.frames * 4);
     this.frames++;
   }
@@ -153,13 +153,13 @@ export class BatchEncoder {
   private reserve(bytes: number): void {
     const needed = this.used + bytes;
     if (needed > this.buffer.length)
-      this.buffer = grown(this.buffer, Math.max(needed, this.buffer.length * 2));
+      this.buffer = growBuffer(this.buffer, Math.max(needed, this.buffer.length * 2));
   }
 }
 
 const noBytes = new Uint8Array(0);
 
-function grown(buffer: Buffer<ArrayBuffer>, length: number): Buffer<ArrayBuffer> {
+function growBuffer(buffer: Buffer<ArrayBuffer>, length: number): Buffer<ArrayBuffer> {
   const larger = Buffer.alloc(length);
   buffer.copy(larger);
   return larger;

@@ -9,7 +9,7 @@
 
 import type { LogIndex, Term, TermRun } from '../../raft/types.js';
 
-export interface Mark {
+export interface IndexPoint {
   readonly index: LogIndex;
   /** Number of the segment. */
   readonly segment: number;
@@ -20,7 +20,7 @@ export interface Mark {
 }
 
 /** A new mark is set when an entry begins this many bytes after the last one. */
-const markDistanceBytes = 64 * 1024;
+const pointDistanceBytes = 64 * 1024;
 const entryOverheadBytes = 64;
 
 export class WalIndex {
@@ -32,13 +32,13 @@ export class WalIndex {
   /** Term of `lastIndex`; 0 when it is not known (below the oldest segment that still exists). */
   lastTerm: Term;
   /** The first index whose term and position are known. */
-  private firstKnown: LogIndex;
-  /** Ascending; covers firstKnown .. lastIndex. */
+  private firstKnownIndex: LogIndex;
+  /** Ascending; covers firstKnownIndex .. lastIndex. */
   private runs: TermRun[] = [];
   /** Ascending by index. Empty when no entry is known. */
-  private marks: Mark[] = [];
+  private points: IndexPoint[] = [];
   /** Forces a mark on the next entry. */
-  private markNext = true;
+  private forcesNextPoint = true;
 
   /** Creates an index that knows no entries yet. The next entry is `lastIndex + 1`. */
   constructor(lastIndex: LogIndex, lastTerm: Term, baseIndex: LogIndex, baseTerm: Term) {
@@ -46,7 +46,7 @@ export class WalIndex {
     this.baseTerm = baseTerm;
     this.lastIndex = lastIndex;
     this.lastTerm = lastTerm;
-    this.firstKnown = lastIndex + 1;
+    this.firstKnownIndex = lastIndex + 1;
   }
 
   get termRuns(): readonly TermRun[] {
@@ -71,11 +71,11 @@ export class WalIndex {
   appendEntry(index: LogIndex, term: Term, payloadBytes: number, segment: number, offset: number): void {
     const lastRun = this.runs.at(-1);
     if (lastRun?.term !== term) this.runs.push({ firstIndex: index, term });
-    let mark = this.marks.at(-1);
-    if (this.markNext || mark === undefined || offset - mark.offset >= markDistanceBytes) {
+    let mark = this.points.at(-1);
+    if (this.forcesNextPoint || mark === undefined || offset - mark.offset >= pointDistanceBytes) {
       mark = { index, segment, offset, entryBytes: 0 };
-      this.marks.push(mark);
-      this.markNext = false;
+      this.points.push(mark);
+      this.forcesNextPoint = false;
     }
     mark.entryBytes += payloadBytes + entryOverheadBytes;
     this.lastIndex = index;
@@ -95,12 +95,12 @@ export class WalIndex {
   /** Forgets the entries from `index` on. */
   truncateSuffix(index: LogIndex): void {
     while ((this.runs.at(-1)?.firstIndex ?? 0) >= index) this.runs.pop();
-    while ((this.marks.at(-1)?.index ?? 0) >= index) this.marks.pop();
-    this.markNext = true;
+    while ((this.points.at(-1)?.index ?? 0) >= index) this.points.pop();
+    this.forcesNextPoint = true;
     this.lastIndex = index - 1;
     // The truncation may reach below the oldest remaining segment. Earlier terms are unknown, but entries
     // from here on will be known.
-    this.firstKnown = Math.min(this.firstKnown, index);
+    this.firstKnownIndex = Math.min(this.firstKnownIndex, index);
     this.lastTerm = this.runs.at(-1)?.term ?? (this.lastIndex === this.baseIndex ? this.baseTerm : 0);
   }
 
@@ -129,8 +129,8 @@ export class WalIndex {
    */
   dropBelowBase(): string | undefined {
     const base = this.baseIndex;
-    if (this.firstKnown > base + 1)
-      return `the log begins after ${base}, but its files begin at ${this.firstKnown}`;
+    if (this.firstKnownIndex > base + 1)
+      return `the log begins after ${base}, but its files begin at ${this.firstKnownIndex}`;
     if (this.lastIndex < base) return `the log begins after ${base}, but its last entry is ${this.lastIndex}`;
     const run = lastAtOrBelow(this.runs, base + 1, (candidate) => candidate.firstIndex);
     const first = this.runs[run];
@@ -138,31 +138,31 @@ export class WalIndex {
     if (first !== undefined && first.firstIndex <= base)
       this.runs[0] = { firstIndex: base + 1, term: first.term };
     if (this.lastIndex === base) this.runs = [];
-    const mark = lastAtOrBelow(this.marks, base + 1, (candidate) => candidate.index);
-    if (mark > 0) this.marks.splice(0, mark);
-    this.firstKnown = base + 1;
+    const mark = lastAtOrBelow(this.points, base + 1, (candidate) => candidate.index);
+    if (mark > 0) this.points.splice(0, mark);
+    this.firstKnownIndex = base + 1;
     return undefined;
   }
 
   /** The next entry lies in another segment. */
   startSegment(): void {
-    this.markNext = true;
+    this.forcesNextPoint = true;
   }
 
   /** The last mark at or below an index. */
-  markFor(index: LogIndex): Mark | undefined {
-    return this.marks[lastAtOrBelow(this.marks, index, (mark) => mark.index)];
+  pointFor(index: LogIndex): IndexPoint | undefined {
+    return this.points[lastAtOrBelow(this.points, index, (mark) => mark.index)];
   }
 
   /**
    * Returns the lowest index such that the entries from that index to the end of the log take at most about
    * `bytesMax`. Returns lastIndex + 1 if no entry fits.
    */
-  recentFrom(bytesMax: number): LogIndex {
+  firstIndexWithin(bytesMax: number): LogIndex {
     let from = this.lastIndex + 1;
     let bytes = 0;
-    for (let i = this.marks.length - 1; i >= 0; i--) {
-      const mark = this.marks[i];
+    for (let i = this.points.length - 1; i >= 0; i--) {
+      const mark = this.points[i];
       bytes += mark?.entryBytes ?? 0;
       if (mark === undefined || bytes > bytesMax) break;
       from = Math.max(mark.index, this.baseIndex + 1);

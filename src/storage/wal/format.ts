@@ -44,11 +44,11 @@ import type { EntryKind, HardState, LogEntry, LogIndex, Term } from '../../raft/
 const walFormatVersion = 1;
 /** The header has its own block, so no later write touches its sectors. */
 export const segmentHeaderBytes = 4_096;
-export const frameHeadBytes = 32;
+export const frameHeaderBytes = 32;
 export const commitBodyBytes = 24;
 export const startBodyBytes = 32;
-export const commitFrameBytes = frameHeadBytes + commitBodyBytes;
-export const startFrameBytes = frameHeadBytes + startBodyBytes;
+export const commitFrameBytes = frameHeaderBytes + commitBodyBytes;
+export const startFrameBytes = frameHeaderBytes + startBodyBytes;
 
 const magic = Buffer.from('kvorumWL', 'latin1');
 export const twoTo32 = 0x1_0000_0000;
@@ -155,7 +155,7 @@ export function segmentSeed(header: SegmentHeader): number {
 
 /** The size of a frame with a body of `bodyBytes`, including header and padding. */
 export function frameBytes(bodyBytes: number): number {
-  return frameHeadBytes + Math.ceil(bodyBytes / 8) * 8;
+  return frameHeaderBytes + Math.ceil(bodyBytes / 8) * 8;
 }
 
 /** A frame whose checksum has been verified. */
@@ -188,7 +188,7 @@ export function decodeFrame(window: Buffer, at: number, seed: number): Frame | u
   const length = window.readUInt32LE(at + 4);
   const bytes = frameBytes(length);
   if (at + bytes > window.length) return undefined;
-  const bodyEnd = at + frameHeadBytes + length;
+  const bodyEnd = at + frameHeaderBytes + length;
   const crc = window.readUInt32LE(at);
   if (crc32(window.subarray(at + 4, bodyEnd), seed) !== crc) return undefined;
   for (let i = bodyEnd; i < at + bytes; i++) if (window[i] !== 0) return undefined;
@@ -201,7 +201,7 @@ export function decodeFrame(window: Buffer, at: number, seed: number): Frame | u
     sequenceLow: window.readUInt32LE(at + 12),
     index: readUint64(window, at + 16),
     term: readUint64(window, at + 24),
-    body: window.subarray(at + frameHeadBytes, bodyEnd),
+    body: window.subarray(at + frameHeaderBytes, bodyEnd),
     bytes,
   };
 }
@@ -219,13 +219,13 @@ export function entryKindOf(frame: Frame): EntryKind | undefined {
 /**
  * The entry of an `entry` frame, with its own copy of the payload; `undefined` for an unknown kind of entry.
  */
-export function entryOf(frame: Frame): LogEntry | undefined {
+export function decodeEntry(frame: Frame): LogEntry | undefined {
   const kind = entryKindOf(frame);
   if (kind === undefined) return undefined;
   return { index: frame.index, term: frame.term, kind, payload: new Uint8Array(frame.body) };
 }
 
-export function hardStateOf(frame: Frame): HardState {
+export function decodeHardState(frame: Frame): HardState {
   const votedFor = frame.detail === 1 ? frame.body.toString('utf8') : undefined;
   return { currentTerm: frame.term, votedFor, commitIndex: frame.index };
 }
@@ -242,7 +242,7 @@ export interface SegmentStart {
 }
 
 /** Decodes a `segmentStart` frame. Returns `undefined` if its body has the wrong length. */
-export function segmentStartOf(frame: Frame): SegmentStart | undefined {
+export function decodeSegmentStart(frame: Frame): SegmentStart | undefined {
   if (frame.body.length !== startBodyBytes) return undefined;
   return {
     lastIndex: frame.index,
@@ -270,7 +270,7 @@ export interface DecodedCommit extends BatchCommit {
 }
 
 /** Decodes a `commit` frame. Returns `undefined` if its body has the wrong length. */
-export function commitOf(frame: Frame): DecodedCommit | undefined {
+export function decodeCommit(frame: Frame): DecodedCommit | undefined {
   if (frame.body.length !== commitBodyBytes) return undefined;
   return {
     lastIndex: frame.index,

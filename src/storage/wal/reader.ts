@@ -6,8 +6,8 @@
 import { asBuffer } from '../../base/bytes.js';
 import type { Disk, DiskFile } from '../../base/env.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
-import { claimedFrameBytes, decodeFrame, entryOf, frameHeadBytes, frameKinds, type Frame } from './format.js';
-import type { Mark, WalIndex } from './entry-index.js';
+import { claimedFrameBytes, decodeFrame, decodeEntry, frameHeaderBytes, frameKinds, type Frame } from './format.js';
+import type { IndexPoint, WalIndex } from './entry-index.js';
 import { corruptLog } from './recovery.js';
 
 /** What a walk must know of a segment to read from it. */
@@ -24,13 +24,13 @@ export interface EntriesRequest {
   readonly bytesMax: number;
 }
 
-type SegmentOf = (segmentNumber: number) => ReadableSegment | undefined;
+type FindSegment = (segmentNumber: number) => ReadableSegment | undefined;
 type ReadDone = (error: Error | undefined, entries: readonly LogEntry[]) => void;
 
 const windowBytes = 256 * 1024;
 
 /** The file range that a walk needs next. */
-interface Needed {
+interface NeededRange {
   readonly segment: ReadableSegment;
   readonly offset: number;
   readonly length: number;
@@ -40,20 +40,20 @@ interface Needed {
 class EntryWalk {
   readonly entries: LogEntry[] = [];
   private readonly index: WalIndex;
-  private readonly segmentOf: SegmentOf;
+  private readonly findSegment: FindSegment;
   private readonly firstIndex: LogIndex;
   private lastIndex: LogIndex;
   private bytesLeft: number;
-  private mark: Mark | undefined;
+  private mark: IndexPoint | undefined;
   private segment: ReadableSegment | undefined;
   /** The offset of the next frame in the mark's segment. */
   private offset = 0;
   private window: Buffer = Buffer.alloc(0);
   private windowStart = 0;
 
-  constructor(index: WalIndex, segmentOf: SegmentOf, request: EntriesRequest) {
+  constructor(index: WalIndex, findSegment: FindSegment, request: EntriesRequest) {
     this.index = index;
-    this.segmentOf = segmentOf;
+    this.findSegment = findSegment;
     this.firstIndex = request.firstIndex;
     this.lastIndex = request.lastIndex;
     this.bytesLeft = request.bytesMax;
@@ -69,17 +69,17 @@ class EntryWalk {
    * Decodes as much of the window as possible. Returns the range to read next, or `undefined` at the end.
    * Throws `CORRUPT`.
    */
-  advance(): Needed | undefined {
+  advance(): NeededRange | undefined {
     while (this.bytesLeft > 0) {
       const wanted = this.firstIndex + this.entries.length;
-      if (wanted > this.lastIndex || wanted <= this.index.baseIndex || !this.findMark(wanted))
+      if (wanted > this.lastIndex || wanted <= this.index.baseIndex || !this.findPoint(wanted))
         return undefined;
       const segment = this.segment;
       if (segment === undefined) return undefined;
       const at = this.offset - this.windowStart;
-      if (at < 0 || at + frameHeadBytes > this.window.length) return this.need(segment, frameHeadBytes);
+      if (at < 0 || at + frameHeaderBytes > this.window.length) return this.neededRange(segment, frameHeaderBytes);
       const bytes = claimedFrameBytes(this.window, at);
-      if (at + bytes > this.window.length) return this.need(segment, bytes);
+      if (at + bytes > this.window.length) return this.neededRange(segment, bytes);
       const frame = decodeFrame(this.window, at, segment.seed);
       if (frame === undefined)
         throw corruptLog(segment.path, this.offset, `the frame before entry ${wanted} is corrupt`);
@@ -90,7 +90,7 @@ class EntryWalk {
   }
 
   /** Takes what was read at `needed.offset`. Throws `CORRUPT` when the file is too short for it. */
-  supply(needed: Needed, bytes: Uint8Array): void {
+  supply(needed: NeededRange, bytes: Uint8Array): void {
     if (bytes.length < needed.length) {
       throw corruptLog(needed.segment.path, needed.offset, 'the file ends inside an entry that was written');
     }
@@ -99,12 +99,12 @@ class EntryWalk {
   }
 
   /** Seeks to the mark for `wanted`, unless the walk already started from it. */
-  private findMark(wanted: LogIndex): boolean {
-    const mark = this.index.markFor(wanted);
+  private findPoint(wanted: LogIndex): boolean {
+    const mark = this.index.pointFor(wanted);
     if (mark === undefined) return false;
     if (mark === this.mark) return true;
     if (mark.segment !== this.mark?.segment) {
-      this.segment = this.segmentOf(mark.segment);
+      this.segment = this.findSegment(mark.segment);
       this.window = Buffer.alloc(0);
     }
     this.mark = mark;
@@ -112,13 +112,13 @@ class EntryWalk {
     return true;
   }
 
-  private need(segment: ReadableSegment, length: number): Needed {
+  private neededRange(segment: ReadableSegment, length: number): NeededRange {
     return { segment, offset: this.offset, length };
   }
 
   private collect(frame: Frame, wanted: LogIndex, segment: ReadableSegment): void {
     if (frame.index < wanted) return;
-    const entry = entryOf(frame);
+    const entry = decodeEntry(frame);
     if (frame.index !== wanted || entry === undefined || entry.term !== this.index.termAt(wanted)) {
       throw corruptLog(segment.path, this.offset, `entry ${wanted} is missing from its recorded offset`);
     }
@@ -141,7 +141,7 @@ class ReadFile {
    * Returns the file and the length to read, capped at the file's end. Throws `CORRUPT` if the file is too
    * short.
    */
-  open(needed: Needed): { file: DiskFile; length: number } {
+  open(needed: NeededRange): { file: DiskFile; length: number } {
     const { segment, offset } = needed;
     if (segment.path !== this.path) {
       this.close();
@@ -164,10 +164,10 @@ class ReadFile {
 export function readEntriesSync(
   disk: Disk,
   index: WalIndex,
-  segmentOf: SegmentOf,
+  findSegment: FindSegment,
   request: EntriesRequest,
 ): readonly LogEntry[] {
-  const walk = new EntryWalk(index, segmentOf, request);
+  const walk = new EntryWalk(index, findSegment, request);
   const source = new ReadFile(disk);
   try {
     for (let needed = walk.advance(); needed !== undefined; needed = walk.advance()) {
@@ -188,10 +188,10 @@ export class EntryReader {
   private readonly source: ReadFile;
   private readonly done: ReadDone;
 
-  constructor(disk: Disk, index: WalIndex, segmentOf: SegmentOf, request: EntriesRequest, done: ReadDone) {
+  constructor(disk: Disk, index: WalIndex, findSegment: FindSegment, request: EntriesRequest, done: ReadDone) {
     this.index = index;
     this.request = request;
-    this.walk = new EntryWalk(index, segmentOf, request);
+    this.walk = new EntryWalk(index, findSegment, request);
     this.source = new ReadFile(disk);
     this.done = done;
   }
@@ -216,7 +216,7 @@ export class EntryReader {
     this.finish(error);
   }
 
-  private read(needed: Needed): void {
+  private read(needed: NeededRange): void {
     const { file, length } = this.source.open(needed);
     file.read(needed.offset, length, (error, bytes) => {
       let problem = error;

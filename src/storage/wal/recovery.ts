@@ -18,17 +18,17 @@ import type { StorageEvent } from '../events.js';
 import { SegmentBatches, type Batch } from './batches.js';
 import {
   commitFrameBytes,
-  commitOf,
+  decodeCommit,
   decodeFrame,
   decodeSegmentHeader,
   entryKindOf,
   frameKinds,
-  hardStateOf,
+  decodeHardState,
   hasNewerFormat,
   looksLikeCommit,
   segmentHeaderBytes,
   segmentSeed,
-  segmentStartOf,
+  decodeSegmentStart,
   type Frame,
 } from './format.js';
 import { WalIndex } from './entry-index.js';
@@ -141,7 +141,7 @@ class Recovery {
     if (this.active === undefined) {
       throw corruptLog(segmentPath(directory, first + numbers.length), 0, 'the file is missing');
     }
-    return this.conclude(this.active);
+    return this.checkAndRepair(this.active);
   }
 
   closeFiles(): void {
@@ -269,7 +269,7 @@ class Recovery {
         return problem;
       }
       case frameKinds.hardState: {
-        const read = hardStateOf(frame);
+        const read = decodeHardState(frame);
         if (read.currentTerm < this.hardState.currentTerm) return `the term decreases to ${read.currentTerm}`;
         this.hardState = read;
         return undefined;
@@ -295,7 +295,7 @@ class Recovery {
   }
 
   private replayStart(frame: Frame): string | undefined {
-    const start = segmentStartOf(frame);
+    const start = decodeSegmentStart(frame);
     if (start === undefined) return 'malformed start frame';
     const index = this.index;
     if (index === undefined) {
@@ -308,7 +308,7 @@ class Recovery {
   }
 
   /** Runs the final checks, and only then repairs the log. */
-  private conclude(active: Segment): ScannedLog {
+  private checkAndRepair(active: Segment): ScannedLog {
     const index = this.index;
     const last = this.lastBatch;
     if (index === undefined || last === undefined) throw corruptLog(active.path, 0, 'there is no batch');
@@ -394,7 +394,7 @@ function readTail(
     for (let at = 0; at + commitFrameBytes <= chunk.length; at += 8) {
       if (!looksLikeCommit(chunk, at)) continue;
       const frame = decodeFrame(chunk, at, segment.seed);
-      const commit = frame && commitOf(frame);
+      const commit = frame && decodeCommit(frame);
       if (commit !== undefined && commit.sequence > sequence) return { laterCommit: start + at, end: size };
     }
     let used = chunk.length;

@@ -5,11 +5,11 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
 import {
-  commitOf,
+  decodeCommit,
   decodeFrame,
   decodeSegmentHeader,
-  entryOf,
-  frameHeadBytes,
+  decodeEntry,
+  frameHeaderBytes,
   frameKinds,
   segmentHeaderBytes,
   segmentSeed,
@@ -55,7 +55,7 @@ export async function salvageLog(directory: string, afterIndex: LogIndex): Promi
 
 /** Tests the kind and the reserved bytes, which spares a long checksum at most offsets within corrupt data. */
 function mayBeFrame(bytes: Buffer, at: number): boolean {
-  if (at + frameHeadBytes > bytes.length) return false;
+  if (at + frameHeaderBytes > bytes.length) return false;
   const kind = bytes.readUInt8(at + 8);
   return kind > 0 && kind <= frameKinds.commit && bytes.readUInt16LE(at + 10) === 0;
 }
@@ -115,8 +115,8 @@ class LogScan implements SalvagedLog {
   }
 
   private take(frame: Frame): void {
-    const commit = frame.kind === frameKinds.commit ? commitOf(frame) : undefined;
-    const entry = frame.kind === frameKinds.entry ? entryOf(frame) : undefined;
+    const commit = frame.kind === frameKinds.commit ? decodeCommit(frame) : undefined;
+    const entry = frame.kind === frameKinds.entry ? decodeEntry(frame) : undefined;
     // Another segment follows a sealed one.
     this.hasEnd = commit?.sealed === false;
     if (frame.kind === frameKinds.truncateSuffix) this.truncateAfter(frame.index - 1);

@@ -19,7 +19,7 @@ export interface SealedSegment {
   readonly lastIndex: LogIndex;
 }
 
-type SpareTaker = Pick<SegmentPool, 'wantsSpare' | 'addSpare'>;
+type SparePool = Pick<SegmentPool, 'wantsSpare' | 'addSpare'>;
 
 export class SealedSegments {
   private readonly disk: Disk;
@@ -33,14 +33,14 @@ export class SealedSegments {
   private dropping = false;
   private stopped = false;
   private stopDone: (() => void) | undefined;
-  private readonly pool: SpareTaker;
+  private readonly pool: SparePool;
   private readonly onFailure: (error: Error) => void;
 
   constructor(
     disk: Disk,
     directory: string,
     segments: readonly SealedSegment[],
-    pool: SpareTaker,
+    pool: SparePool,
     onFailure: (error: Error) => void,
   ) {
     this.disk = disk;
@@ -101,7 +101,7 @@ export class SealedSegments {
    * The base index that frees the oldest segments totalling at most `bytesMax`, or `undefined` if even the
    * oldest is larger.
    */
-  throughFor(bytesMax: number): LogIndex | undefined {
+  baseIndexToFree(bytesMax: number): LogIndex | undefined {
     let through: LogIndex | undefined;
     let bytes = 0;
     for (const segment of this.segments.slice(0, -1)) {

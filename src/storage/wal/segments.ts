@@ -189,7 +189,7 @@ export class SegmentPool {
     this.creating = true;
     this.createSegment((error, segment) => {
       this.creating = false;
-      if (segment !== undefined) this.created(segment);
+      if (segment !== undefined) this.onCreated(segment);
       else if (error !== undefined) this.onCreateError(error);
       if (this.stopped) this.closeReady();
     });
@@ -222,7 +222,7 @@ export class SegmentPool {
     if (done !== undefined) this.spares.close(done);
   }
 
-  private created(segment: Segment): void {
+  private onCreated(segment: Segment): void {
     this.ready.push(segment);
     this.nextNumber++;
     if (this.diskFull) this.options.report({ kind: 'logRoomAgain', path: segment.path });

@@ -4,19 +4,19 @@
 
 import type { Clock, Disk, Done, Millis } from '../../base/env.js';
 
-const spareEnding = '.spare';
+const spareSuffix = '.spare';
 /** If no spare is added or taken for this long, all but one are removed. One is enough for a light load. */
 const unusedMs: Millis = 60_000;
 
 /** A segment's name as a spare. Names are unique, so a rename never overwrites another spare. */
 export function sparePath(segmentPath: string): string {
-  return segmentPath.replace(/\.wal$/, spareEnding);
+  return segmentPath.replace(/\.wal$/, spareSuffix);
 }
 
 /** Removes the spares that an earlier process has left. */
 export function removeSpares(disk: Disk, directory: string): void {
   for (const name of disk.listSync(directory)) {
-    if (name.endsWith(spareEnding)) disk.removeSync(`${directory}/${name}`);
+    if (name.endsWith(spareSuffix)) disk.removeSync(`${directory}/${name}`);
   }
 }
 

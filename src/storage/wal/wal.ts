@@ -114,7 +114,7 @@ export function openWal(options: WalOptions): OpenedWal {
   const segments = new Map<number, ReadableSegment>();
   for (const segment of [...scanned.sealed, scanned.active]) segments.set(segment.number, segment);
   const request = {
-    firstIndex: index.recentFrom(options.recentEntriesBytesMax),
+    firstIndex: index.firstIndexWithin(options.recentEntriesBytesMax),
     lastIndex: index.lastIndex,
     bytesMax: Number.POSITIVE_INFINITY,
   };
@@ -153,7 +153,7 @@ export class Wal {
   private idleTimer: TimerHandle | undefined;
   private lastAppendMs: number;
   /** An empty batch is due after the last one. */
-  private successorDue = false;
+  private isEmptyBatchDue = false;
   private readonly readers = new Set<EntryReader>();
   private failure: KvorumError | undefined;
   private closing = false;
@@ -202,12 +202,12 @@ export class Wal {
 
   /**
    * Makes a write durable, then calls `done`, in call order. The entries must continue the log; a gap throws
-   * AssertionError. After a failure or `close`, this does nothing and never calls `done`. `heldUp` is called
+   * AssertionError. After a failure or `close`, this does nothing and never calls `done`. `onDelayed` is called
    * when an internal WAL write that delayed this one completes.
    */
-  append(write: WalWrite, done: () => void, heldUp?: () => void): void {
+  append(write: WalWrite, done: () => void, onDelayed?: () => void): void {
     if (write.hardState !== undefined) this.noteCommitIndex(write.hardState.commitIndex);
-    this.enqueue(write, undefined, done, heldUp);
+    this.enqueue(write, undefined, done, onDelayed);
   }
 
   /**
@@ -227,9 +227,9 @@ export class Wal {
     request: EntriesRequest,
     done: (error: Error | undefined, entries: readonly LogEntry[]) => void,
   ): void {
-    const segmentOf = (number: number): ReadableSegment | undefined => this.writer.segmentOf(number);
+    const findSegment = (number: number): ReadableSegment | undefined => this.writer.findSegment(number);
     const limited = { ...request, lastIndex: Math.min(request.lastIndex, this.readableIndex) };
-    const reader = new EntryReader(this.options.disk, this.index, segmentOf, limited, (error, entries) => {
+    const reader = new EntryReader(this.options.disk, this.index, findSegment, limited, (error, entries) => {
       this.readers.delete(reader);
       done(error, entries);
     });
@@ -255,7 +255,7 @@ export class Wal {
    * log may be truncated that far.
    */
   sealedThrough(bytesToKeep: number): LogIndex | undefined {
-    const index = this.writer.sealed.throughFor(this.logBytes - bytesToKeep);
+    const index = this.writer.sealed.baseIndexToFree(this.logBytes - bytesToKeep);
     return index !== undefined && index > this.index.baseIndex ? index : undefined;
   }
 
@@ -276,7 +276,7 @@ export class Wal {
     this.deferFlush();
   }
 
-  private enqueue(write: WalWrite, base: QueuedWrite['base'], done: () => void, heldUp?: () => void): void {
+  private enqueue(write: WalWrite, base: QueuedWrite['base'], done: () => void, onDelayed?: () => void): void {
     if (this.failure !== undefined || this.closing) return;
     const { truncateSuffix, entries } = write;
     if (truncateSuffix !== undefined) {
@@ -300,7 +300,7 @@ export class Wal {
       );
     }
     const bytes = walWriteBytes(write, base !== undefined);
-    this.waiting.push({ unit: write, base, commitIndex: this.knownCommitIndex, bytes, done, heldUp });
+    this.waiting.push({ write, base, commitIndex: this.knownCommitIndex, bytes, done, onDelayed });
     this.lastAppendMs = this.options.clock.nowMs();
     if (!this.writer.isBusy) this.deferFlush();
   }
@@ -318,24 +318,24 @@ export class Wal {
   /** Starts the next batch if there is something to write and none is in progress. */
   private flush(): void {
     if (this.writer.isBusy) return;
-    const successorDue = (this.successorDue || this.closing) && this.writer.needsSuccessor;
-    if (this.failure !== undefined || (this.waiting.length === 0 && !successorDue)) {
+    const isEmptyBatchDue = (this.isEmptyBatchDue || this.closing) && this.writer.needsFollowingBatch;
+    if (this.failure !== undefined || (this.waiting.length === 0 && !isEmptyBatchDue)) {
       this.finishClose();
       return;
     }
-    const started = this.writer.start(this.waiting, this.knownCommitIndex, (batch) => this.synced(batch));
+    const started = this.writer.start(this.waiting, this.knownCommitIndex, (batch) => this.onSynced(batch));
     if (started || !this.closing || !this.writer.isShortOfSpace) return;
     this.failure = new KvorumError('NO_SPACE', 'the log was closed while it waited for disk space');
     this.finishClose();
   }
 
   /** A batch is durable. */
-  private synced(batch: readonly QueuedWrite[]): void {
+  private onSynced(batch: readonly QueuedWrite[]): void {
     let readable = this.index.lastIndex;
-    for (const { unit: write } of this.waiting)
+    for (const { write } of this.waiting)
       readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
     this.readableIndex = readable;
-    this.successorDue = false;
+    this.isEmptyBatchDue = false;
     if (this.idleTimer === undefined) this.armIdleTimer(idleMs);
     if (batch.every(({ base }) => base !== undefined)) this.notifyDelayed();
     for (const { done } of batch) done();
@@ -343,11 +343,11 @@ export class Wal {
   }
 
   private notifyDelayed(): void {
-    this.waiting.find(({ base }) => base === undefined)?.heldUp?.();
+    this.waiting.find(({ base }) => base === undefined)?.onDelayed?.();
   }
 
   private armIdleTimer(delayMs: number): void {
-    if (this.closing || !this.writer.needsSuccessor) return;
+    if (this.closing || !this.writer.needsFollowingBatch) return;
     this.idleTimer = this.options.timers.set(delayMs, () => {
       this.idleTimer = undefined;
       const leftMs = this.lastAppendMs + idleMs - this.options.clock.nowMs();
@@ -356,7 +356,7 @@ export class Wal {
       } else if (leftMs > 0) {
         this.armIdleTimer(leftMs);
       } else {
-        this.successorDue = true;
+        this.isEmptyBatchDue = true;
         this.flush();
       }
     });

@@ -24,7 +24,7 @@ export interface WalWrite {
 
 /** A queued WAL write. */
 export interface QueuedWrite {
-  readonly unit: WalWrite;
+  readonly write: WalWrite;
   /** If set, the log's new base: it starts after this entry. */
   readonly base: { readonly index: LogIndex; readonly term: Term } | undefined;
   /** The latest commit index known when the write was queued. */
@@ -33,7 +33,7 @@ export interface QueuedWrite {
   readonly bytes: number;
   readonly done: () => void;
   /** Called when an internal WAL write ahead of this one becomes durable. */
-  readonly heldUp: (() => void) | undefined;
+  readonly onDelayed: (() => void) | undefined;
 }
 
 export interface WriterOptions extends PoolOptions {
@@ -101,7 +101,7 @@ export class WalWriter {
   }
 
   /** Whether the last batch could still be mistaken for a torn write. */
-  get needsSuccessor(): boolean {
+  get needsFollowingBatch(): boolean {
     return this.lastBatchHasWrites;
   }
 
@@ -118,7 +118,7 @@ export class WalWriter {
     return this.sealed.bytes + (this.active === undefined ? 0 : this.offset);
   }
 
-  segmentOf(segmentNumber: number): ReadableSegment | undefined {
+  findSegment(segmentNumber: number): ReadableSegment | undefined {
     return this.active?.number === segmentNumber ? this.active : this.sealed.find(segmentNumber);
   }
 
@@ -189,7 +189,7 @@ export class WalWriter {
     let entries = 0;
     for (const waiting of batch) {
       this.encodeWrite(waiting, active.number);
-      entries += waiting.unit.entries.length;
+      entries += waiting.write.entries.length;
     }
     const commitIndex = batch.at(-1)?.commitIndex ?? knownCommitIndex;
     this.lastBatchHasWrites = batch.length > 0;
@@ -199,7 +199,7 @@ export class WalWriter {
     });
   }
 
-  private encodeWrite({ unit: write, base }: QueuedWrite, segmentNumber: number): void {
+  private encodeWrite({ write, base }: QueuedWrite, segmentNumber: number): void {
     const { encoder, index } = this;
     if (write.hardState !== undefined) {
       const { currentTerm } = write.hardState;

@@ -10,13 +10,13 @@ import {
 } from '../../kv/access/model.js';
 import { kvLimits } from '../../kv/commands.js';
 import {
-  arrayOf,
+  arrayField,
   ascii,
   boolean,
   count,
-  enumOf,
+  enumField,
   hex,
-  listOf,
+  rowList,
   optional,
   rangeBound,
   row,
@@ -28,10 +28,10 @@ import {
 /** The name of a user or role. */
 export const accessName: Field<string> = ascii(accessLimits.nameLengthMax);
 export const tokenId: Field<string> = hex(accessLimits.tokenIdDigits);
-export const roleNames: Field<readonly string[]> = arrayOf(accessName, accessLimits.userRolesMax);
+export const roleNames: Field<readonly string[]> = arrayField(accessName, accessLimits.userRolesMax);
 
 const grantFields = {
-  form: enumOf<Grant['form']>({ key: 0, prefix: 1, range: 2 }),
+  form: enumField<Grant['form']>({ key: 0, prefix: 1, range: 2 }),
   start: rangeBound,
   end: optional(rangeBound),
   read: boolean,
@@ -46,15 +46,15 @@ export const roleGrant = row('grant', { role: accessName, ...grantFields });
 
 export const roleRow = row('role', {
   name: accessName,
-  grants: listOf<Grant>(row('grant', grantFields), accessLimits.roleGrantsMax),
-  verbs: arrayOf(enumOf<Role['verbs'][number]>({ backup: 0, operate: 1 }), 2),
+  grants: rowList<Grant>(row('grant', grantFields), accessLimits.roleGrantsMax),
+  verbs: arrayField(enumField<Role['verbs'][number]>({ backup: 0, operate: 1 }), 2),
 });
 
 /**
  * The values of a user's limits. The array may be longer than this version needs, because later versions may
  * add limits, which this version ignores.
  */
-const limitValues = arrayOf(count, 64);
+const limitValues = arrayField(count, 64);
 
 /** One number per limit, where 0 means absent. */
 const userLimits: Field<UserLimits> = {

@@ -11,7 +11,7 @@ export type Consistency =
   | { readonly kind: 'bounded'; readonly maxStalenessMs: number }
   | { readonly kind: 'serializable' };
 
-const numbers: Readonly<Record<Consistency['kind'], number>> = {
+const kindCodes: Readonly<Record<Consistency['kind'], number>> = {
   linearizable: 0,
   leaderLease: 1,
   bounded: 2,
@@ -33,14 +33,14 @@ const levels: readonly (Consistency | undefined)[] = [
  */
 export const consistency: Field<Consistency> = {
   write: (level) => {
-    if (level.kind !== 'bounded') return numbers[level.kind];
-    return [numbers.bounded, Math.floor(level.maxStalenessMs)];
+    if (level.kind !== 'bounded') return kindCodes[level.kind];
+    return [kindCodes.bounded, Math.floor(level.maxStalenessMs)];
   },
   read: (frame, position, name) => {
     const given = frame[position];
     const level = typeof given === 'number' ? levels[given] : undefined;
     if (level !== undefined) return level;
-    if (Array.isArray(given) && given.length === 2 && given[0] === numbers.bounded) {
+    if (Array.isArray(given) && given.length === 2 && given[0] === kindCodes.bounded) {
       return { kind: 'bounded', maxStalenessMs: uintAt(given, 1, `${name}, maxStalenessMs`) };
     }
     return rejectField(position, name, 'a known consistency code', given);
@@ -49,7 +49,7 @@ export const consistency: Field<Consistency> = {
 
 export function writeConsistency(into: MessageWriter, level: Consistency): void {
   if (level.kind === 'bounded') into.array(2);
-  into.uint(numbers[level.kind]);
+  into.uint(kindCodes[level.kind]);
   if (level.kind === 'bounded') into.uint(Math.floor(level.maxStalenessMs));
 }
 

@@ -8,7 +8,7 @@ import { boolean, count, key, row, value, type Row } from '../fields.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
 
-export const declaredKeyRecord: Row<KeyRecord> = row('record', {
+export const keyRecordRow: Row<KeyRecord> = row('record', {
   key,
   value,
   createRevision: count,
@@ -18,7 +18,7 @@ export const declaredKeyRecord: Row<KeyRecord> = row('record', {
 });
 
 export const keyRecord: Row<KeyRecord> = {
-  width: declaredKeyRecord.width,
+  width: keyRecordRow.width,
   push: (into, record) => {
     const { createRevision, modRevision, version, leaseId } = record;
     into.push(fromByteString(record.key), record.value, createRevision, modRevision, version, leaseId);

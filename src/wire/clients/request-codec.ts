@@ -27,7 +27,7 @@ const outgoing: FrameEncoder<OutgoingFrame> = {
     into.uint(clientFrames.write.number);
     into.uint(frame.requestId);
     into.uint(frame.timeoutMs);
-    into.binaryOf(frame, clientCommandBytes(frame), writeClientCommand);
+    into.lazyBinary(frame, clientCommandBytes(frame), writeClientCommand);
     return true;
   },
 };

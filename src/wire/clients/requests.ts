@@ -16,7 +16,7 @@ import {
   positive,
   rangeBound,
   uint,
-  enumOf,
+  enumField,
   type ValuesOf,
 } from '../fields.js';
 import { withFastPath, extended, frame, hello, type FrameOf } from '../frame.js';
@@ -27,7 +27,7 @@ import { consistency, readConsistency, writeConsistency } from './consistency.js
 /** Chosen by the client, and ascending within a connection. */
 const requestId = count;
 
-const timed = {
+const timedRequestFields = {
   requestId,
   /** The time left until the caller's deadline when the frame is sent. The server gives up after it. */
   timeoutMs: uint(timeoutMsMax, 1),
@@ -35,7 +35,7 @@ const timed = {
 
 /** The fields that make a frame a `ReadFrame`. */
 const read = {
-  ...timed,
+  ...timedRequestFields,
   consistency,
   /** The revision to read at; 0 for the latest. */
   revision: count,
@@ -51,7 +51,7 @@ export type ClientHello = FrameOf<typeof clientHello>;
 
 const write = withFastPath(
   frame(2, 'write', {
-    ...timed,
+    ...timedRequestFields,
     /** An encoded `ClientCommand`, appended to the log verbatim. */
     command: bytes(commandBytesMax),
   }),
@@ -112,7 +112,7 @@ const countRequest = frame(5, 'count', { ...read, ...bounds });
 export type CountRequest = FrameOf<typeof countRequest>;
 
 /** Requests the node's local status, which needs no quorum. */
-const status = extended(frame(6, 'status', timed), {
+const status = extended(frame(6, 'status', timedRequestFields), {
   /** Requests this member's status instead. Only for a node whose hello has `relays`. */
   nodeId,
 });
@@ -165,7 +165,7 @@ const closeStream = frame(11, 'closeStream', { requestId });
 export type CloseStream = FrameOf<typeof closeStream>;
 
 /** Asks the leader to upgrade the cluster to this format level. There is no downgrade. */
-const raiseFormat = frame(12, 'raiseFormat', { ...timed, level: uint(fieldLimits.formatLevelMax, 1) });
+const raiseFormat = frame(12, 'raiseFormat', { ...timedRequestFields, level: uint(fieldLimits.formatLevelMax, 1) });
 export type RaiseFormatRequest = FrameOf<typeof raiseFormat>;
 
 /** A transaction with no writes in any branch. It is evaluated at one revision and is not logged. */
@@ -209,13 +209,13 @@ const leaseKeys = frame(18, 'leaseKeys', {
 export type LeaseKeysRequest = FrameOf<typeof leaseKeys>;
 
 /** Asks the leader for the members and their health. */
-const members = frame(19, 'members', timed);
+const members = frame(19, 'members', timedRequestFields);
 export type MembersRequest = FrameOf<typeof members>;
 
 /** Asks the leader to change one member. It responds once the change is in effect, even if it already was. */
 const changeMember = frame(20, 'changeMember', {
-  ...timed,
-  change: enumOf({ promote: 0, replace: 1, remove: 2, move: 3, transfer: 4 }),
+  ...timedRequestFields,
+  change: enumField({ promote: 0, replace: 1, remove: 2, move: 3, transfer: 4 }),
   nodeId,
   /** For `replace`: the replacement. */
   by: optional(nodeId),
@@ -226,7 +226,7 @@ export type ChangeMemberRequest = FrameOf<typeof changeMember>;
 
 /** Asks the leader to add a node that has no cluster yet (server/members/join-handshake.ts). */
 const join = frame(21, 'join', {
-  ...timed,
+  ...timedRequestFields,
   name: nodeId,
   /** Identifies the node's data directory. */
   instanceId: hex(32),
@@ -245,7 +245,7 @@ export type JoinRequest = FrameOf<typeof join>;
 /** One page of the access table, in the order of names or token ids. */
 const listAccess = frame(22, 'listAccess', {
   ...read,
-  section: enumOf({ users: 0, roles: 1, tokens: 2, callers: 3 }),
+  section: enumField({ users: 0, roles: 1, tokens: 2, callers: 3 }),
   /** Start after this name or id. */
   after: optional(accessName),
   /** For `tokens`: only those of this user. */
@@ -258,7 +258,7 @@ const explainAccess = frame(23, 'explainAccess', {
   ...read,
   /** `undefined`: the caller. */
   user: optional(accessName),
-  right: enumOf({ read: 0, write: 1, backup: 2, operate: 3 }),
+  right: enumField({ read: 0, write: 1, backup: 2, operate: 3 }),
   ...bounds,
 });
 export type ExplainAccessRequest = FrameOf<typeof explainAccess>;
@@ -268,7 +268,7 @@ export type WhoamiRequest = FrameOf<typeof whoami>;
 
 /** Asks the leader to exchange a password for a token. */
 const login = frame(25, 'login', {
-  ...timed,
+  ...timedRequestFields,
   user: accessName,
   password: bytes(accessLimits.passwordBytesMax, 1),
 });

@@ -3,7 +3,7 @@
 
 import type { Outcome } from '../../base/errors.js';
 import {
-  arrayOf,
+  arrayField,
   ascii,
   boolean,
   bytes,
@@ -12,7 +12,7 @@ import {
   clusterIdOrEmpty,
   count,
   key,
-  listOf,
+  rowList,
   message,
   nested,
   nodeId,
@@ -20,7 +20,7 @@ import {
   positive,
   row,
   uint,
-  enumOf,
+  enumField,
   type ValuesOf,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
@@ -68,12 +68,12 @@ const serverHello = hello(
     formatLevel: count,
     clusterId: clusterIdOrEmpty,
     nodeId,
-    members: listOf(row('member', memberFields), fieldLimits.membersMax),
+    members: rowList(row('member', memberFields), fieldLimits.membersMax),
     ...leadership,
   },
   {
     /** The clusters that this one was restored from. A client of one of them resets its state. */
-    earlierIds: arrayOf(clusterId, fieldLimits.earlierClustersMax),
+    earlierIds: arrayField(clusterId, fieldLimits.earlierClustersMax),
     /**
      * The compacted revision on this node, sent together with `earlierIds`. A client uses it to determine
      * which of two restores of the same cluster is newer.
@@ -98,12 +98,12 @@ const error = frame(3, 'error', {
   /** May be a code that this version does not know. */
   code: ascii(fieldLimits.codeLengthMax),
   message,
-  outcome: enumOf<Outcome>({ none: 0, unknown: 1, applied: 2 }),
+  outcome: enumField<Outcome>({ none: 0, unknown: 1, applied: 2 }),
 });
 export type ErrorResponse = FrameOf<typeof error>;
 
 const writeCodes = { OK: 0, CONFLICT: 1 } as const;
-const writeCode = enumOf(writeCodes);
+const writeCode = enumField(writeCodes);
 const optionalRecord = optional(nested(keyRecord));
 
 /**
@@ -112,7 +112,7 @@ const optionalRecord = optional(nested(keyRecord));
  * the write named its session by id, the session has a slot, and the client's hello shows that it supports
  * slots.
  */
-const slotOfSession = {
+const sessionSlotFields = {
   sessionSlot: nested(
     row('sessionSlot', {
       slot: uint(kvLimits.sessionsMax - 1),
@@ -124,7 +124,7 @@ const slotOfSession = {
 
 const renewalFields = {
   /** `denied`: the lease belongs to another principal. */
-  state: enumOf({ alive: 0, missing: 1, denied: 2 }),
+  state: enumField({ alive: 0, missing: 1, denied: 2 }),
   /** The remaining TTL by the leader's clock, at the time of the response. 0 unless the lease is alive. */
   remainingMs: count,
 };
@@ -142,10 +142,10 @@ const written = withFastPath(
       /** For a CONFLICT: the key's record when the condition was evaluated. */
       current: optionalRecord,
     }),
-    slotOfSession,
+    sessionSlotFields,
     {
       /** For `keepLeases`, from `largeValuesProtocol` on: the state of each lease, in the order of the request. */
-      leases: listOf(row('lease', renewalFields), kvLimits.keptLeasesMax),
+      leases: rowList(row('lease', renewalFields), kvLimits.keptLeasesMax),
     },
   ),
   (into, given) => {
@@ -167,8 +167,8 @@ const written = withFastPath(
 );
 export type WriteResponse = FrameOf<typeof written>;
 
-const got = withFastPath(
-  frame(5, 'got', {
+const getResponse = withFastPath(
+  frame(5, 'getResponse', {
     requestId,
     /** The store's revision that was read. */
     revision: count,
@@ -180,25 +180,25 @@ const got = withFastPath(
     writeRecord(into, record);
   },
   (from) => ({
-    kind: 'got' as const,
+    kind: 'getResponse' as const,
     requestId: from.uint(),
     revision: from.uint(),
     record: readRecord(from),
   }),
 );
-export type GetResponse = FrameOf<typeof got>;
+export type GetResponse = FrameOf<typeof getResponse>;
 
-const page = frame(6, 'page', {
+const rangeResponse = frame(6, 'page', {
   requestId,
   revision: count,
-  records: listOf(keyRecord, wireLimits.pageRecordsMax),
+  records: rowList(keyRecord, wireLimits.pageRecordsMax),
   /** The range has more records. Continue after the last key, at the same revision. */
   more: boolean,
 });
-export type RangeResponse = FrameOf<typeof page>;
+export type RangeResponse = FrameOf<typeof rangeResponse>;
 
-const counted = frame(7, 'counted', { requestId, revision: count, count });
-export type CountResponse = FrameOf<typeof counted>;
+const countResponse = frame(7, 'counted', { requestId, revision: count, count });
+export type CountResponse = FrameOf<typeof countResponse>;
 
 const status = extended(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
   /** Sent only to clients that support the format level `healthLevel`. */
@@ -251,11 +251,11 @@ const stepResult = {
   count,
   /** The range has further keys. */
   more: boolean,
-  records: listOf(keyRecord, kvLimits.commandKeysMax),
+  records: rowList(keyRecord, kvLimits.commandKeysMax),
 };
 
 /** The response to a transaction, whether it writes or only reads. */
-const transacted = withFastPath(
+const transactionResponse = withFastPath(
   extended(
     frame(13, 'transacted', {
       requestId,
@@ -265,9 +265,9 @@ const transacted = withFastPath(
        */
       path: byteString(kvLimits.transactionsMax, 1),
       /** The results of the executed steps other than puts, in order. */
-      results: listOf(row('result', stepResult), kvLimits.transactionOperationsMax),
+      results: rowList(row('result', stepResult), kvLimits.transactionOperationsMax),
     }),
-    slotOfSession,
+    sessionSlotFields,
   ),
   (into, { requestId: id, revision, path }) => {
     into.uint(id);
@@ -289,20 +289,20 @@ const transacted = withFastPath(
   // The fast path covers only transactions without step results.
   ({ results, sessionSlot }) => results.length === 0 && sessionSlot === undefined,
 );
-export type TransactionResponse = FrameOf<typeof transacted>;
+export type TransactionResponse = FrameOf<typeof transactionResponse>;
 
 /** One page of changes, of one key or of many. */
-const changed = frame(14, 'changed', {
+const changesResponse = frame(14, 'changesResponse', {
   requestId,
   /** If `more` is false, all changes through this revision have been returned. */
   revision: count,
-  changes: listOf(changeRecord, wireLimits.pageRecordsMax),
+  changes: rowList(changeRecord, wireLimits.pageRecordsMax),
   more: boolean,
 });
-export type ChangesResponse = FrameOf<typeof changed>;
+export type ChangesResponse = FrameOf<typeof changesResponse>;
 
 /** The revision that was current at the requested time. */
-const dated = frame(15, 'dated', { requestId, revision: count });
+const revisionAtResponse = frame(15, 'revisionAtResponse', { requestId, revision: count });
 
 const leaseFields = {
   leaseId: positive,
@@ -317,7 +317,7 @@ export type LeaseSummary = ValuesOf<typeof leaseFields>;
 /** One page of leases. */
 const leases = frame(16, 'leases', {
   requestId,
-  leases: listOf(row('lease', leaseFields), wireLimits.pageRecordsMax),
+  leases: rowList(row('lease', leaseFields), wireLimits.pageRecordsMax),
   more: boolean,
 });
 export type LeasesResponse = FrameOf<typeof leases>;
@@ -326,7 +326,7 @@ export type LeasesResponse = FrameOf<typeof leases>;
 const leaseKeys = frame(17, 'leaseKeys', {
   requestId,
   ...leaseFields,
-  keys: listOf(row('key', { key }), wireLimits.pageRecordsMax),
+  keys: rowList(row('key', { key }), wireLimits.pageRecordsMax),
   more: boolean,
 });
 export type LeaseKeysResponse = FrameOf<typeof leaseKeys>;
@@ -345,7 +345,7 @@ export type MemberSummary = ValuesOf<typeof memberSummaryFields>;
 
 const members = frame(18, 'members', {
   requestId,
-  members: listOf(row('member', memberSummaryFields), fieldLimits.membersMax),
+  members: rowList(row('member', memberSummaryFields), fieldLimits.membersMax),
 });
 
 /** The membership change is committed, and applied on the responding node. */
@@ -356,7 +356,7 @@ const joined = frame(20, 'joined', {
   requestId,
   publicKey: bytes(32, 32),
   /** Encrypted with a key that only the joining node and the leader can derive. */
-  sealed: bytes(4 * entryLimits.formationBytesMax, 28),
+  sealed: bytes(4 * entryLimits.bootstrapBytesMax, 28),
 });
 export type JoinResponse = FrameOf<typeof joined>;
 
@@ -365,11 +365,11 @@ const accessPage = frame(21, 'accessPage', {
   requestId,
   version: count,
   isEnabled: boolean,
-  users: listOf(userRow, wireLimits.pageRecordsMax),
-  roles: listOf(roleRow, wireLimits.pageRecordsMax),
-  tokens: listOf(tokenRow, wireLimits.pageRecordsMax),
+  users: rowList(userRow, wireLimits.pageRecordsMax),
+  roles: rowList(roleRow, wireLimits.pageRecordsMax),
+  tokens: rowList(tokenRow, wireLimits.pageRecordsMax),
   /** The responding node's recent callers that match no user. They always fit in one page. */
-  callers: listOf(callerRow, listedCallersMax),
+  callers: rowList(callerRow, listedCallersMax),
   more: boolean,
 });
 export type AccessPage = FrameOf<typeof accessPage>;
@@ -380,7 +380,7 @@ const accessExplained = frame(22, 'accessExplained', {
   reason: message,
   /** The roles and grants that give the right. */
   roles: roleNames,
-  grants: listOf(roleGrant, explainedGrantsMax),
+  grants: rowList(roleGrant, explainedGrantsMax),
 });
 export type AccessExplanation = FrameOf<typeof accessExplained>;
 
@@ -407,17 +407,17 @@ export const serverFrames = {
   leader,
   error,
   written,
-  got,
-  page,
-  counted,
+  getResponse,
+  page: rangeResponse,
+  counted: countResponse,
   status,
   pong,
   streamData,
   streamEnd,
   formatRaised,
-  transacted,
-  changed,
-  dated,
+  transacted: transactionResponse,
+  changesResponse,
+  revisionAtResponse,
   leases,
   leaseKeys,
   members,

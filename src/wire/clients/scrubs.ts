@@ -3,7 +3,7 @@
 // `UNSUPPORTED`, but closes the connection on an unknown frame. The stream's argument is empty.
 
 import { packValue, unpackArray } from '../codec.js';
-import { count, text, enumOf } from '../fields.js';
+import { count, text, enumField } from '../fields.js';
 import { frame, type FrameOf } from '../frame.js';
 
 export const scrubTopic = 'scrub';
@@ -13,7 +13,7 @@ const problemLengthMax = 1_000;
 
 const scrubReport = frame(1, 'scrub', {
   /** `waiting` means that an earlier scrub must finish first. `intact` and `corrupt` end the stream. */
-  state: enumOf({ waiting: 0, running: 1, intact: 2, corrupt: 3 }),
+  state: enumField({ waiting: 0, running: 1, intact: 2, corrupt: 3 }),
   verifiedBytes: count,
   /** In state `corrupt`, describes the corruption and names the file. Empty in every other state. */
   problem: text(problemLengthMax),

@@ -2,8 +2,8 @@
 
 import { hexAt, listAt, uintAt } from '../checks.js';
 import { memberRole } from '../commands/members.js';
-import { arrayOf, ascii, boolean, clusterIdOrEmpty, count, hex, listOf, message } from '../fields.js';
-import { nested, nodeId, optional, row, enumOf } from '../fields.js';
+import { arrayField, ascii, boolean, clusterIdOrEmpty, count, hex, rowList, message } from '../fields.js';
+import { nested, nodeId, optional, row, enumField } from '../fields.js';
 import type { Field, ValuesOf } from '../fields.js';
 import { fieldLimits } from '../limits.js';
 
@@ -28,7 +28,7 @@ const statusFields = {
   /** Empty until the cluster is bootstrapped. */
   clusterId: clusterIdOrEmpty,
   nodeId,
-  role: enumOf({ leader: 0, follower: 1, candidate: 2, precandidate: 3, recovering: 4, forming: 5 }),
+  role: enumField({ leader: 0, follower: 1, candidate: 2, precandidate: 3, recovering: 4, forming: 5 }),
   /** The current leader, which may be this node; `undefined` if unknown. */
   leaderId: optional(nodeId),
   term: count,
@@ -56,7 +56,7 @@ const statusFields = {
    * waiting for the other members. `catchingUp`: it receives entries but does not vote yet. `running`: normal
    * operation.
    */
-  state: enumOf({ forming: 0, recovering: 1, catchingUp: 2, running: 3 }),
+  state: enumField({ forming: 0, recovering: 1, catchingUp: 2, running: 3 }),
   /** The cluster's format level; 0 until the node belongs to a bootstrapped cluster. */
   formatLevel: count,
   /** The highest format level that the node supports. */
@@ -93,12 +93,12 @@ const healthFields = {
    * The members of the current configuration. `isAvailable`: the member could acknowledge a write and vote
    * now.
    */
-  members: listOf(row('member', { nodeId, role: memberRole, isAvailable: boolean }), fieldLimits.membersMax),
+  members: rowList(row('member', { nodeId, role: memberRole, isAvailable: boolean }), fieldLimits.membersMax),
   /**
    * The nodes that are listed in the cluster file of a restore but have not joined yet. The node that
    * restored the backup reports them.
    */
-  notJoined: arrayOf(nodeId, fieldLimits.membersMax),
+  notJoined: arrayField(nodeId, fieldLimits.membersMax),
   /** The node knows a leader, and a majority of the voters is available. */
   hasQuorum: boolean,
   /** How many more voters can fail before the quorum is lost. */

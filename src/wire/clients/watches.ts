@@ -10,7 +10,7 @@ import {
   boolean,
   count,
   key,
-  listOf,
+  rowList,
   nested,
   optional,
   positive,
@@ -18,7 +18,7 @@ import {
   row,
   uint,
   value,
-  enumOf,
+  enumField,
   type ValuesOf,
 } from '../fields.js';
 import { withFastPath, frame, frameCodec, type FrameOf, type FrameTable } from '../frame.js';
@@ -33,16 +33,16 @@ export const watchTopic = 'watch';
 const span = row('range', { start: rangeBound, end: optional(rangeBound) });
 
 const watchRequest = frame(1, 'watch', {
-  ranges: listOf<KeySpan>(span, wireLimits.watchRangesMax),
+  ranges: rowList<KeySpan>(span, wireLimits.watchRangesMax),
   /**
    * Where the watch starts. `now`: after all writes that precede the request. `place`: after the position
    * given by `revision` and `sub`. `current`: like `now`, but the current state is sent first.
    */
-  from: enumOf({ now: 0, place: 1, current: 2 }),
+  from: enumField({ now: 0, place: 1, current: 2 }),
   revision: count,
   sub: uint(subMax),
   /** Which changes to deliver. */
-  only: enumOf({ all: 0, puts: 1, deletes: 2 }),
+  only: enumField({ all: 0, puts: 1, deletes: 2 }),
   /** Send empty values. */
   keysOnly: boolean,
   /** Include the key's previous record with each change. */
@@ -87,7 +87,7 @@ const changes = withFastPath(
     revision: positive,
     /** The next frame has further changes of this revision. */
     more: boolean,
-    changes: listOf<WatchedChange>(changeRow, kvLimits.commandKeysMax),
+    changes: rowList<WatchedChange>(changeRow, kvLimits.commandKeysMax),
   }),
   (into, given) => {
     into.uint(given.revision);
@@ -142,7 +142,7 @@ const progress = frame(3, 'mark', {
    * `live`: the watch is up to date with this node. `catchingUp`: more changes follow. `stalled`: the node
    * cannot determine the latest revision.
    */
-  state: enumOf({ live: 0, catchingUp: 1, stalled: 2 }),
+  state: enumField({ live: 0, catchingUp: 1, stalled: 2 }),
 });
 
 /**
@@ -152,11 +152,11 @@ const progress = frame(3, 'mark', {
 const resync = frame(4, 'resync', {
   revision: count,
   /** `current`: the watcher requested it. `compacted`: undelivered changes were compacted. */
-  reason: enumOf({ current: 0, compacted: 1 }),
+  reason: enumField({ current: 0, compacted: 1 }),
 });
 
 const entries = frame(5, 'entries', {
-  records: listOf<KeyRecord>(keyRecord, wireLimits.pageRecordsMax),
+  records: rowList<KeyRecord>(keyRecord, wireLimits.pageRecordsMax),
   /** False on the last page, which completes the resync. */
   more: boolean,
 });

@@ -2,12 +2,12 @@
 // appended to the log verbatim. Every node, in every future version, must decode them to the same command
 // (layout.ts). The limits are the store's, which are the same on every node.
 
-import { asBuffer, pooledBytes, signedWordAt, writeByteString, writeWord } from '../../base/bytes.js';
+import { asBuffer, pooledBytes, int32At, writeByteString, putUint32 } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { AccessReader } from '../../kv/access/encoding.js';
 import {
   clientCommand,
-  isBySlot,
+  usesSlot,
   type Authorization,
   type ClientCommand,
   type ClientOperation,
@@ -19,14 +19,14 @@ import {
   type SessionHeader,
   type SlotSessionHeader,
 } from '../../kv/commands.js';
-import type { CommandFeature, LevelledKind } from '../../kv/format-level.js';
+import type { CommandFeature, LevelGatedKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
 import { loginFields, readLogin } from './access.js';
 import {
   byNumber,
   checkAvailable,
   checkUint,
-  littleWordAt,
+  uint32LeAt,
   malformed,
   newCommandFeatures,
   readText,
@@ -54,11 +54,11 @@ interface LeaderCommandCodec<C extends LeaderCommand> {
 /** The first byte of an unguarded client command that names its session by id. */
 const clientNumber = 1;
 // Field offsets in a client command.
-const sessionIdAt = 1;
-const createdAt = 17;
-const sequenceAt = 25;
-const acknowledgedAt = 33;
-const operationAt = 41;
+const sessionIdOffset = 1;
+const createdOffset = 17;
+const sequenceOffset = 25;
+const acknowledgedOffset = 33;
+const operationFieldOffset = 41;
 /**
  * The first byte of a guarded command, which is applied only while a given lock key exists. The guard
  * precedes the operation and takes `guardBytes` plus its key.
@@ -71,11 +71,11 @@ const guardBytes = uintBytes + 2;
  */
 const slotNumber = 7;
 const guardedSlotNumber = 8;
-const slotAt = 1;
-const epochPositionAt = 5;
-const epochIndexAt = 9;
-const firstIdWordAt = 17;
-const secondIdWordAt = 21;
+const slotOffset = 1;
+const epochPositionOffset = 5;
+const epochIndexOffset = 9;
+const firstIdWordOffset = 17;
+const secondIdWordOffset = 21;
 /** An operation's number and flags, which precede its fields. */
 const operationHeaderBytes = 2;
 
@@ -150,23 +150,23 @@ export interface CommandParts extends Pick<ClientCommand, 'session' | 'operation
 
 /** How many bytes `writeClientCommand` writes. */
 export function clientCommandBytes({ operation, guard }: Omit<CommandParts, 'session'>): number {
-  return operationOffset(guard) + operationHeaderBytes + codecOf(operation.kind).size(operation);
+  return operationOffset(guard) + operationHeaderBytes + codecFor(operation.kind).size(operation);
 }
 
 /** Like `encodeCommand`, into a buffer that the caller has sized. */
 export function writeClientCommand(bytes: Buffer, at: number, command: CommandParts): void {
   const { session, operation, guard } = command;
-  const codec = codecOf(operation.kind);
+  const codec = codecFor(operation.kind);
   const numberAt = at + operationOffset(guard);
   writeSession(bytes, at, session, guard !== undefined);
-  if (guard !== undefined) writeGuard(bytes, at + operationAt, guard);
+  if (guard !== undefined) writeGuard(bytes, at + operationFieldOffset, guard);
   bytes[numberAt] = codec.number;
   bytes[numberAt + 1] = codec.flags(operation);
   codec.write(bytes, numberAt + operationHeaderBytes, operation);
 }
 
 function operationOffset(guard: Guard | undefined): number {
-  return operationAt + (guard === undefined ? 0 : guardBytes + guard.key.length);
+  return operationFieldOffset + (guard === undefined ? 0 : guardBytes + guard.key.length);
 }
 
 /**
@@ -199,15 +199,15 @@ export function readCommand(
   if (!isClientCommand(bytes, at)) {
     return leaderCodecs[kind as LeaderCommand['kind']].read(bytes, at + 1);
   }
-  const numberAt = isGuarded ? guardEnd(bytes, at + operationAt) : at + operationAt;
+  const numberAt = isGuarded ? guardEnd(bytes, at + operationFieldOffset) : at + operationFieldOffset;
   const flags = bytes[numberAt + 1] as number;
-  const operation = codecOf(kind as ClientOperation['kind']).read(
+  const operation = codecFor(kind as ClientOperation['kind']).read(
     bytes,
     numberAt + operationHeaderBytes,
     flags,
   );
   const session = hasSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
-  const guard = isGuarded ? readGuard(bytes, at + operationAt) : undefined;
+  const guard = isGuarded ? readGuard(bytes, at + operationFieldOffset) : undefined;
   return clientCommand(session, operation, guard, principal, authorization);
 }
 
@@ -231,26 +231,26 @@ export function checkCommand(
   at: number,
   end: number,
   found: CommandFeatures = newCommandFeatures(),
-): Exclude<LevelledKind, CommandFeature> {
+): Exclude<LevelGatedKind, CommandFeature> {
   checkAvailable(at, 1, end);
   if (!isClientCommand(bytes, at)) return checkLeaderCommand(bytes, at, end, bytes[at] as number);
   found.isGuarded = hasGuard(bytes, at);
   found.isBySlot = hasSlot(bytes, at);
-  const operation = found.isGuarded ? checkGuard(bytes, at + operationAt, end) : at + operationAt;
+  const operation = found.isGuarded ? checkGuard(bytes, at + operationFieldOffset, end) : at + operationFieldOffset;
   const fields = operation + operationHeaderBytes;
   checkAvailable(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
   if (kind === undefined) malformed(`unknown operation code ${bytes[operation]}`);
   if (found.isBySlot) {
     // The state machine checks whether the slot exists when it applies the command.
-    checkUint(bytes, at + epochIndexAt, "the session's epoch index");
-    checkUint(bytes, at + sequenceAt, "the command's sequence number", 2);
+    checkUint(bytes, at + epochIndexOffset, "the session's epoch index");
+    checkUint(bytes, at + sequenceOffset, "the command's sequence number", 2);
   } else {
-    checkUint(bytes, at + createdAt, 'createdClusterTimeMs');
-    checkUint(bytes, at + sequenceAt, 'sequence', 1);
+    checkUint(bytes, at + createdOffset, 'createdClusterTimeMs');
+    checkUint(bytes, at + sequenceOffset, 'sequence', 1);
   }
-  checkUint(bytes, at + acknowledgedAt, 'acknowledgedThrough');
-  const last = codecOf(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
+  checkUint(bytes, at + acknowledgedOffset, 'acknowledgedThrough');
+  const last = codecFor(kind).check(bytes, fields, end, bytes[operation + 1] as number, found);
   if (last !== end) malformed(`the ${kind} has ${end - last} unexpected trailing bytes`);
   return kind;
 }
@@ -269,7 +269,7 @@ function hasSlot(bytes: Buffer, at: number): boolean {
 }
 
 /** The target level of the validated `raiseFormat` command at `at`. */
-export function raisedLevelAt(bytes: Buffer, at: number): number {
+export function readTargetLevel(bytes: Buffer, at: number): number {
   return bytes[at + 1] as number;
 }
 
@@ -309,43 +309,43 @@ function readGuard(bytes: Buffer, at: number): Guard {
 
 /** Writes the command number and the session header, which precede the guard or operation. */
 function writeSession(into: Buffer, at: number, session: SessionHeader, isGuarded: boolean): void {
-  if (isBySlot(session)) {
+  if (usesSlot(session)) {
     into[at] = isGuarded ? guardedSlotNumber : slotNumber;
-    writeUint32(into, at + slotAt, session.slot);
-    writeUint32(into, at + epochPositionAt, session.epochPosition);
-    writeUint(into, at + epochIndexAt, session.epochIndex);
-    writeWord(into, session.firstIdWord, at + firstIdWordAt);
-    writeWord(into, session.secondIdWord, at + secondIdWordAt);
+    writeUint32(into, at + slotOffset, session.slot);
+    writeUint32(into, at + epochPositionOffset, session.epochPosition);
+    writeUint(into, at + epochIndexOffset, session.epochIndex);
+    putUint32(into, session.firstIdWord, at + firstIdWordOffset);
+    putUint32(into, session.secondIdWord, at + secondIdWordOffset);
   } else {
     into[at] = isGuarded ? guardedNumber : clientNumber;
-    writeByteString(into, at + sessionIdAt, session.sessionId);
-    writeUint(into, at + createdAt, session.createdClusterTimeMs);
+    writeByteString(into, at + sessionIdOffset, session.sessionId);
+    writeUint(into, at + createdOffset, session.createdClusterTimeMs);
   }
-  writeUint(into, at + sequenceAt, session.sequence);
-  writeUint(into, at + acknowledgedAt, session.acknowledgedThrough);
+  writeUint(into, at + sequenceOffset, session.sequence);
+  writeUint(into, at + acknowledgedOffset, session.acknowledgedThrough);
 }
 
 function readSlotHeader(bytes: Buffer, at: number): SlotSessionHeader {
   return {
-    slot: littleWordAt(bytes, at + slotAt),
-    epochIndex: readUint(bytes, at + epochIndexAt),
-    epochPosition: littleWordAt(bytes, at + epochPositionAt),
-    firstIdWord: signedWordAt(bytes, at + firstIdWordAt),
-    secondIdWord: signedWordAt(bytes, at + secondIdWordAt),
-    sequence: readUint(bytes, at + sequenceAt),
-    acknowledgedThrough: readUint(bytes, at + acknowledgedAt),
+    slot: uint32LeAt(bytes, at + slotOffset),
+    epochIndex: readUint(bytes, at + epochIndexOffset),
+    epochPosition: uint32LeAt(bytes, at + epochPositionOffset),
+    firstIdWord: int32At(bytes, at + firstIdWordOffset),
+    secondIdWord: int32At(bytes, at + secondIdWordOffset),
+    sequence: readUint(bytes, at + sequenceOffset),
+    acknowledgedThrough: readUint(bytes, at + acknowledgedOffset),
   };
 }
 
 function readIdHeader(bytes: Buffer, at: number): IdSessionHeader {
   return {
-    sessionId: readSessionId(bytes, at + sessionIdAt, at + createdAt),
-    createdClusterTimeMs: readUint(bytes, at + createdAt),
-    sequence: readUint(bytes, at + sequenceAt),
-    acknowledgedThrough: readUint(bytes, at + acknowledgedAt),
+    sessionId: readSessionId(bytes, at + sessionIdOffset, at + createdOffset),
+    createdClusterTimeMs: readUint(bytes, at + createdOffset),
+    sequence: readUint(bytes, at + sequenceOffset),
+    acknowledgedThrough: readUint(bytes, at + acknowledgedOffset),
   };
 }
 
-function codecOf(kind: ClientOperation['kind']): Codec<ClientOperation> {
+function codecFor(kind: ClientOperation['kind']): Codec<ClientOperation> {
   return operationCodecs[kind] as Codec<ClientOperation>;
 }

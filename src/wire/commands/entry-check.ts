@@ -6,7 +6,7 @@ import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { checkKnownLevel, type Software } from '../../kv/format-level.js';
 import { commandBytesMax, commandHeaderBytes, entryHeaderBytes, entryLimits } from '../limits.js';
-import { checkCommand, raisedLevelAt } from './command-codec.js';
+import { checkCommand, readTargetLevel } from './command-codec.js';
 import { isTime } from './entry-codec.js';
 import { newCommandFeatures, type CommandFeatures } from './layout.js';
 import { checkPrincipalTag } from './principal.js';
@@ -62,7 +62,7 @@ function checkCommandLevel(
   }
   // The target level must equal the entry's level. Otherwise applying the entry would upgrade to a level that
   // was not checked here.
-  if (kind === 'raiseFormat' && raisedLevelAt(payload, start) !== entryLevel) {
+  if (kind === 'raiseFormat' && readTargetLevel(payload, start) !== entryLevel) {
     malformed('raiseFormat and its entry have different format levels', start);
   }
 }

@@ -186,8 +186,8 @@ export function encodeBootstrap(bootstrap: BootstrapRecord): Uint8Array {
 
 /** Throws `CORRUPT`, with location and reason, for an invalid bootstrap record or a newer format. */
 export function decodeBootstrap(payload: Uint8Array): BootstrapRecord {
-  if (payload.length > entryLimits.formationBytesMax) {
-    throw corruptBootstrap(`${payload.length} bytes are over the limit of ${entryLimits.formationBytesMax}`);
+  if (payload.length > entryLimits.bootstrapBytesMax) {
+    throw corruptBootstrap(`${payload.length} bytes are over the limit of ${entryLimits.bootstrapBytesMax}`);
   }
   try {
     return readBootstrap(payload);
@@ -203,7 +203,7 @@ function readBootstrap(payload: Uint8Array): BootstrapRecord {
   if (typeof version !== 'number') throw corruptBootstrap(`its version is ${describe(version)}`);
   const { restored, plain } = bootstrapFormatVersions;
   if (version !== restored && version !== plain) throw unknownVersion(version);
-  checkArity(positions, version === restored ? 5 : 4, 'formation');
+  checkArity(positions, version === restored ? 5 : 4, 'bootstrap');
   const clusterId = asciiAt(positions, 1, 'clusterId', fieldLimits.clusterIdLengthMax);
   const list = listAt(positions, 2, 'members', 3, fieldLimits.membersMax);
   const members: FoundingMember[] = [];

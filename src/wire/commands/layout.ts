@@ -14,7 +14,7 @@
 //   operation:       u8 number, u8 flags, then its fields; optional fields come last, in flag order
 
 import { assert } from '../../base/assert.js';
-import { hasByteString, joinWords, type ByteString } from '../../base/bytes.js';
+import { hasByteString, joinUint32s, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 
@@ -62,35 +62,35 @@ export interface Codec<O extends ClientOperation | TransactionStep> {
 
 /** The encoded size of an integer in 0 .. 2^53-1. */
 export const uintBytes = 8;
-const highMax = 0x1f_ffff;
+const highWordMax = 0x1f_ffff;
 
 export function writeUint(into: Buffer, at: number, value: number): void {
   assert(
     Number.isSafeInteger(value) && value >= 0,
     'a numeric field of a command is not an integer 0 .. 2^53-1',
   );
-  writeLittleWord(into, at, value | 0);
-  writeLittleWord(into, at + 4, Math.floor(value / 0x1_0000_0000));
+  writeUint32Le(into, at, value | 0);
+  writeUint32Le(into, at + 4, Math.floor(value / 0x1_0000_0000));
 }
 
 /** Reads an integer that passed `checkUint`. */
 export function readUint(bytes: Buffer, at: number): number {
-  return joinWords(littleWordAt(bytes, at + 4), littleWordAt(bytes, at));
+  return joinUint32s(uint32LeAt(bytes, at + 4), uint32LeAt(bytes, at));
 }
 
 export function writeUint32(into: Buffer, at: number, value: number): void {
   assert(value >>> 0 === value, 'a numeric field of a command is not an integer 0 .. 2^32-1');
-  writeLittleWord(into, at, value);
+  writeUint32Le(into, at, value);
 }
 
 /** Reads a little-endian u32. Buffer's own methods validate their arguments and are three times slower. */
-export function littleWordAt(bytes: Buffer, at: number): number {
+export function uint32LeAt(bytes: Buffer, at: number): number {
   const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
   const high = (bytes[at + 2] as number) | ((bytes[at + 3] as number) << 8);
   return ((high << 16) | low) >>> 0;
 }
 
-function writeLittleWord(into: Buffer, at: number, word: number): void {
+function writeUint32Le(into: Buffer, at: number, word: number): void {
   into[at] = word;
   into[at + 1] = word >> 8;
   into[at + 2] = word >> 16;
@@ -99,7 +99,7 @@ function writeLittleWord(into: Buffer, at: number, word: number): void {
 
 /** Throws `PROTOCOL` for a number of 2^53 or more. The caller has checked that there are enough bytes. */
 export function checkUint(bytes: Buffer, at: number, name: string, min = 0): void {
-  const isSafe = littleWordAt(bytes, at + 4) <= highMax;
+  const isSafe = uint32LeAt(bytes, at + 4) <= highWordMax;
   if (isSafe && (min === 0 || readUint(bytes, at) >= min)) return;
   malformed(`${name} must be an integer ${min} .. 2^53-1`);
 }

@@ -1,5 +1,5 @@
 // Encodes the membership entries that follow the bootstrap record. The Raft core uses only the voters and
-// learners (`votersOf`); addresses, instance ids and planned changes are for the server. These bytes persist
+// learners (`toRaftConfiguration`); addresses, instance ids and planned changes are for the server. These bytes persist
 // in the log and the store.
 
 import type { NodeId } from '../../base/env.js';
@@ -7,13 +7,13 @@ import { KvorumError } from '../../base/errors.js';
 import type { Configuration } from '../../raft/types.js';
 import { checkArity, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
-import { arrayOf, ascii, boolean, count, hex, listOf, nodeId, optional, row, enumOf } from '../fields.js';
+import { arrayField, ascii, boolean, count, hex, rowList, nodeId, optional, row, enumField } from '../fields.js';
 import type { Field, ValuesOf } from '../fields.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import type { BootstrapRecord } from './entry-codec.js';
 
 const membersFormatVersion = 1;
-const width = 4;
+const memberFieldCount = 4;
 
 /**
  * A `voter` votes and a `learner` never does. A `newcomer` is a learner that is promoted once it has caught
@@ -22,7 +22,7 @@ const width = 4;
  */
 export type MemberRole = 'voter' | 'learner' | 'newcomer' | 'joining' | 'leaving';
 
-export const memberRole: Field<MemberRole> = enumOf<MemberRole>({
+export const memberRole: Field<MemberRole> = enumField<MemberRole>({
   voter: 0,
   learner: 1,
   newcomer: 2,
@@ -42,15 +42,15 @@ const memberFields = {
   replaces: optional(nodeId),
 };
 export type ClusterMember = ValuesOf<typeof memberFields>;
-const members = listOf(row('member', memberFields), fieldLimits.membersMax);
+const members = rowList(row('member', memberFields), fieldLimits.membersMax);
 
 /** A join token that has been used. It is remembered until it expires, so it cannot be used again. */
 const usedTokenFields = { tokenId: hex(16), nodeId, expiresMs: count };
 export type UsedToken = ValuesOf<typeof usedTokenFields>;
-const usedTokens = listOf(row('token', usedTokenFields), fieldLimits.usedTokensMax);
+const usedTokens = rowList(row('token', usedTokenFields), fieldLimits.usedTokensMax);
 
 /** The most recently removed ids. An id is never reused. */
-const removed = arrayOf(nodeId, fieldLimits.removedMembersMax);
+const removed = arrayField(nodeId, fieldLimits.removedMembersMax);
 
 export interface ClusterMembers {
   readonly members: readonly ClusterMember[];
@@ -71,8 +71,8 @@ export function encodeMembers(given: ClusterMembers): Uint8Array {
 /** Throws `CORRUPT`, with location and reason, for an invalid entry or a newer format. */
 export function decodeMembers(payload: Uint8Array): ClusterMembers {
   try {
-    if (payload.length > entryLimits.formationBytesMax) {
-      const limit = entryLimits.formationBytesMax;
+    if (payload.length > entryLimits.bootstrapBytesMax) {
+      const limit = entryLimits.bootstrapBytesMax;
       throw corrupt(`${payload.length} bytes are over the limit of ${limit}`);
     }
     const positions = unpackArray(payload);
@@ -80,7 +80,7 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
     if (version !== membersFormatVersion) {
       throw corrupt(`it has format version ${version}, but this node supports ${membersFormatVersion}`);
     }
-    checkArity(positions, width, 'members');
+    checkArity(positions, memberFieldCount, 'members');
     const found = {
       members: members.read(positions, 1, 'members'),
       usedTokens: usedTokens.read(positions, 2, 'usedTokens'),
@@ -95,7 +95,7 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
 }
 
 /** The initial membership defined by the bootstrap record. */
-export function membersOf(bootstrap: BootstrapRecord): ClusterMembers {
+export function initialMembers(bootstrap: BootstrapRecord): ClusterMembers {
   const founders = bootstrap.members.map((member) => ({
     ...member,
     isMoved: false,
@@ -106,12 +106,12 @@ export function membersOf(bootstrap: BootstrapRecord): ClusterMembers {
 }
 
 /** The Raft configuration for this membership. */
-export function votersOf(given: ClusterMembers): Configuration {
+export function toRaftConfiguration(given: ClusterMembers): Configuration {
   const ids = (...roles: readonly MemberRole[]): NodeId[] =>
     given.members.flatMap((member) => (roles.includes(member.role) ? [member.nodeId] : []));
   const simple = { voters: ids('voter', 'joining'), learners: ids('learner', 'newcomer') };
   if (!isJoint(given)) return simple;
-  return { ...simple, outgoingVoters: ids('voter', 'leaving'), successor: encodeMembers(afterJoint(given)) };
+  return { ...simple, outgoingVoters: ids('voter', 'leaving'), successor: encodeMembers(leaveJoint(given)) };
 }
 
 export function isJoint({ members: all }: ClusterMembers): boolean {
@@ -119,19 +119,19 @@ export function isJoint({ members: all }: ClusterMembers): boolean {
 }
 
 /** The configuration that follows a joint one. */
-function afterJoint({ members: all, usedTokens: tokens, removed: before }: ClusterMembers): ClusterMembers {
+function leaveJoint({ members: all, usedTokens: tokens, removed: before }: ClusterMembers): ClusterMembers {
   const leaving = all.filter(({ role }) => role === 'leaving').map((member) => member.nodeId);
   return {
     members: all
       .filter(({ role }) => role !== 'leaving')
       .map((member) => (member.role === 'joining' ? { ...member, role: 'voter' as const } : member)),
     usedTokens: tokens,
-    removed: retire(before, leaving),
+    removed: appendRemoved(before, leaving),
   };
 }
 
 /** Appends `gone` to the bounded list of removed ids. */
-export function retire(before: readonly NodeId[], gone: readonly NodeId[]): NodeId[] {
+export function appendRemoved(before: readonly NodeId[], gone: readonly NodeId[]): NodeId[] {
   return [...before, ...gone].slice(-fieldLimits.removedMembersMax);
 }
 

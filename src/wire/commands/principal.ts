@@ -35,7 +35,7 @@ export class PrincipalTagWriter {
   /** The last tag, and its position. */
   private principal: PrincipalName | undefined = undefined;
   private authorization: Authorization | undefined = undefined;
-  private lastAt = 0;
+  private lastOffset = 0;
   private length = 0;
 
   constructor(payload: Buffer) {
@@ -45,17 +45,17 @@ export class PrincipalTagWriter {
 
   /** Returns the offset after the tag. */
   write(at: number, principal: PrincipalName | undefined, authorization: Authorization | undefined): number {
-    const { view, lastAt, length } = this;
+    const { view, lastOffset, length } = this;
     if (principal !== this.principal || authorization !== this.authorization) {
       this.principal = principal;
       this.authorization = authorization;
-      this.lastAt = at;
+      this.lastOffset = at;
       this.length = writePrincipalTag(this.payload, at, principal, authorization) - at;
       return at + this.length;
     }
     let i = 0;
-    for (; i + 4 <= length; i += 4) view.setInt32(at + i, view.getInt32(lastAt + i, true), true);
-    for (; i < length; i++) view.setUint8(at + i, view.getUint8(lastAt + i));
+    for (; i + 4 <= length; i += 4) view.setInt32(at + i, view.getInt32(lastOffset + i, true), true);
+    for (; i < length; i++) view.setUint8(at + i, view.getUint8(lastOffset + i));
     return at + length;
   }
 }
@@ -114,7 +114,7 @@ export class PrincipalTagReader {
   private readonly payload: Buffer;
   /** Created for the second tag, so that an entry without tags does not pay for it. */
   private view: DataView | undefined = undefined;
-  private lastAt = 0;
+  private lastOffset = 0;
   private length = 0;
 
   constructor(payload: Buffer) {
@@ -131,17 +131,17 @@ export class PrincipalTagReader {
     this.authorization = isAuthorized
       ? { accessRevision: readUint(payload, at + 2), isRoot: payload[at + 1] === 1 }
       : undefined;
-    this.lastAt = at;
+    this.lastOffset = at;
     this.length = end - at;
   }
 
   private isRepeatedAt(at: number): boolean {
-    const { payload, lastAt, length } = this;
+    const { payload, lastOffset, length } = this;
     const view = (this.view ??= new DataView(payload.buffer, payload.byteOffset, payload.length));
     let i = 0;
     for (; i + 4 <= length; i += 4)
-      if (view.getInt32(at + i, true) !== view.getInt32(lastAt + i, true)) return false;
-    for (; i < length; i++) if (payload[at + i] !== payload[lastAt + i]) return false;
+      if (view.getInt32(at + i, true) !== view.getInt32(lastOffset + i, true)) return false;
+    for (; i < length; i++) if (payload[at + i] !== payload[lastOffset + i]) return false;
     return true;
   }
 }

@@ -65,8 +65,8 @@ const compareKinds = namesByCode(compareNumbers);
 const relationNumbers: Readonly<Record<Relation, number>> = { '=': 0, '!=': 1, '<': 2, '>': 3 };
 const relations = namesByCode(relationNumbers);
 const relationMask = 3;
-const ofSpan = 4;
-const ofSpanWithEnd = 8;
+const spanFlag = 4;
+const spanEndFlag = 8;
 
 const reverseFlag = 2;
 const keysOnlyFlag = 4;
@@ -221,7 +221,7 @@ export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   return readTransaction(buffer, 0).transaction;
 }
 
-function codecOf(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
+function codecFor(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
   return stepCodecs[kind] as StepCodec<TransactionStep>;
 }
 
@@ -232,7 +232,7 @@ export function transactionBytes({ compare, success, failure }: TransactionOpera
   let bytes = countsBytes;
   for (const one of compare) bytes += compareSize(one);
   for (const steps of [success, failure]) {
-    for (const step of steps) bytes += headerBytes + codecOf(step.kind).size(step);
+    for (const step of steps) bytes += headerBytes + codecFor(step.kind).size(step);
   }
   return bytes;
 }
@@ -249,7 +249,7 @@ function writeTransaction(into: Buffer, at: number, transaction: TransactionOper
   }
   for (const steps of [success, failure]) {
     for (const step of steps) {
-      const codec = codecOf(step.kind);
+      const codec = codecFor(step.kind);
       into[next] = codec.number;
       into[next + 1] = codec.flags(step);
       codec.write(into, next + headerBytes, step);
@@ -283,7 +283,7 @@ function checkTransaction(
     const kind = stepKinds[bytes[next] as number];
     if (kind === undefined) malformed(`unknown transaction step code ${bytes[next]}`);
     const stepFlags = bytes[next + 1] as number;
-    next = codecOf(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
+    next = codecFor(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
   }
   return next;
 }
@@ -302,7 +302,7 @@ function readTransaction(
   const readSteps = (count: number): TransactionStep[] => {
     const steps: TransactionStep[] = [];
     for (let left = count; left > 0; left--) {
-      const codec = codecOf(stepKinds[bytes[next] as number] as TransactionStep['kind']);
+      const codec = codecFor(stepKinds[bytes[next] as number] as TransactionStep['kind']);
       if (codec.number === stepCodecs.transaction.number) {
         const { transaction, end } = readTransaction(bytes, next + headerBytes);
         steps.push(transaction);
@@ -323,15 +323,15 @@ function readTransaction(
 // ---- compares
 
 function compareSize(compare: Compare): number {
-  const { start, end = '' } = spanOf(compare.of);
+  const { start, end = '' } = toSpan(compare.of);
   const operand = compare.kind === 'value' ? 4 + compare.value.length : uintBytes;
   return headerBytes + 4 + start.length + end.length + operand;
 }
 
 function writeCompare(into: Buffer, at: number, compare: Compare): void {
   const { of } = compare;
-  const { start, end } = spanOf(of);
-  const ofWhat = typeof of === 'string' ? 0 : ofSpan | (end === undefined ? 0 : ofSpanWithEnd);
+  const { start, end } = toSpan(of);
+  const ofWhat = typeof of === 'string' ? 0 : spanFlag | (end === undefined ? 0 : spanEndFlag);
   into[at] = compareNumbers[compare.kind];
   into[at + 1] = ofWhat | (compare.kind === 'unchanged' ? 0 : relationNumbers[compare.relation]);
   const operandAt = writeSpan(into, at + headerBytes, start, end ?? '');
@@ -348,13 +348,13 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeat
   const kind = compareKinds[bytes[at] as number];
   if (kind === undefined) malformed(`unknown transaction compare code ${bytes[at]}`);
   const flags = bytes[at + 1] as number;
-  const isSpan = (flags & ofSpan) !== 0;
-  const isKnown = flags <= (relationMask | ofSpan | ofSpanWithEnd) && (isSpan || flags < ofSpanWithEnd);
+  const isSpan = (flags & spanFlag) !== 0;
+  const isKnown = flags <= (relationMask | spanFlag | spanEndFlag) && (isSpan || flags < spanEndFlag);
   if (!isKnown || (kind === 'unchanged' && (!isSpan || (flags & relationMask) !== 0))) {
     malformed(`a compare of ${kind} has invalid flags ${flags}`);
   }
   if (isSpan) countRange(found);
-  const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & ofSpanWithEnd) !== 0);
+  const operandAt = checkSpan(bytes, at + headerBytes, end, (flags & spanEndFlag) !== 0);
   if (!isSpan) checkKey(bytes.readUInt16LE(at + headerBytes));
   if (kind !== 'value') {
     checkAvailable(operandAt, uintBytes, end);
@@ -371,10 +371,10 @@ function checkCompare(bytes: Buffer, at: number, end: number, found: CommandFeat
 function readCompare(bytes: Buffer, at: number): Compare {
   const kind = compareKinds[bytes[at] as number] as Compare['kind'];
   const flags = bytes[at + 1] as number;
-  const span = readSpan(bytes, at + headerBytes, (flags & ofSpanWithEnd) !== 0);
+  const span = readSpan(bytes, at + headerBytes, (flags & spanEndFlag) !== 0);
   const operandAt = at + headerBytes + 4 + span.start.length + (span.end?.length ?? 0);
   if (kind === 'unchanged') return { kind, of: span, since: readUint(bytes, operandAt) };
-  const of = (flags & ofSpan) === 0 ? span.start : span;
+  const of = (flags & spanFlag) === 0 ? span.start : span;
   const relation = relations[flags & relationMask] as Relation;
   if (kind !== 'value') return { kind, of, relation, number: readUint(bytes, operandAt) };
   const valueEnd = operandAt + 4 + bytes.readUInt32LE(operandAt);
@@ -418,7 +418,7 @@ function readKeyValue(bytes: Buffer, at: number): [key: ByteString, value: Uint8
 
 // ---- shared by compares and steps
 
-function spanOf(of: ByteString | KeySpan): KeySpan {
+function toSpan(of: ByteString | KeySpan): KeySpan {
   return typeof of === 'string' ? { start: of, end: undefined } : of;
 }
 

@@ -16,7 +16,7 @@ const otherCodec = frameCodec<Exclude<PeerFrame, PeerRaft>>(peerFrames);
 const handshakeCodec = frameCodec<HandshakeFrame>(handshakeFrames);
 
 /** The size limit of a handshake message, which may carry the bootstrap record. */
-const handshakeBytesMax: number = entryLimits.formationBytesMax + 4_096;
+const handshakeBytesMax: number = entryLimits.bootstrapBytesMax + 4_096;
 
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodePeerFrames(frames: readonly PeerFrame[]): Uint8Array {

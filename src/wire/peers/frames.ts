@@ -4,7 +4,7 @@
 import { termMax } from '../../base/term-limit.js';
 import { formatLevels } from '../../kv/format-level.js';
 import type { Message } from '../../raft/messages.js';
-import { arrayOf, boolean, bytes, count, hex, message, nodeId, optional, uint, enumOf } from '../fields.js';
+import { arrayField, boolean, bytes, count, hex, message, nodeId, optional, uint, enumField } from '../fields.js';
 import { frame, extended, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
@@ -30,7 +30,7 @@ const peerHello = hello(
     /** Generated when the node's data directory was created. Sent only by a node without a cluster. */
     instanceId: optional(hex(32)),
     /** The sorted ids in that node's cluster file, to detect mismatched files before bootstrap. */
-    memberIds: arrayOf(nodeId, fieldLimits.membersMax),
+    memberIds: arrayField(nodeId, fieldLimits.membersMax),
     /** Sent by an accepting member to a dialing member: proof that it knows the cluster secret. */
     proof: optional(proofField),
   },
@@ -49,7 +49,7 @@ export type PeerHello = FrameOf<typeof peerHello>;
  * name).
  */
 const rejection = frame(2, 'refusal', {
-  code: enumOf({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
+  code: enumField({ PROTOCOL: 0, IDENTITY: 1, FORMAT: 2, otherData: 3, noMember: 4, removed: 5 }),
   message,
 });
 export type PeerRejection = FrameOf<typeof rejection>;
@@ -58,7 +58,7 @@ export type PeerRejection = FrameOf<typeof rejection>;
  * A member's authenticated statement about itself (auth-transcript.ts), sent once the other side has proved its
  * membership: first by the dialer, then by the acceptor.
  */
-const plainProof = frame(3, 'proof', {
+const baseProof = frame(3, 'proof', {
   /** Generated at each process start. */
   incarnation: hex(32),
   /** The format level of the sender's store. */
@@ -74,9 +74,9 @@ const plainProof = frame(3, 'proof', {
  * After a membership change, the proof also carries the current members, so that peers stop looking for
  * former ones.
  */
-const peerProof = extended(plainProof, {
+const peerProof = extended(baseProof, {
   /** The payload of the membership entry in effect on the sender (commands/members.ts). */
-  members: bytes(entryLimits.formationBytesMax),
+  members: bytes(entryLimits.bootstrapBytesMax),
   /** The log index of that entry. */
   membersIndex: count,
   /** Whether the sender has applied that entry, which means that it is committed. */
@@ -88,9 +88,9 @@ export type PeerProof = FrameOf<typeof peerProof>;
  * Gives the bootstrap record and the cluster secret to a member that missed the bootstrap. Sent only on a
  * link that the sender dialed.
  */
-const plainBootstrap = frame(4, 'formation', {
+const baseBootstrap = frame(4, 'bootstrap', {
   /** Payload of entry 1. */
-  formation: bytes(entryLimits.formationBytesMax),
+  bootstrap: bytes(entryLimits.bootstrapBytesMax),
   secret: proofField,
   /** The format level of the sender's store. */
   formatLevel: uint(fieldLimits.formatLevelMax, formatLevels.min),
@@ -98,11 +98,11 @@ const plainBootstrap = frame(4, 'formation', {
    * The nonces of the sender's inbound links that claimed the receiver's name. The receiver accepts the frame
    * only if it has sent one of these nonces to the sender's address.
    */
-  echoes: arrayOf(proofField, 16),
+  echoes: arrayField(proofField, 16),
 });
 /** For a member that joined later, the frame also carries the current members, as a proof does. */
-const peerBootstrap = extended(plainBootstrap, {
-  members: bytes(entryLimits.formationBytesMax),
+const peerBootstrap = extended(baseBootstrap, {
+  members: bytes(entryLimits.bootstrapBytesMax),
   membersIndex: count,
 });
 export type PeerBootstrap = FrameOf<typeof peerBootstrap>;
@@ -133,7 +133,7 @@ export const handshakeFrames = {
   hello: peerHello,
   refusal: rejection,
   proof: peerProof,
-  formation: peerBootstrap,
+  bootstrap: peerBootstrap,
 } as const satisfies FrameTable<HandshakeFrame>;
 
 export const peerFrames = {

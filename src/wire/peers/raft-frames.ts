@@ -10,7 +10,7 @@ import type {
 } from '../../raft/messages.js';
 import type { EntryKind, LogEntry } from '../../raft/types.js';
 import { booleanAt, bytesAt, listAt, nodeIdAt, uintAt } from '../checks.js';
-import { boolean, count, nodeId, optional, uint, enumOf, type Field } from '../fields.js';
+import { boolean, count, nodeId, optional, uint, enumField, type Field } from '../fields.js';
 import { withCustomCodec, frame, extended, type Frame, type FrameTable } from '../frame.js';
 import { entryLimits } from '../limits.js';
 import type { WireValue } from '../values.js';
@@ -21,13 +21,13 @@ const lastLog = { lastLogIndex: count, lastLogTerm: count };
 const voteResponse = {
   voteGranted: boolean,
   refusal: optional(
-    enumOf<VoteRejection>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 }),
+    enumField<VoteRejection>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 }),
   ),
 };
 
 const entriesMax = 10_000;
 const prevLogIndexMax = Number.MAX_SAFE_INTEGER - entriesMax;
-const entryKind = enumOf<EntryKind>({ command: 0, noop: 1, configuration: 2 });
+const entryKind = enumField<EntryKind>({ command: 0, noop: 1, configuration: 2 });
 /** Positions per entry: term, kind and payload. */
 const entryPositions = 3;
 
@@ -117,7 +117,7 @@ const heartbeat: Frame<Heartbeat> = withCustomCodec<Heartbeat>(
   }),
 );
 
-const plainHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>(
+const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>(
   frame(17, 'heartbeatResult', { ...envelope, round: count, commitIndex: count, commitTerm: count }),
   ({ from, to, term, round, commitIndex, commitTerm }) => {
     return [17, from, to, term, round, commitIndex, commitTerm];
@@ -137,7 +137,7 @@ const plainHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>
  * The extra field is sent only if leader leases are enabled. Versions that cannot decode the field do not
  * support leader leases either.
  */
-const heartbeatResult: Frame<HeartbeatResult> = extended(plainHeartbeatResult, { promisedMs: count });
+const heartbeatResult: Frame<HeartbeatResult> = extended(baseHeartbeatResult, { promisedMs: count });
 
 const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
   frame(18, 'readIndex', { ...envelope, requestId: count }),

@@ -17,8 +17,8 @@ const relayRequests = frame(41, 'relayRequests', {
   tokenId: optional(ascii(64)),
   /** The caller's address, for per-address limits; `undefined` if it is exempt from them. */
   address: optional(ascii(fieldLimits.addressLengthMax)),
-  knowsSlots: boolean,
-  knowsHealth: boolean,
+  supportsSlots: boolean,
+  supportsHealth: boolean,
   /** A client message. Its request ids are the sender's, and unique across callers. */
   message: bytes(relayedBytesMax, 1),
 });

@@ -5,14 +5,14 @@ import { Hash64 } from '../../base/hash.js';
 import type { StoreRecord } from '../../kv/store.js';
 import { snapshotFrames, type SnapshotPart } from './frames.js';
 
-const numbers: ReadonlySet<number> = new Set(Object.values(snapshotFrames).map(({ number }) => number));
+const frameNumbers: ReadonlySet<number> = new Set(Object.values(snapshotFrames).map(({ number }) => number));
 
 /** Whether a peer message starts with a snapshot frame. It peeks at the first bytes and validates nothing. */
 export function beginsWithSnapshot(message: Uint8Array): boolean {
   // Two one-byte array headers (up to 15 elements each), for the message and its first frame, and then the
   // frame number.
   const isShort = ((message[0] ?? 0) & 0xf0) === 0x90 && ((message[1] ?? 0) & 0xf0) === 0x90;
-  return isShort && numbers.has(message[2] ?? 0);
+  return isShort && frameNumbers.has(message[2] ?? 0);
 }
 
 /** The hash of a chunk's part, sequence and records. */

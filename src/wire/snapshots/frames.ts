@@ -1,7 +1,7 @@
 // Declares the frames of a snapshot transfer between two nodes.
 
 import type { StoreRecord } from '../../kv/store.js';
-import { byteString, bytes, count, hex, listOf, message, positive, row, uint, enumOf } from '../fields.js';
+import { byteString, bytes, count, hex, rowList, message, positive, row, uint, enumField } from '../fields.js';
 import type { Row } from '../fields.js';
 import { frame, extended, type FrameOf, type FrameTable } from '../frame.js';
 import { fieldLimits, subMax, wireLimits } from '../limits.js';
@@ -55,11 +55,11 @@ const snapshotChunk = frame(32, 'snapshotChunk', {
   sendingId,
   /** Starts at 1 and increases by one with each chunk. */
   sequence: positive,
-  part: enumOf<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
+  part: enumField<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
   /**
    * Raw records of the sender's store, ascending. About 200 KiB at most, unless a single record is larger.
    */
-  records: listOf(records, wireLimits.chunkRecordsMax),
+  records: rowList(records, wireLimits.chunkRecordsMax),
   /** `hashChunk` of the fields above. */
   hash: hex(fieldLimits.hashDigits),
 });
@@ -73,7 +73,7 @@ const snapshotResult = frame(33, 'snapshotResult', {
   sendingId,
   /** The chunk that this responds to; 0 for the offer. */
   sequence: count,
-  state: enumOf({ written: 0, staged: 1, refused: 2 }),
+  state: enumField({ written: 0, staged: 1, refused: 2 }),
   /** Empty unless the state is `refused`. */
   message,
 });

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest';
 import type { EtcdSettings } from '../../../src/gateway/etcd/context.js';
-import type { Dispatcher } from '../../../src/gateway/etcd/dispatcher.js';
+import type { EtcdDispatcher } from '../../../src/gateway/etcd/dispatcher.js';
 import type { EtcdError } from '../../../src/gateway/etcd/errors.js';
 import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import {
@@ -16,7 +16,7 @@ import { encodeShared } from '../../../src/gateway/etcd/proto/shared.js';
 import { RequestQueue } from '../../../src/gateway/etcd/request-queue.js';
 import {
   EtcdCall,
-  PartedResponse,
+  ChunkedResponse,
   type CallOptions,
   type ResponseStream,
 } from '../../../src/gateway/etcd/service.js';
@@ -60,7 +60,7 @@ function throughProtobuf<Name extends MessageName>(name: Name, message: MessageI
 /** The etcd API of one node's current process. */
 export class EtcdNode {
   readonly backend: Gateway;
-  readonly server: Dispatcher;
+  readonly server: EtcdDispatcher;
   /** The number of responses that came in parts. */
   partedCount = 0;
   private readonly cluster: TestCluster;
@@ -78,14 +78,14 @@ export class EtcdNode {
     request: Given<Name>,
     options: Partial<CallOptions> = {},
   ): Promise<Received<Name>> {
-    const call = new EtcdCall({ principal: anonymous, acceptsParts: true, ...options });
+    const call = new EtcdCall({ principal: anonymous, acceptsChunks: true, ...options });
     const { request: requestName, response } = methods[name];
     const result = await this.server.unary(
       name,
       throughProtobuf(requestName, request) as RequestOf<Name>,
       call,
     );
-    if (!(result instanceof PartedResponse)) return throughProtobuf(response, result) as Received<Name>;
+    if (!(result instanceof ChunkedResponse)) return throughProtobuf(response, result) as Received<Name>;
     this.partedCount++;
     const parts: Uint8Array[] = [];
     for await (const part of result.parts) parts.push(encodeMessage(response, part));
@@ -129,7 +129,7 @@ export class TestStream<Name extends MethodName> {
   private readonly waiters: (() => void)[] = [];
   private readonly out: ResponseStream<ResponseOf<Name>> & { isWritable: boolean };
 
-  constructor(cluster: TestCluster, server: Dispatcher, name: Name, call: EtcdCall) {
+  constructor(cluster: TestCluster, server: EtcdDispatcher, name: Name, call: EtcdCall) {
     this.cluster = cluster;
     this.name = name;
     this.call = call;

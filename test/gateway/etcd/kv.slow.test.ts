@@ -170,11 +170,11 @@ describe('Range', () => {
       6,
       1,
     ]);
-    expect(await statusOf(only.call('KV.Range', under('l'), { acceptsParts: false }))).toBe(
+    expect(await statusOf(only.call('KV.Range', under('l'), { acceptsChunks: false }))).toBe(
       '8 etcdserver: too many requests',
     );
     expect(
-      (await only.call('KV.Range', { ...under('l'), limit: 2 }, { acceptsParts: false })).kvs,
+      (await only.call('KV.Range', { ...under('l'), limit: 2 }, { acceptsChunks: false })).kvs,
     ).toHaveLength(2);
     await single.close();
   });

@@ -16,7 +16,7 @@ import { AuthorityFilter } from '../../../src/gateway/etcd/grpc/authority.js';
 import { parseBody } from '../../../src/gateway/etcd/json/body.js';
 import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import { fromJson, toJson } from '../../../src/gateway/etcd/proto/json.js';
-import { grpcPathOf, methodNames, methods } from '../../../src/gateway/etcd/proto/methods.js';
+import { grpcPath, methodNames, methods } from '../../../src/gateway/etcd/proto/methods.js';
 import {
   schemaOf,
   type FieldType,
@@ -78,7 +78,7 @@ describe('protobuf', () => {
     const seen = new Set<string>();
     for (const service of ['KV', 'Watch', 'Lease', 'Cluster', 'Maintenance', 'Auth']) {
       for (const method of root.lookupService(`etcdserverpb.${service}`).methodsArray) {
-        const name = methodNames.find((one) => grpcPathOf(one) === `/etcdserverpb.${service}/${method.name}`);
+        const name = methodNames.find((one) => grpcPath(one) === `/etcdserverpb.${service}/${method.name}`);
         const kind =
           method.requestStream === true ? 'bidi' : method.responseStream === true ? 'serverStream' : 'unary';
         expect(name && methods[name]).toMatchObject({

@@ -4,11 +4,11 @@ import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { errorCodes, KvorumError, type ErrorCode } from '../../../src/base/errors.js';
 import { parseJsonStrictly } from '../../../src/base/json.js';
-import { transactionOf } from '../../../src/client/transactions/operations.js';
+import { toTransactionOperation } from '../../../src/client/transactions/operations.js';
 import { decodeCursor, encodeCursor } from '../../../src/gateway/http/cursor.js';
-import { conditionOf, guardOf, idempotencyKeyOf, lastEventIdOf } from '../../../src/gateway/http/headers.js';
+import { parseCondition, parseGuard, parseIdempotencyKey, parseLastEventId } from '../../../src/gateway/http/headers.js';
 import { parseJsonBody } from '../../../src/gateway/http/json-body.js';
-import { HttpError, problemOf } from '../../../src/gateway/http/problem.js';
+import { HttpError, toProblem } from '../../../src/gateway/http/problem.js';
 import { Router } from '../../../src/gateway/http/router.js';
 import { routes } from '../../../src/gateway/http/routes/index.js';
 import { forEachParameter } from '../../../src/gateway/http/target.js';
@@ -224,9 +224,9 @@ describe('the browser rules', () => {
 
 test('an unknown outcome is 504 with every code, and no other outcome is', () => {
   for (const code of Object.keys(errorCodes) as ErrorCode[]) {
-    const unknown = problemOf(new KvorumError(code, '', { outcome: 'unknown' }));
+    const unknown = toProblem(new KvorumError(code, '', { outcome: 'unknown' }));
     expect(unknown).toMatchObject({ status: 504, outcome: 'unknown', retryable: false });
-    expect(problemOf(new KvorumError(code, '')).status).not.toBe(504);
+    expect(toProblem(new KvorumError(code, '')).status).not.toBe(504);
   }
 });
 
@@ -247,7 +247,7 @@ describe('fuzzing', () => {
       return parse();
     } catch (error) {
       if (!(error instanceof HttpError) && !KvorumError.is(error)) throw error;
-      expect([400, 404, 405, 413]).toContain(problemOf(error).status);
+      expect([400, 404, 405, 413]).toContain(toProblem(error).status);
       return undefined;
     }
   };
@@ -299,16 +299,16 @@ describe('fuzzing', () => {
 
   test('a header is understood or rejected, and never ignored', () => {
     const parsers = {
-      'if-match': conditionOf,
-      'if-none-match': conditionOf,
-      'kvorum-guard': guardOf,
-      'idempotency-key': idempotencyKeyOf,
+      'if-match': parseCondition,
+      'if-none-match': parseCondition,
+      'kvorum-guard': parseGuard,
+      'idempotency-key': parseIdempotencyKey,
     };
     check(
       fc.property(textOf('"', 'W/', '*', '1', '0', ' ', ',', '%ff', '%', '"7"', '\xff'), (value) => {
         for (const [name, parse] of Object.entries(parsers))
           expect(attempt(() => parse({ [name]: value }) ?? 'ignored')).not.toBe('ignored');
-        attempt(() => lastEventIdOf({ 'last-event-id': value }));
+        attempt(() => parseLastEventId({ 'last-event-id': value }));
       }),
     );
   });
@@ -364,7 +364,7 @@ describe('fuzzing', () => {
     check(
       fc.property(
         documents,
-        (text) => void attempt(() => transactionOf(parseJsonBody(Buffer.from(text), transactionDocument))),
+        (text) => void attempt(() => toTransactionOperation(parseJsonBody(Buffer.from(text), transactionDocument))),
       ),
     );
   });

@@ -18,16 +18,16 @@ afterAll(cleanUpAll);
 
 /** The known differences, with kvorum's response in each case. */
 const differences: readonly {
-  readonly words: string;
+  readonly description: string;
   readonly instead: (operation: Operation, etcd: PlainResponse) => PlainResponse | undefined;
 }[] = [
   {
-    words: 'what is compacted already is compacted once more without an error: a repeat does no harm',
+    description: 'what is compacted already is compacted once more without an error: a repeat does no harm',
     instead: ({ kind }, etcd) =>
       kind === 'compact' && 'refused' in etcd && etcd.refused === 'COMPACTED' ? { revision: 0 } : undefined,
   },
   {
-    words: 'a read of the past has the revision that was read, not the newest: the next page needs it',
+    description: 'a read of the past has the revision that was read, not the newest: the next page needs it',
     instead: (operation, etcd) =>
       'revision' in operation &&
       operation.revision !== 0 &&
@@ -39,7 +39,7 @@ const differences: readonly {
 ];
 
 function expectedOf(operation: Operation, etcd: PlainResponse): PlainResponse {
-  return differences.reduce((answer, { instead }) => instead(operation, answer) ?? answer, etcd);
+  return differences.reduce((response, { instead }) => instead(operation, response) ?? response, etcd);
 }
 
 /** An operation that kvorum rejected must not be applied on etcd alone. */
@@ -50,7 +50,7 @@ async function responseOfEtcd(
 ): Promise<PlainResponse> {
   const isRefused = operation.kind === 'txn' && 'refused' in kvorum;
   if (isRefused && (await etcd.refuses(operation.transaction))) return { refused: 'WRITTEN_TWICE' };
-  return etcd.answer(operation);
+  return etcd.respond(operation);
 }
 
 describeWithProgram('etcd', 'compared with etcd', (program) => {
@@ -58,11 +58,11 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client();
     const etcd = await Etcd.start(program);
-    const dice = new HashRng(seed, 'operations for etcd');
+    const prng = new HashRng(seed, 'operations for etcd');
     const met = new Map<string, number>();
     let revision = 0;
     for (let number = 1; number <= operations; number++) {
-      const operation = randomOperation(dice, revision);
+      const operation = randomOperation(prng, revision);
       const ours = await runOnKvorum(kv, operation);
       const theirs = await responseOfEtcd(etcd, operation, ours);
       if ('revision' in ours) revision = Math.max(revision, ours.revision);

@@ -109,11 +109,11 @@ export class Etcd {
     });
     const etcd = new Etcd(port);
     onCleanup(() => etcd.agent.destroy());
-    await until(() => etcd.ask('range', { key: base64('a') }), 'etcd to answer');
+    await until(() => etcd.request('range', { key: base64('a') }), 'etcd to answer');
     return etcd;
   }
 
-  async answer(operation: Operation): Promise<PlainResponse> {
+  async respond(operation: Operation): Promise<PlainResponse> {
     switch (operation.kind) {
       case 'put': {
         const { key, value } = operation;
@@ -144,12 +144,12 @@ export class Etcd {
       case 'txn':
         return this.responseOf('txn', txnRequest(operation.transaction), outcomeOf);
       case 'compact': {
-        const answer = await this.responseOf(
+        const response = await this.responseOf(
           'compaction',
           { revision: revisionTo(operation.revision) },
           () => ({}),
         );
-        return 'refused' in answer ? answer : { revision: 0 };
+        return 'refused' in response ? response : { revision: 0 };
       }
     }
   }
@@ -185,7 +185,7 @@ export class Etcd {
 
   /** The entries that a watch covers, at a revision. */
   async watchedEntries(options: WatchOptions, revision: number): Promise<readonly PlainEntry[]> {
-    const { kvs = [] } = (await this.ask('range', {
+    const { kvs = [] } = (await this.request('range', {
       ...watchedKeys(options),
       revision: revisionTo(revision),
     })) as Response;
@@ -200,8 +200,8 @@ export class Etcd {
     const never = { key: 'a', version: { '<': 0 } };
     const both = [{ transaction: { success, failure } }];
     for (const steps of [both, reversed(both)]) {
-      const answer = await this.ask('txn', txnRequest({ compare: [never], success: steps }));
-      if ('refused' in answer) return answer.refused === 'WRITTEN_TWICE';
+      const response = await this.request('txn', txnRequest({ compare: [never], success: steps }));
+      if ('refused' in response) return response.refused === 'WRITTEN_TWICE';
     }
     return false;
   }
@@ -211,21 +211,21 @@ export class Etcd {
     body: Json,
     read: (response: Response) => PlainResult | PlainOutcome | { readonly count: number },
   ): Promise<PlainResponse> {
-    const response = await this.ask(call, body);
+    const response = await this.request(call, body);
     if ('refused' in response) return response;
     return { revision: revisionFrom(response.header.revision), ...read(response) };
   }
 
-  private async ask(call: string, body: Json): Promise<Response | { readonly refused: Code }> {
+  private async request(call: string, body: Json): Promise<Response | { readonly refused: Code }> {
     const path = `/v3/kv/${call}`;
     const chunks: Buffer[] = [];
     for await (const chunk of await this.send(path, body)) chunks.push(chunk as Buffer);
-    const answer = JSON.parse(Buffer.concat(chunks).toString()) as Response & { readonly message?: string };
-    if (answer.message === undefined) return answer;
-    if (answer.message.includes('has been compacted')) return { refused: 'COMPACTED' };
-    if (answer.message.includes('future revision')) return { refused: 'FUTURE_REVISION' };
-    if (answer.message.includes('duplicate key')) return { refused: 'WRITTEN_TWICE' };
-    throw new Error(`etcd refuses ${path} ${JSON.stringify(body)}: ${answer.message}`);
+    const response = JSON.parse(Buffer.concat(chunks).toString()) as Response & { readonly message?: string };
+    if (response.message === undefined) return response;
+    if (response.message.includes('has been compacted')) return { refused: 'COMPACTED' };
+    if (response.message.includes('future revision')) return { refused: 'FUTURE_REVISION' };
+    if (response.message.includes('duplicate key')) return { refused: 'WRITTEN_TWICE' };
+    throw new Error(`etcd refuses ${path} ${JSON.stringify(body)}: ${response.message}`);
   }
 
   private async send(path: string, body: Json): Promise<IncomingMessage> {

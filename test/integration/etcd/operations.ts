@@ -38,23 +38,23 @@ const numbers = ['version', 'createRevision', 'modRevision', 'leaseId'] as const
 const depthMax = 3;
 
 /** `revision` is the current revision. */
-export function randomOperation(dice: HashRng, revision: number): Operation {
-  const roll = dice.fraction();
-  if (roll < 0.12) return { kind: 'put', key: pick(dice, keys), value: pick(dice, values) };
-  if (roll < 0.2) return { kind: 'delete', of: dice.chance(0.7) ? pick(dice, keys) : spanOf(dice) };
+export function randomOperation(prng: HashRng, revision: number): Operation {
+  const roll = prng.fraction();
+  if (roll < 0.12) return { kind: 'put', key: pick(prng, keys), value: pick(prng, values) };
+  if (roll < 0.2) return { kind: 'delete', of: prng.chance(0.7) ? pick(prng, keys) : spanOf(prng) };
   // Occasionally pick a future or compacted revision.
-  const past = dice.chance(0.4) ? 0 : Math.max(1, revision + 2 - Math.floor(dice.fraction() ** 3 * 300));
-  if (roll < 0.27) return { kind: 'get', key: pick(dice, keys), revision: past };
-  if (roll < 0.37) return { kind: 'range', ...pageOf(dice), revision: past };
-  if (roll < 0.4) return { kind: 'count', span: spanOf(dice), revision: past };
-  if (roll < 0.405) return { kind: 'compact', revision: Math.max(1, revision + 1 - dice.integer(0, 250)) };
-  return { kind: 'txn', transaction: transactionOf(dice, 1, revision) };
+  const past = prng.chance(0.4) ? 0 : Math.max(1, revision + 2 - Math.floor(prng.fraction() ** 3 * 300));
+  if (roll < 0.27) return { kind: 'get', key: pick(prng, keys), revision: past };
+  if (roll < 0.37) return { kind: 'range', ...pageOf(prng), revision: past };
+  if (roll < 0.4) return { kind: 'count', span: spanOf(prng), revision: past };
+  if (roll < 0.405) return { kind: 'compact', revision: Math.max(1, revision + 1 - prng.integer(0, 250)) };
+  return { kind: 'txn', transaction: transactionOf(prng, 1, revision) };
 }
 
 /** A random operation that may change data. */
-export function randomWrite(dice: HashRng, revision: number): Operation {
+export function randomWrite(prng: HashRng, revision: number): Operation {
   for (;;) {
-    const operation = randomOperation(dice, revision);
+    const operation = randomOperation(prng, revision);
     if (['put', 'delete', 'txn'].includes(operation.kind)) return operation;
   }
 }
@@ -66,71 +66,71 @@ export const lastWrites: readonly [Operation, Operation] = [
 ];
 
 /** `revision` is the current revision, and `compacted` is the last compacted one. */
-export function randomWatch(dice: HashRng, revision: number, compacted: number): WatchOptions {
+export function randomWatch(prng: HashRng, revision: number, compacted: number): WatchOptions {
   const selections: readonly [WatchOptions, ...WatchOptions[]] = [
-    { key: pick(dice, keys) },
-    { prefix: pick(dice, prefixes) },
-    spanOf(dice),
+    { key: pick(prng, keys) },
+    { prefix: pick(prng, prefixes) },
+    spanOf(prng),
   ];
-  const past = revision - Math.floor(dice.fraction() ** 2 * 300);
-  const start = pick(dice, [undefined, revision + 1, past, past, compacted + dice.integer(-1, 1)]);
+  const past = revision - Math.floor(prng.fraction() ** 2 * 300);
+  const start = pick(prng, [undefined, revision + 1, past, past, compacted + prng.integer(-1, 1)]);
   return {
-    ...pick(dice, selections),
+    ...pick(prng, selections),
     ...(start === undefined ? {} : { startRevision: Math.max(1, start) }),
-    ...(dice.chance(0.3) ? { filter: pick(dice, ['puts', 'deletes']) } : {}),
-    previous: dice.chance(0.5),
-    resync: dice.chance(0.7),
+    ...(prng.chance(0.3) ? { filter: pick(prng, ['puts', 'deletes']) } : {}),
+    previous: prng.chance(0.5),
+    resync: prng.chance(0.7),
   };
 }
 
-function transactionOf(dice: HashRng, depth: number, revision: number): Transaction {
+function transactionOf(prng: HashRng, depth: number, revision: number): Transaction {
   const some = <T>(countMax: number, make: () => T): T[] =>
-    Array.from({ length: dice.integer(0, countMax) }, make);
+    Array.from({ length: prng.integer(0, countMax) }, make);
   return {
-    compare: some(2, () => compareOf(dice, revision)),
-    success: some(4, () => stepOf(dice, depth, revision)),
-    failure: some(3, () => stepOf(dice, depth, revision)),
+    compare: some(2, () => compareOf(prng, revision)),
+    success: some(4, () => stepOf(prng, depth, revision)),
+    failure: some(3, () => stepOf(prng, depth, revision)),
   };
 }
 
-function compareOf(dice: HashRng, revision: number): CompareOptions {
-  const of = dice.chance(0.7) ? { key: pick(dice, keys) } : spanOf(dice);
-  const relation = pick(dice, relations);
-  if (dice.chance(0.3)) return { ...of, value: { [relation]: pick(dice, values) } as { '=': string } };
-  const field = pick(dice, numbers);
-  const isSmall = field === 'version' || field === 'leaseId' || dice.chance(0.3);
-  const number = isSmall ? dice.integer(0, 3) : Math.max(0, revision - dice.integer(0, 20));
+function compareOf(prng: HashRng, revision: number): CompareOptions {
+  const of = prng.chance(0.7) ? { key: pick(prng, keys) } : spanOf(prng);
+  const relation = pick(prng, relations);
+  if (prng.chance(0.3)) return { ...of, value: { [relation]: pick(prng, values) } as { '=': string } };
+  const field = pick(prng, numbers);
+  const isSmall = field === 'version' || field === 'leaseId' || prng.chance(0.3);
+  const number = isSmall ? prng.integer(0, 3) : Math.max(0, revision - prng.integer(0, 20));
   return { ...of, [field]: { [relation]: number } };
 }
 
-function stepOf(dice: HashRng, depth: number, revision: number): Step {
-  const roll = dice.fraction();
-  if (roll < 0.4) return { put: pick(dice, keys), value: pick(dice, values), previous: dice.chance(0.5) };
-  if (roll < 0.55) return { delete: pick(dice, keys), previous: dice.chance(0.5) };
-  if (roll < 0.62) return { delete: spanOf(dice) };
-  if (roll < 0.72) return { get: pick(dice, keys) };
+function stepOf(prng: HashRng, depth: number, revision: number): Step {
+  const roll = prng.fraction();
+  if (roll < 0.4) return { put: pick(prng, keys), value: pick(prng, values), previous: prng.chance(0.5) };
+  if (roll < 0.55) return { delete: pick(prng, keys), previous: prng.chance(0.5) };
+  if (roll < 0.62) return { delete: spanOf(prng) };
+  if (roll < 0.72) return { get: pick(prng, keys) };
   if (roll < 0.85 || depth === depthMax) {
-    const { span, ...page } = pageOf(dice);
+    const { span, ...page } = pageOf(prng);
     return { range: { ...span, ...page } };
   }
-  return { transaction: transactionOf(dice, depth + 1, revision) };
+  return { transaction: transactionOf(prng, depth + 1, revision) };
 }
 
-function pageOf(dice: HashRng): Page {
+function pageOf(prng: HashRng): Page {
   return {
-    span: spanOf(dice),
-    limit: dice.chance(0.5) ? dice.integer(1, 5) : undefined,
-    reverse: dice.chance(0.3),
-    keysOnly: dice.chance(0.3),
+    span: spanOf(prng),
+    limit: prng.chance(0.5) ? prng.integer(1, 5) : undefined,
+    reverse: prng.chance(0.3),
+    keysOnly: prng.chance(0.3),
   };
 }
 
-function spanOf(dice: HashRng): Span {
-  const [one, other] = [pick(dice, keys), pick(dice, keys)].sort();
+function spanOf(prng: HashRng): Span {
+  const [one, other] = [pick(prng, keys), pick(prng, keys)].sort();
   const start = one ?? '';
-  return dice.chance(0.2) || one === other ? { start } : { start, end: other ?? '' };
+  return prng.chance(0.2) || one === other ? { start } : { start, end: other ?? '' };
 }
 
-function pick<T>(dice: HashRng, list: readonly [T, ...T[]]): T {
-  return list[dice.integer(0, list.length - 1)] ?? list[0];
+function pick<T>(prng: HashRng, list: readonly [T, ...T[]]): T {
+  return list[prng.integer(0, list.length - 1)] ?? list[0];
 }

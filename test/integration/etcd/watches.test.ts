@@ -37,7 +37,7 @@ const isRefused = (reported: readonly WatchOutput[]): boolean => reported.some((
  * manually to recover.
  */
 const differences: readonly {
-  readonly words: string;
+  readonly description: string;
   readonly instead: (
     pair: Pair,
     etcd: readonly WatchOutput[],
@@ -45,11 +45,11 @@ const differences: readonly {
   ) => readonly WatchOutput[] | Promise<readonly WatchOutput[]> | undefined;
 }[] = [
   {
-    words: 'what the compacted revision itself did is gone too; etcd tells it, but not what was before',
+    description: 'what the compacted revision itself did is gone too; etcd tells it, but not what was before',
     instead: ({ startsAtCompacted }) => (startsAtCompacted ? refused : undefined),
   },
   {
-    words:
+    description:
       'where history is gone, etcd cancels the watch, as kvorum does with `resync: false`; otherwise ' +
       'kvorum tells what there is, and goes on',
     instead: ({ options }, etcd, resume) =>
@@ -88,8 +88,8 @@ class Comparison {
     await Promise.all([...this.pairs].map(compareOne));
   }
 
-  closeSome(dice: HashRng): void {
-    for (const pair of this.pairs) if (dice.chance(0.2)) this.close(pair);
+  closeSome(prng: HashRng): void {
+    for (const pair of this.pairs) if (prng.chance(0.2)) this.close(pair);
   }
 
   private async expectedOf(
@@ -135,7 +135,7 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
     await using cluster = await testCluster({ seed });
     const kv = cluster.client();
     const etcd = await Etcd.start(program);
-    const dice = new HashRng(seed, 'watches for etcd');
+    const prng = new HashRng(seed, 'watches for etcd');
     const comparison = new Comparison(etcd);
     let revision = 0;
     let compacted = 0;
@@ -143,25 +143,25 @@ describeWithProgram('etcd', 'compared with etcd', (program) => {
       const ours = await runOnKvorum(kv, operation);
       // etcd would accept some operations that kvorum rejects. `differential.test.ts` covers those.
       if ('refused' in ours) return revision;
-      expect(ours, JSON.stringify(operation)).toEqual(await etcd.answer(operation));
+      expect(ours, JSON.stringify(operation)).toEqual(await etcd.respond(operation));
       revision = ours.revision;
       return revision;
     };
     for (let round = 1; round <= rounds; round++) {
       for (let written = 0; written < writesPerRound; written++) {
-        if (dice.chance(0.2)) {
-          const options = randomWatch(dice, revision, compacted);
+        if (prng.chance(0.2)) {
+          const options = randomWatch(prng, revision, compacted);
           await comparison.open(kv.watch(options), options, compacted);
         }
-        await write(randomWrite(dice, revision));
+        await write(randomWrite(prng, revision));
       }
       const [put, deletion] = lastWrites;
       await comparison.compare(await write(put), await write(deletion));
-      comparison.closeSome(dice);
-      if (dice.chance(0.5)) {
-        compacted = Math.max(compacted + 1, revision - dice.integer(0, 100));
+      comparison.closeSome(prng);
+      if (prng.chance(0.5)) {
+        compacted = Math.max(compacted + 1, revision - prng.integer(0, 100));
         const compaction = { kind: 'compact', revision: compacted } as const;
-        await Promise.all([runOnKvorum(kv, compaction), etcd.answer(compaction)]);
+        await Promise.all([runOnKvorum(kv, compaction), etcd.respond(compaction)]);
         // Let every node apply it.
         await cluster.advance(1_000);
       }

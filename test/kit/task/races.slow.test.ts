@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../../src/client/index.js';
-import { controlOf, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
+import { requireScopeControl, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
 import { Fatal, once, type TaskHandler } from '../../../src/kit/index.js';
 import { backupOf } from '../faults.js';
 import { boom, deaf, Gate, intercepting, never, overriding, setUp, type Fixture } from './fixture.js';
@@ -20,7 +20,7 @@ async function loseResponse(send: () => Promise<unknown>): Promise<never> {
 function losingFirstDraft(kv: Kvorum): Kvorum {
   let drafts = 0;
   const wrap = (tx: TransactionScope): TransactionScope => {
-    const control = controlOf(tx);
+    const control = requireScopeControl(tx);
     const detach = (): DetachedCommit => {
       const commit = control.detach();
       return (extra) => (drafts++ === 0 ? loseResponse(() => commit(extra)) : commit(extra));

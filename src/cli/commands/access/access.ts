@@ -6,7 +6,7 @@ import type { ApplyFlags } from './apply.js';
 import { runCheck } from './check.js';
 import { addExplainCommands } from './explain.js';
 import { addRoleCommands } from './roles.js';
-import { change, changeCommand, type ChangeFlags } from './shared.js';
+import { applyChange, changeCommand, type ChangeFlags } from './shared.js';
 import { addTokenCommands } from './tokens.js';
 import { addUserCommands } from './users.js';
 
@@ -17,12 +17,12 @@ export function addAccessCommands(program: Command): void {
   changeCommand(access, 'enable')
     .description('turn access control on; run it as a user with the role root')
     .action((flags: ChangeFlags) =>
-      change(flags, 'access control is on', (client, options) => client.enable(options)),
+      applyChange(flags, 'access control is on', (client, options) => client.enable(options)),
     );
   changeCommand(access, 'disable')
     .description('turn access control off; users, roles and tokens stay')
     .action((flags: ChangeFlags) =>
-      change(flags, 'access control is off', (client, options) => client.disable(options)),
+      applyChange(flags, 'access control is off', (client, options) => client.disable(options)),
     );
   addClientFlags(access.command('check'))
     .description(

@@ -1,10 +1,10 @@
 // `kvorum access export` and `apply`: the users and roles as one file.
 
 import { readFile, stat } from 'node:fs/promises';
-import { changesBetween, definitionsOf } from '../../../client/access/difference.js';
+import { changesBetween, parseDefinitions } from '../../../client/access/difference.js';
 import { KvorumError, type AccessTable } from '../../../client/index.js';
 import { AtomicFile } from '../../backups/atomic-file.js';
-import { jsonOf } from '../../../base/escapes.js';
+import { toJsonLine } from '../../../base/escapes.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { readStdin, type ClientFlags } from '../../terminal/options.js';
 import { requireCompleteOutput, writeData, writeJson, writeLine } from '../../terminal/output.js';
@@ -26,7 +26,7 @@ const fileBytesMax = 64 * 1_048_576;
 export async function runExport(path: string, flags: ClientFlags): Promise<void> {
   requireCompleteOutput();
   const table = await withAccess(flags, (access) => access.table());
-  const text = flags.json ? `${jsonOf(tableToJson(table))}\n` : tableToYaml(table);
+  const text = flags.json ? `${toJsonLine(tableToJson(table))}\n` : tableToYaml(table);
   if (path === '-') return writeData(text);
   const file = await AtomicFile.create(path);
   try {
@@ -40,11 +40,11 @@ export async function runExport(path: string, flags: ClientFlags): Promise<void>
 
 export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
   const name = path === '-' ? 'stdin' : path;
-  const file = parseAccessFile(path === '-' ? await readStdin() : await readWhole(path), name);
+  const file = parseAccessFile(path === '-' ? await readStdin() : await readFileOrStdin(path), name);
   const { dryRun = false } = flags;
   const { version, changes } = await withAccess(flags, async (access) => {
     const table = await access.table();
-    const found = differencesOf(table, file);
+    const found = diffAccessTable(table, file);
     // Check the version only if there are changes. A file that is already applied then causes no conflict, so
     // the command can be repeated.
     if (found.length > 0) checkVersion(table, file, name);
@@ -61,7 +61,7 @@ export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
   await writeLine(`${outcome} (version ${version})`);
 }
 
-async function readWhole(path: string): Promise<Uint8Array> {
+async function readFileOrStdin(path: string): Promise<Uint8Array> {
   try {
     const { size } = await stat(path);
     if (size > fileBytesMax) throw new Error(`it has ${size} bytes, and the limit is ${fileBytesMax}`);
@@ -80,12 +80,12 @@ function checkVersion({ version }: AccessTable, file: AccessFile, name: string):
   );
 }
 
-function differencesOf(table: AccessTable, { roles, users }: AccessFile): Difference[] {
+function diffAccessTable(table: AccessTable, { roles, users }: AccessFile): Difference[] {
   const existing = {
     user: new Set(table.users.map(({ name }) => name)),
     role: new Set(table.roles.map(({ name }) => name)),
   };
-  return changesBetween(definitionsOf(table), definitionsOf({ roles, users })).flatMap(
+  return changesBetween(parseDefinitions(table), parseDefinitions({ roles, users })).flatMap(
     (change): Difference[] => {
       if (!('name' in change)) return [];
       const { name } = change;

@@ -2,7 +2,7 @@
 // node knows only its own callers, so every member is queried.
 
 import { KvorumError, type AccessUnknownCaller } from '../../../client/index.js';
-import { Finding } from '../../terminal/exit-codes.js';
+import { ResultError } from '../../terminal/exit-codes.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
 
@@ -26,7 +26,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
     Promise.all([client.access.table(), client.members.list()]),
   );
   const results = await Promise.all(members.map(({ id, address }) => askNode(flags, id, address)));
-  const callers = merge(results, flags.since);
+  const callers = mergeCallers(results, flags.since);
   const unreachable = results.flatMap(({ id, error }) => (error === undefined ? [] : [{ id, error }]));
   const rootUsers = users.filter(({ roles }) => roles.includes('root')).map(({ name }) => name);
   if (flags.json) {
@@ -40,17 +40,17 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
     for (const { id, error } of unreachable) await writeLine(`cannot ask ${id}: ${error}`);
   }
   if (callers.length > 0)
-    throw new Finding(
+    throw new ResultError(
       'failure',
       'clients that match no user are denied while access control is on; create users for them or give them tokens',
     );
   if (rootUsers.length === 0)
-    throw new Finding(
+    throw new ResultError(
       'failure',
       'there is no root user; create one with kvorum access user put NAME --role root',
     );
   if (unreachable.length > 0)
-    throw new Finding('unavailable', 'the check is incomplete, because not every member responded');
+    throw new ResultError('unavailable', 'the check is incomplete, because not every member responded');
   if (!flags.json) await writeLine('every recent caller has a user');
 }
 
@@ -66,7 +66,7 @@ async function askNode(flags: CheckFlags, id: string, address: string): Promise<
   }
 }
 
-function merge(results: readonly NodeResult[], sinceMs: number): Caller[] {
+function mergeCallers(results: readonly NodeResult[], sinceMs: number): Caller[] {
   const merged = new Map<string, Caller>();
   for (const { id, callers } of results) {
     for (const caller of callers.filter(({ idleMs }) => idleMs <= sinceMs)) {

@@ -2,9 +2,9 @@
 
 import { Argument, type Command } from 'commander';
 import type { AccessQuestion } from '../../../client/index.js';
-import { addRangeFlags, keyHelp, rangeOf, type RangeFlags } from '../keys.js';
+import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from '../keys.js';
 import { formatTime } from '../kit/shared.js';
-import { parseKey, visible } from '../../../base/escapes.js';
+import { parseKey, escapeControls } from '../../../base/escapes.js';
 import { exitCodes, UsageError } from '../../terminal/exit-codes.js';
 import { addClientFlags, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
@@ -54,20 +54,20 @@ async function printIdentity(flags: ClientFlags): Promise<void> {
 }
 
 async function explain(right: Right, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
-  const question = { user: flags.user, right, ...keysOf(right, key, flags) };
+  const question = { user: flags.user, right, ...selectKeys(right, key, flags) };
   const { isAllowed, reason, roles, grants } = await withAccess(flags, (access) => access.explain(question));
   if (!isAllowed) process.exitCode = exitCodes.denied;
   if (flags.json) {
     const deciding = grants.map((grant) => ({ role: grant.role, ...grantToJson(grant) }));
     return writeJson({ isAllowed, reason, roles, grants: deciding });
   }
-  await writeLine(`${isAllowed ? 'allowed' : 'denied'}: ${visible(reason)}`);
+  await writeLine(`${isAllowed ? 'allowed' : 'denied'}: ${escapeControls(reason)}`);
   if (grants.length > 1)
     for (const grant of grants) await writeLine(`  ${grant.role}: ${describeGrant(grant)}`);
 }
 
-function keysOf(right: Right, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {
-  const given = [key, rangeOf(flags)].filter((each) => each !== undefined).length;
+function selectKeys(right: Right, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {
+  const given = [key, rangeFromFlags(flags)].filter((each) => each !== undefined).length;
   if (right === 'backup' || right === 'operate') {
     if (given > 0) throw new UsageError(`${right} does not depend on keys; omit the key and the range`);
     return {};

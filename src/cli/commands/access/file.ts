@@ -2,8 +2,8 @@
 // mistake in it must never widen a grant, so an empty or cut-off bound is an error.
 
 import { Document, isAlias, isMap, isNode, isPair, isScalar, isSeq, visit } from 'yaml';
-import { roleOf, userOf, objectOf, listOf, integerOf } from '../../../client/access/arguments.js';
-import { definitionsOf } from '../../../client/access/difference.js';
+import { parseRole, parseUser, checkObject, checkList, checkInteger } from '../../../client/access/arguments.js';
+import { parseDefinitions } from '../../../client/access/difference.js';
 import {
   KvorumError,
   type AccessDefinitions,
@@ -11,8 +11,8 @@ import {
   type AccessTable,
   type AccessUserDefinition,
 } from '../../../client/index.js';
-import { quotingAdvice, textAfterHash } from '../../terminal/transaction-yaml.js';
-import { offsetOf, parseYamlFile, valueOf, type Path, type YamlFile } from '../../terminal/yaml-file.js';
+import { quotingAdvice, truncatedValuePattern } from '../../terminal/transaction-yaml.js';
+import { findOffset, parseYamlFile, toPlainValue, type Path, type YamlFile } from '../../terminal/yaml-file.js';
 import { boundNames, grantToJson } from './grants.js';
 
 export interface AccessFile extends AccessDefinitions {
@@ -60,41 +60,41 @@ export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
       return read();
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
-      return file.reject(offsetOf(file.document, path), error.message);
+      return file.reject(findOffset(file.document, path), error.message);
     }
   };
   const given = at([], () =>
-    objectOf(valueOf(file) as Partial<AccessFile>, ['version', 'roles', 'users'], 'the file'),
+    checkObject(toPlainValue(file) as Partial<AccessFile>, ['version', 'roles', 'users'], 'the file'),
   );
   for (const section of ['roles', 'users'] as const) {
     if (Array.isArray(given[section])) continue;
     const message = `the file must have a list of ${section}; to remove them all, write "${section}: []"`;
-    file.reject(offsetOf(file.document, [section]), message);
+    file.reject(findOffset(file.document, [section]), message);
   }
-  const roles = listOf(given.roles, 'roles').map((role, index) =>
+  const roles = checkList(given.roles, 'roles').map((role, index) =>
     at(['roles', index], () => checkedRole(role)),
   );
-  const users = listOf(given.users, 'users').map((user, index) =>
+  const users = checkList(given.users, 'users').map((user, index) =>
     at(['users', index], () => checkedUser(user)),
   );
-  at([], () => definitionsOf({ roles, users }));
+  at([], () => parseDefinitions({ roles, users }));
   const version = at(['version'], () =>
-    given.version === undefined ? undefined : integerOf(given.version, 'version', 0),
+    given.version === undefined ? undefined : checkInteger(given.version, 'version', 0),
   );
   return { version, roles, users };
 }
 
 function checkedRole(given: AccessRoleDefinition): AccessRoleDefinition {
-  const { name, grants, verbs } = objectOf(given, ['name', 'grants', 'verbs'], 'a role');
-  const role = { name, grants: listOf(grants ?? [], 'grants').map(withDecodedBounds), verbs: verbs ?? [] };
-  roleOf(role);
+  const { name, grants, verbs } = checkObject(given, ['name', 'grants', 'verbs'], 'a role');
+  const role = { name, grants: checkList(grants ?? [], 'grants').map(withDecodedBounds), verbs: verbs ?? [] };
+  parseRole(role);
   return role;
 }
 
 function checkedUser(given: AccessUserDefinition): AccessUserDefinition {
-  const { name, roles, limits } = objectOf(given, ['name', 'roles', 'limits'], 'a user');
+  const { name, roles, limits } = checkObject(given, ['name', 'roles', 'limits'], 'a user');
   const user = { name, roles: roles ?? [], limits: limits ?? {} };
-  userOf(user);
+  parseUser(user);
   return user;
 }
 
@@ -118,7 +118,7 @@ function keepTextAsWritten({ document, reject }: YamlFile): void {
     if (node === null || (isScalar(node) && node.value === null))
       reject(offset, `${field} is empty, null or only a # comment; ${quotingAdvice}`);
     if (!isScalar(node)) return;
-    if (node.type === 'PLAIN' && textAfterHash.test(node.comment ?? ''))
+    if (node.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? ''))
       reject(offset, `${field} would end before the #, which YAML reads as a comment; ${quotingAdvice}`);
     if (typeof node.value === 'number' || typeof node.value === 'boolean') node.value = node.source;
   };

@@ -2,7 +2,7 @@
 
 import type { AccessGrant } from '../../../client/index.js';
 import type { BytesLike } from '../../../client/options.js';
-import { decodeText, escapeKey, visible } from '../../../base/escapes.js';
+import { decodeText, escapeKey, escapeControls } from '../../../base/escapes.js';
 
 export const boundNames = ['key', 'prefix', 'start', 'end'] as const;
 
@@ -12,15 +12,15 @@ export function grantToJson(grant: AccessGrant): Record<string, string | boolean
   for (const name of boundNames) {
     const bound = grant[name];
     if (bound === undefined) continue;
-    const bytes = bytesOf(bound);
+    const bytes = boundToBytes(bound);
     const text = decodeText(bytes);
-    if (text !== undefined && visible(text) === text) json[name] = text;
+    if (text !== undefined && escapeControls(text) === text) json[name] = text;
     else json[`${name}Base64`] = bytes.toString('base64');
   }
   return { ...json, ...(grant.read ? { read: true } : {}), ...(grant.write ? { write: true } : {}) };
 }
 
-function bytesOf(bound: BytesLike): Buffer {
+function boundToBytes(bound: BytesLike): Buffer {
   return typeof bound === 'string' ? Buffer.from(bound) : Buffer.from(bound as Uint8Array);
 }
 
@@ -30,7 +30,7 @@ export function describeGrant(grant: AccessGrant): string {
   if (grant.prefix === '') return `${right} all keys`;
   const bounds = boundNames.flatMap((name) => {
     const bound = grant[name];
-    return bound === undefined ? [] : [`${name} ${escapeKey(bytesOf(bound)) || '""'}`];
+    return bound === undefined ? [] : [`${name} ${escapeKey(boundToBytes(bound)) || '""'}`];
   });
   return [right, ...bounds].join(' ');
 }

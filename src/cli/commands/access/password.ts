@@ -8,7 +8,7 @@ import { askSecret } from '../../terminal/prompt.js';
 
 /** On a terminal, a new password is typed twice. From stdin, it is one line. Throws `UsageError`. */
 export async function readPassword(user: string, kind: 'new' | 'current'): Promise<string> {
-  const password = process.stdin.isTTY ? await prompt(user, kind) : lineOf(await readStdin());
+  const password = process.stdin.isTTY ? await prompt(user, kind) : decodePasswordLine(await readStdin());
   if (password === '')
     throw new UsageError('no password was given; type it at the prompt, or pass it on stdin');
   return password;
@@ -21,7 +21,7 @@ async function prompt(user: string, kind: 'new' | 'current'): Promise<string> {
   throw new UsageError('the two passwords differ; nothing was changed');
 }
 
-function lineOf(bytes: Uint8Array): string {
+function decodePasswordLine(bytes: Uint8Array): string {
   let line: string;
   try {
     line = decodeFileText(bytes).replace(/[\r\n]+$/, '');

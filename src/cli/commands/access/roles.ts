@@ -6,7 +6,7 @@ import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
 import { addClientFlags, wordListParser, type ClientFlags } from '../../terminal/options.js';
 import { describeGrant, grantToJson } from './grants.js';
-import { change, changeCommand, repeatable, withAccess, type ChangeFlags } from './shared.js';
+import { applyChange, changeCommand, repeatable, withAccess, type ChangeFlags } from './shared.js';
 
 const rights = {
   read: { read: true },
@@ -43,8 +43,8 @@ export function addRoleCommands(access: Command): void {
       repeatable(wordListParser<AccessVerb>(['backup', 'operate'])),
     )
     .action((name: string, flags: PutFlags) => {
-      const definition = { name, grants: grantsOf(flags), verbs: flags.verb };
-      return change(flags, `stored the role ${name}`, (client, options) =>
+      const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
+      return applyChange(flags, `stored the role ${name}`, (client, options) =>
         client.putRole(definition, options),
       );
     });
@@ -52,7 +52,7 @@ export function addRoleCommands(access: Command): void {
     .description('remove a role, and revoke it from all users that have it')
     .argument('<name>', 'the name of the role')
     .action((name: string, flags: ChangeFlags) =>
-      change(flags, `removed the role ${name}`, (client, options) => client.removeRole(name, options)),
+      applyChange(flags, `removed the role ${name}`, (client, options) => client.removeRole(name, options)),
     );
 }
 
@@ -63,7 +63,7 @@ function parsePrefix(text: string): Uint8Array[] {
   return [parseKey(text)];
 }
 
-function grantsOf({ read = [], write = [], readWrite = [], allKeys }: PutFlags): AccessGrant[] {
+function grantsFromFlags({ read = [], write = [], readWrite = [], allKeys }: PutFlags): AccessGrant[] {
   return [
     ...readWrite.map((prefix) => ({ prefix, ...rights['read-write'] })),
     ...read.map((prefix) => ({ prefix, ...rights.read })),

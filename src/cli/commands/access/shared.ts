@@ -21,7 +21,7 @@ export function changeCommand(group: Command, name: string): Command {
 }
 
 /** Makes a change, and prints `done` with the table's new version. */
-export async function change(
+export async function applyChange(
   flags: ChangeFlags,
   done: string,
   action: (access: Access, options: AccessChangeOptions) => Promise<AccessVersion>,

@@ -2,11 +2,11 @@
 // capture it.
 
 import { InvalidArgumentError, type Command } from 'commander';
-import { nameOf } from '../../../client/access/arguments.js';
+import { checkName } from '../../../client/access/arguments.js';
 import type { NewToken } from '../../../client/index.js';
 import { formatTime, writeRow } from '../kit/shared.js';
 import { UsageError } from '../../terminal/exit-codes.js';
-import { addClientFlags, millisecondsOf, timeOption, type ClientFlags } from '../../terminal/options.js';
+import { addClientFlags, parseMilliseconds, timeOption, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, requireCompleteOutput, writeJson, writeLine } from '../../terminal/output.js';
 import { readPassword } from './password.js';
 import { withAccess } from './shared.js';
@@ -39,7 +39,7 @@ export function addTokenCommands(access: Command): void {
     .description('exchange a password, from a prompt or stdin, for a token that is valid for one hour')
     .argument('<user>', 'the name of the user')
     .action(async (user: string, flags: ClientFlags) => {
-      const password = await readPassword(nameOf(user, 'user'), 'current');
+      const password = await readPassword(checkName(user, 'user'), 'current');
       // KVORUM_TOKEN may hold the expired token that this login replaces.
       const guest = { ...flags, tokenVariable: undefined };
       await printToken(flags, await withAccess(guest, (client) => client.login(user, password)));
@@ -48,7 +48,7 @@ export function addTokenCommands(access: Command): void {
 }
 
 function parseTokenTtl(text: string): number {
-  const ttlMs = millisecondsOf(text);
+  const ttlMs = parseMilliseconds(text);
   if (ttlMs >= 1_000 && ttlMs <= ttlDaysMax * 86_400_000) return ttlMs;
   throw new InvalidArgumentError(`It must be a duration from 1s to ${ttlDaysMax}d, for example 12h or 90d.`);
 }

@@ -1,11 +1,11 @@
 // `kvorum access user`: lists, stores and removes users, and sets their passwords.
 
 import { InvalidArgumentError, type Command } from 'commander';
-import { nameOf } from '../../../client/access/arguments.js';
+import { checkName } from '../../../client/access/arguments.js';
 import { writeRow } from '../kit/shared.js';
 import { addClientFlags, integerParser, type ClientFlags } from '../../terminal/options.js';
 import { readPassword } from './password.js';
-import { change, changeCommand, repeatable, splitList, withAccess, type ChangeFlags } from './shared.js';
+import { applyChange, changeCommand, repeatable, splitList, withAccess, type ChangeFlags } from './shared.js';
 
 type Limit = readonly [name: string, value: number];
 
@@ -36,7 +36,7 @@ export function addUserCommands(access: Command): void {
         roles: [...new Set(flags.role)],
         limits: Object.fromEntries(flags.limit ?? []),
       };
-      return change(flags, `stored the user ${name}`, (client, options) =>
+      return applyChange(flags, `stored the user ${name}`, (client, options) =>
         client.putUser(definition, options),
       );
     });
@@ -44,7 +44,7 @@ export function addUserCommands(access: Command): void {
     .description('remove a user and its tokens')
     .argument('<name>', nameHelp)
     .action((name: string, flags: ChangeFlags) =>
-      change(flags, `removed the user ${name}`, (client, options) => client.removeUser(name, options)),
+      applyChange(flags, `removed the user ${name}`, (client, options) => client.removeUser(name, options)),
     );
   changeCommand(user, 'password')
     .description("set a user's password from a prompt or stdin, and end the user's logins")
@@ -74,7 +74,7 @@ async function printUsers(flags: ClientFlags): Promise<void> {
 }
 
 async function setPassword(name: string, flags: ChangeFlags & { readonly remove?: boolean }): Promise<void> {
-  const password = flags.remove ? null : await readPassword(nameOf(name, 'user'), 'new');
+  const password = flags.remove ? null : await readPassword(checkName(name, 'user'), 'new');
   const done = `${flags.remove ? 'removed' : 'set'} the password of ${name}`;
-  await change(flags, done, (access, options) => access.setPassword(name, password, options));
+  await applyChange(flags, done, (access, options) => access.setPassword(name, password, options));
 }

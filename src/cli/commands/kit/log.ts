@@ -6,7 +6,7 @@ import { forgetFollower, skipEvent } from '../../../kit/log/cursors.js';
 import { listEvents, listFollowers } from '../../../kit/log/inspect.js';
 import { LogKeys } from '../../../kit/log/layout.js';
 import { decodeText, escapeBytes, bytesToJson } from '../../../base/escapes.js';
-import { Finding, UsageError } from '../../terminal/exit-codes.js';
+import { ResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
 
@@ -48,7 +48,7 @@ export function addLogCommands(program: Command): void {
       if (
         !(await withClient(flags, (client) => forgetFollower(client, new LogKeys(prefix).cursor(follower))))
       ) {
-        throw new Finding('keyNotFound', `the log ${prefix} has no follower ${follower}`);
+        throw new ResultError('keyNotFound', `the log ${prefix} has no follower ${follower}`);
       }
       await writeRow(flags, { forgotten: follower }, [`forgot ${follower}`]);
     });

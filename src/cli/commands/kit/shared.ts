@@ -4,7 +4,7 @@ import { InvalidArgumentError, type Command } from 'commander';
 import { KvorumError } from '../../../client/index.js';
 import { checkPrefix } from '../../../kit/common/arguments.js';
 import type { ErrorRecord } from '../../../kit/common/errors.js';
-import { visible } from '../../../base/escapes.js';
+import { escapeControls } from '../../../base/escapes.js';
 import { addClientFlags, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
 
@@ -28,7 +28,7 @@ function parsePrefix(text: string): string {
 export function writeRow(flags: ClientFlags, json: unknown, cells: readonly Cell[]): Promise<void> {
   return flags.json
     ? writeJson(json)
-    : writeLine(cells.map((cell) => visible(String(cell ?? '-'))).join('\t'));
+    : writeLine(cells.map((cell) => escapeControls(String(cell ?? '-'))).join('\t'));
 }
 
 export function formatTime(timeMs: number): string {

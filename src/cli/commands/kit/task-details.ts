@@ -1,7 +1,7 @@
 // Formats the output of `kvorum task show`. Ids, names, values and errors come from applications, so each is escaped
 // and cannot begin a line of its own.
 
-import { visible } from '../../../base/escapes.js';
+import { escapeControls } from '../../../base/escapes.js';
 import type { ErrorDetails } from '../../../kit/common/errors.js';
 import type { TaskDetails, ValuePreview } from '../../../kit/task/types.js';
 import { formatError, formatTime } from './shared.js';
@@ -36,7 +36,7 @@ export function formatTaskDetails(task: TaskDetails): string[] {
     ...errorFields('error', task.error),
   ];
   return fields.flatMap(([label, value]) =>
-    value === undefined ? [] : [`${label.padEnd(labelWidth)} ${visible(String(value))}`],
+    value === undefined ? [] : [`${label.padEnd(labelWidth)} ${escapeControls(String(value))}`],
   );
 }
 

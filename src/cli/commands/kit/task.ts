@@ -1,12 +1,12 @@
 // `kvorum task`: lists, shows, retries, cancels and discards the tasks of a queue.
 
 import { Option, type Command } from 'commander';
-import { visible } from '../../../base/escapes.js';
+import { escapeControls } from '../../../base/escapes.js';
 import { TaskAdmin } from '../../../kit/task/admin.js';
 import { matchingFailure, type FailureFilter } from '../../../kit/task/failure-filter.js';
 import { taskStates } from '../../../kit/task/layout.js';
 import type { RetryTaskOptions, TaskState, TaskStatus } from '../../../kit/task/types.js';
-import { Finding, UsageError } from '../../terminal/exit-codes.js';
+import { ResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
@@ -21,7 +21,7 @@ interface BulkFlags extends PageFlags, RetryTaskOptions, FailureFilter {
   readonly dryRun?: boolean;
 }
 
-const unfinished: readonly TaskState[] = ['running', 'ready', 'waiting', 'delayed', 'stuck', 'dead'];
+const unfinishedStates: readonly TaskState[] = ['running', 'ready', 'waiting', 'delayed', 'stuck', 'dead'];
 
 const actions = {
   retry: {
@@ -70,7 +70,7 @@ export function addTaskCommands(program: Command): void {
     const single = command(name)
       .description(actions[name].help)
       .argument('<id>', idHelp, parseNonEmpty)
-      .action((prefix: string, id: string, flags: ClientFlags) => change(name, prefix, id, flags));
+      .action((prefix: string, id: string, flags: ClientFlags) => changeTask(name, prefix, id, flags));
     if (name === 'retry') single.addOption(stepsOption());
   }
   for (const name of ['retry', 'discard'] as const) {
@@ -104,7 +104,7 @@ async function printTasks(prefix: string, flags: PageFlags & { readonly state?: 
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
     let count = 0;
-    for (const state of flags.state === undefined ? unfinished : [flags.state]) {
+    for (const state of flags.state === undefined ? unfinishedStates : [flags.state]) {
       for await (const status of state === 'dead' ? deadLetters(admin, flags.after) : admin.list(state)) {
         await printTask(flags, status);
         if (++count === flags.limit) return;
@@ -122,8 +122,8 @@ async function* deadLetters(admin: TaskAdmin, first: string | undefined): AsyncG
   } while (after !== undefined);
 }
 
-function notFound(prefix: string, id: string): Finding {
-  return new Finding('keyNotFound', `there is no task ${id} below ${prefix}`);
+function notFound(prefix: string, id: string): ResultError {
+  return new ResultError('keyNotFound', `there is no task ${id} below ${prefix}`);
 }
 
 async function showTask(
@@ -139,7 +139,7 @@ async function showTask(
 }
 
 /** Prints the task's status after the change. */
-async function change(
+async function changeTask(
   action: keyof typeof actions,
   prefix: string,
   id: string,
@@ -153,7 +153,7 @@ async function change(
     const status = await admin.status(id);
     if (status === undefined) throw notFound(prefix, id);
     if (!isChanged)
-      throw new Finding('conflict', `the task ${id} is ${status.state}, but ${actions[action].rule}`);
+      throw new ResultError('conflict', `the task ${id} is ${status.state}, but ${actions[action].rule}`);
     await printTask(flags, status);
   });
 }
@@ -178,7 +178,7 @@ async function changeDead(action: 'retry' | 'discard', prefix: string, flags: Bu
     const { changed, refused, refusals, next } = result;
     const rest = next === undefined ? '' : `; continue with --after ${next}`;
     await writeRow(flags, result, [`${action === 'retry' ? 'retried' : 'discarded'} ${changed}${rest}`]);
-    if (!flags.json) for (const { message } of refusals) printMessage(visible(message));
-    if (refused > 0) throw new Finding('conflict', `${refused} of the selected tasks are still dead letters`);
+    if (!flags.json) for (const { message } of refusals) printMessage(escapeControls(message));
+    if (refused > 0) throw new ResultError('conflict', `${refused} of the selected tasks are still dead letters`);
   });
 }

@@ -28,7 +28,7 @@ export interface Round {
   /** Ends when no call wants an item any more, or the lease is lost. */
   readonly waitScope: WaitScope;
   /** How many items are wanted at this moment. */
-  wanted(): number;
+  wantedCount(): number;
   onWaiting(): void;
   /** Called for each claim as soon as it has succeeded. */
   onClaim(claim: Claim): void;
@@ -42,7 +42,7 @@ const pageKeysMax = 1_000;
  */
 const pageBytesMax = 600_000;
 /** The clients ahead of this one are presumed dead if they leave a free item unclaimed for this long. */
-const overtakeMs = 500;
+const skipWaitersAfterMs = 500;
 
 export class Claimer {
   readonly #kv: Pick<Kvorum, 'txn' | 'watch'>;
@@ -93,9 +93,9 @@ export class Claimer {
    */
   async take(round: Round): Promise<void> {
     if (!this.#isContended) {
-      const view = await round.waitScope.race(this.readView(round.wanted()));
-      if (view.freeCount > 0 && view.ahead.size === 0) {
-        this.#isContended = !(await this.claim(view.free.slice(0, round.wanted()), round));
+      const view = await round.waitScope.race(this.readView(round.wantedCount()));
+      if (view.freeCount > 0 && view.waitersAhead.size === 0) {
+        this.#isContended = !(await this.claim(view.unclaimedIds.slice(0, round.wantedCount()), round));
         return;
       }
     }
@@ -125,7 +125,7 @@ export class Claimer {
 
   async #takeInOrder(round: Round): Promise<void> {
     const { lease, waitScope: scope } = round;
-    const count = round.wanted();
+    const count = round.wantedCount();
     if (count === 0) return;
     const key = this.#keys.waitingKey(count, lease.id);
     try {
@@ -136,7 +136,7 @@ export class Claimer {
       const { results, revision } = await retryTxn(this.#kv, { success }, lease);
       view.addPage(results.slice(1), revision, key);
       await scope.race(this.readView(count, view, key));
-      this.#isContended = view.ahead.size > 0 || view.freeCount === 0;
+      this.#isContended = view.waitersAhead.size > 0 || view.freeCount === 0;
       let end = await this.#waitForItems(view, key, round);
       while (end === 'stale') {
         view = await scope.race(this.readView(count, new QueueView(this.#keys), key));
@@ -149,8 +149,8 @@ export class Claimer {
       }
       if (end === 'overtaken') return;
       const from = end === 'overdue' ? 0 : view.reserved;
-      const ids = view.free.slice(from, from + Math.min(count, round.wanted()));
-      const dead = end === 'overdue' ? [...view.ahead.keys()] : [];
+      const ids = view.unclaimedIds.slice(from, from + Math.min(count, round.wantedCount()));
+      const dead = end === 'overdue' ? [...view.waitersAhead.keys()] : [];
       if (!(await this.claim(ids, round, [key, ...dead]))) this.#isContended = true;
       if (ids.length > 0) return;
     } catch (error) {
@@ -183,11 +183,11 @@ export class Claimer {
       watch.close();
     });
     try {
-      for (let ahead = view.ahead.size; ; ahead = view.ahead.size) {
+      for (let ahead = view.waitersAhead.size; ; ahead = view.waitersAhead.size) {
         // A client with more clients ahead of it waits longer, so that the waiting clients do not all
         // overtake at once.
         if (view.freeCount === 0) alarm.clear();
-        else if (!alarm.isSet) alarm.set(engine.nowMs() + overtakeMs * Math.log2(1 + ahead));
+        else if (!alarm.isSet) alarm.set(engine.nowMs() + skipWaitersAfterMs * Math.log2(1 + ahead));
         const batch = await round.waitScope.race(nextOrStall(engine, watch));
         if (batch === undefined && isOverdue) return 'overdue';
         if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
@@ -196,7 +196,7 @@ export class Claimer {
         if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key))
           return 'overtaken';
         if (!batch.more && view.freeCount > view.reserved) return 'ready';
-        if (view.ahead.size < ahead) alarm.clear();
+        if (view.waitersAhead.size < ahead) alarm.clear();
       }
     } finally {
       alarm.clear();

@@ -12,7 +12,7 @@ import { Claimer, type Claim } from './claimer.js';
 import { OpenJob } from './job.js';
 import type { QueueKeys } from './keys.js';
 
-export interface DispatcherOptions {
+export interface JobDispatcherOptions {
   readonly kv: Pick<Kvorum, 'txn' | 'watch'>;
   readonly engine: ClientEngine;
   readonly keys: QueueKeys;
@@ -38,13 +38,13 @@ const lingerMs = 1_000;
 /** The most items that one round claims. */
 const batchMax = 100;
 
-export class Dispatcher {
-  readonly #options: DispatcherOptions;
+export class JobDispatcher {
+  readonly #options: JobDispatcherOptions;
   readonly #claimer: Claimer;
   readonly #waiting = new Set<Consumer>();
   /** Calls with `waitMs: 0`. */
-  readonly #trying = new Set<Consumer>();
-  /** The running `#serve` loop for `#waiting` and for `#trying`, if any. */
+  readonly #nonBlockingCalls = new Set<Consumer>();
+  /** The running `#serve` loop for `#waiting` and for `#nonBlockingCalls`, if any. */
   readonly #loops = new Map<Set<Consumer>, Promise<void>>();
   /** Open jobs, with the queue object that took each. */
   readonly #jobs = new Map<OpenJob, object>();
@@ -56,7 +56,7 @@ export class Dispatcher {
   /** The current round has found no item and waits. */
   #isWaiting = false;
 
-  constructor(options: DispatcherOptions) {
+  constructor(options: JobDispatcherOptions) {
     this.#options = options;
     this.#claimer = new Claimer(options.kv, options.engine, options.keys);
     this.#housekeeping = options.engine.alarm(() => void this.#runHousekeeping());
@@ -64,21 +64,21 @@ export class Dispatcher {
 
   /** Resolves with `undefined` only if `once` is set and no item is free. */
   take(owner: object, once: boolean, scope: WaitScope): Promise<OpenJob | undefined> {
-    const consumers = once ? this.#trying : this.#waiting;
+    const consumers = once ? this.#nonBlockingCalls : this.#waiting;
     return new Promise((resolve, reject) => {
       const consumer: Consumer = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
       consumers.add(consumer);
       // A call leaves `consumers` in the same synchronous step in which it is settled, so no job goes to a
       // call that has given up.
-      scope.onEnd((error) => this.#dismiss(consumers, [consumer], error));
+      scope.onEnd((error) => this.#rejectConsumers(consumers, [consumer], error));
       if (!this.#loops.has(consumers)) this.#loops.set(consumers, this.#serve(consumers));
     });
   }
 
   /** Fails the calls of one queue object and gives back its jobs. */
   async dispose(owner: object, error: KvorumError): Promise<void> {
-    for (const consumers of [this.#waiting, this.#trying]) {
-      this.#dismiss(
+    for (const consumers of [this.#waiting, this.#nonBlockingCalls]) {
+      this.#rejectConsumers(
         consumers,
         [...consumers].filter((consumer) => consumer.owner === owner),
         error,
@@ -86,7 +86,7 @@ export class Dispatcher {
     }
     const jobs = [...this.#jobs].flatMap(([job, consumer]) => (consumer === owner ? [job] : []));
     for (const job of jobs) job.abort(error);
-    if (this.#waiting.size + this.#trying.size > 0 || jobs.length < this.#jobs.size) {
+    if (this.#waiting.size + this.#nonBlockingCalls.size > 0 || jobs.length < this.#jobs.size) {
       await Promise.all(jobs.map((job) => job[Symbol.asyncDispose]()));
     } else {
       // Revoking the lease also removes any claim or waiting key whose write is still in flight.
@@ -101,17 +101,17 @@ export class Dispatcher {
       const served = [...consumers];
       let lease: OpenLease | undefined;
       try {
-        if (consumers === this.#trying) {
+        if (consumers === this.#nonBlockingCalls) {
           await this.#tryOnce(served.slice(0, batchMax), async () => (lease = await this.#leased()));
         } else {
           lease = await this.#leased();
           await this.#waitForJobs(lease);
         }
       } catch (error) {
-        if (!KvorumError.is(error, 'CLOSED') && (lease?.isAlive === false || error === unwanted)) continue;
-        if (KvorumError.is(error, 'LEASE_NOT_FOUND')) lease?.gone();
+        if (!KvorumError.is(error, 'CLOSED') && (lease?.isAlive === false || error === noConsumersError)) continue;
+        if (KvorumError.is(error, 'LEASE_NOT_FOUND')) lease?.onNotFound();
         else
-          this.#dismiss(
+          this.#rejectConsumers(
             consumers,
             served.filter(({ hasWaited }) => !hasWaited || !isTransient(error)),
             error,
@@ -132,7 +132,7 @@ export class Dispatcher {
       await this.#claimer.take({
         lease,
         waitScope: scope,
-        wanted: () => Math.min(consumers.size, batchMax),
+        wantedCount: () => Math.min(consumers.size, batchMax),
         onWaiting: () => {
           this.#isWaiting = true;
           for (const consumer of consumers) consumer.hasWaited = true;
@@ -147,18 +147,18 @@ export class Dispatcher {
 
   async #tryOnce(consumers: readonly Consumer[], leased: () => Promise<OpenLease>): Promise<void> {
     for (let hasLost = false; ; hasLost = true) {
-      const left = consumers.filter((consumer) => this.#trying.has(consumer));
+      const left = consumers.filter((consumer) => this.#nonBlockingCalls.has(consumer));
       if (left.length === 0) return;
-      const { free, reserved } = await this.#claimer.readView(hasLost ? batchMax : left.length);
-      for (const consumer of left.slice(free.length))
-        if (this.#trying.delete(consumer)) consumer.resolve(undefined);
-      if (free.length === 0) return;
+      const { unclaimedIds, reserved } = await this.#claimer.readView(hasLost ? batchMax : left.length);
+      for (const consumer of left.slice(unclaimedIds.length))
+        if (this.#nonBlockingCalls.delete(consumer)) consumer.resolve(undefined);
+      if (unclaimedIds.length === 0) return;
       // After losing a race, start at a random position, to avoid the items that the other clients choose.
-      const spare = Math.max(0, free.length - left.length);
-      const from = hasLost ? this.#options.engine.drawId() % (spare + 1) : Math.min(reserved, spare);
+      const spare = Math.max(0, unclaimedIds.length - left.length);
+      const from = hasLost ? this.#options.engine.randomId() % (spare + 1) : Math.min(reserved, spare);
       const lease = await leased();
-      const onClaim = (claim: Claim): void => this.#deliver(this.#trying, claim, lease);
-      await this.#claimer.claim(free.slice(from, from + left.length), { lease, onClaim });
+      const onClaim = (claim: Claim): void => this.#deliver(this.#nonBlockingCalls, claim, lease);
+      await this.#claimer.claim(unclaimedIds.slice(from, from + left.length), { lease, onClaim });
     }
   }
 
@@ -177,9 +177,9 @@ export class Dispatcher {
     consumer.resolve(job);
   }
 
-  #dismiss(consumers: Set<Consumer>, dismissed: readonly Consumer[], error: unknown): void {
+  #rejectConsumers(consumers: Set<Consumer>, dismissed: readonly Consumer[], error: unknown): void {
     for (const consumer of dismissed) if (consumers.delete(consumer)) consumer.reject(error);
-    if (this.#waiting.size === 0) this.#round?.stop(unwanted);
+    if (this.#waiting.size === 0) this.#round?.stop(noConsumersError);
   }
 
   async #leased(): Promise<OpenLease> {
@@ -241,4 +241,4 @@ export class Dispatcher {
 }
 
 /** Ends a round whose calls have all given up. Callers never see it. */
-const unwanted = new KvorumError('ABORTED', 'no take() call is waiting for a job');
+const noConsumersError = new KvorumError('ABORTED', 'no take() call is waiting for a job');

@@ -26,7 +26,7 @@ export class QueueKeys {
   }
 
   /** How many items a waiting key asks for; 0 for any other key. */
-  countOf(key: string, leaseId: number): number {
+  requestedItemCount(key: string, leaseId: number): number {
     const count = Number.parseInt(key.slice(this.waiting.length), 10);
     return leaseId > 0 && count > 0 && key === this.waitingKey(count, leaseId) ? count : 0;
   }

@@ -9,7 +9,7 @@ import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
 import type { WaitScope } from '../../wait-scope.js';
 import { commit } from '../retry-txn.js';
 import type { Job, Queue } from '../types.js';
-import type { Dispatcher } from './dispatcher.js';
+import type { JobDispatcher } from './dispatcher.js';
 import type { QueueKeys } from './keys.js';
 
 export interface QueueCalls {
@@ -19,7 +19,7 @@ export interface QueueCalls {
    * Returns the dispatcher that this client's `Queue` objects with the same name and TTL share. It is created
    * on demand.
    */
-  dispatcher(): Dispatcher;
+  dispatcher(): JobDispatcher;
   /** Validates the options of `take` and returns the cancellation scope for its wait. */
   scope(options: TakeOptions): WaitScope;
 }
@@ -27,7 +27,7 @@ export interface QueueCalls {
 export class OpenQueue implements Queue {
   readonly name: string;
   readonly #calls: QueueCalls;
-  #dispatcher: Dispatcher | undefined;
+  #dispatcher: JobDispatcher | undefined;
   #disposed: Promise<void> | undefined;
 
   constructor(calls: QueueCalls, name: string) {

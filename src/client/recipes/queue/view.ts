@@ -17,7 +17,7 @@ export class QueueView {
   /** Whether more items follow the last page that was read. */
   hasMore = true;
   /** The waiting keys ahead of this client, with the number of items that each asks for. */
-  readonly ahead = new Map<string, number>();
+  readonly waitersAhead = new Map<string, number>();
   readonly #keys: QueueKeys;
   readonly #unclaimed = new Set<string>();
   readonly #claimed = new Set<string>();
@@ -29,7 +29,7 @@ export class QueueView {
   }
 
   /** The ids of the unclaimed items, oldest first. */
-  get free(): readonly string[] {
+  get unclaimedIds(): readonly string[] {
     return [...this.#unclaimed].sort();
   }
 
@@ -44,7 +44,7 @@ export class QueueView {
   /** How many of the free items the clients ahead will take. */
   get reserved(): number {
     let sum = 0;
-    for (const count of this.ahead.values()) sum += count;
+    for (const count of this.waitersAhead.values()) sum += count;
     return sum;
   }
 
@@ -80,8 +80,8 @@ export class QueueView {
     const others = waiting?.entries ?? [];
     const ownToken = others.find(({ keyText }) => keyText === ownKey)?.createRevision ?? Infinity;
     for (const { keyText, leaseId, createRevision } of others) {
-      const count = this.#keys.countOf(keyText, leaseId);
-      if (count > 0 && createRevision < ownToken) this.ahead.set(keyText, count);
+      const count = this.#keys.requestedItemCount(keyText, leaseId);
+      if (count > 0 && createRevision < ownToken) this.waitersAhead.set(keyText, count);
     }
   }
 
@@ -97,7 +97,7 @@ export class QueueView {
       const [from, to] = kind === 'put' ? [this.#unclaimed, this.#claimed] : [this.#claimed, this.#unclaimed];
       if (from.delete(id)) to.add(id);
     } else if (kind === 'delete') {
-      this.ahead.delete(keyText);
+      this.waitersAhead.delete(keyText);
     }
   }
 }

@@ -11,7 +11,7 @@ import type { MethodName } from '../proto/methods.js';
 import type { EtcdCall } from '../service.js';
 
 /** These services respond from the node's own state, so no command or query would authorize them. */
-const servedLocally = /^(Cluster|Maintenance|Auth)\./;
+const localServicePattern = /^(Cluster|Maintenance|Auth)\./;
 
 /** The user of the call's token, or else the identity of its connection. */
 export function authenticate(
@@ -25,10 +25,10 @@ export function authenticate(
 }
 
 async function identify(context: EtcdContext, name: MethodName, call: EtcdCall): Promise<Principal> {
-  const principal = await principalOf(context, call);
+  const principal = await resolvePrincipal(context, call);
   const { address } = call;
   try {
-    if (principal === anonymous || servedLocally.test(name))
+    if (principal === anonymous || localServicePattern.test(name))
       await context.backend.authorize(
         { principal, address },
         { operation: name, privilege: 'user', keys: [] },
@@ -40,7 +40,7 @@ async function identify(context: EtcdContext, name: MethodName, call: EtcdCall):
   return withAddress(context.backend, principal, address);
 }
 
-async function principalOf({ backend }: EtcdContext, call: EtcdCall): Promise<Principal> {
+async function resolvePrincipal({ backend }: EtcdContext, call: EtcdCall): Promise<Principal> {
   if (call.token === undefined || call.token === '') return call.principal;
   try {
     return await backend.authenticate(call.token.replace(/^Bearer /i, ''), call.address);

@@ -24,29 +24,29 @@ export function roleHandlers(context: EtcdContext): Handlers {
       }),
     'Auth.RoleDelete': ({ role }, call) =>
       changeTable(context, call, (table) => {
-        if (role !== rootRole) return [{ kind: 'removeRole', name: roleOf(table, role).name }];
+        if (role !== rootRole) return [{ kind: 'removeRole', name: requireRole(table, role).name }];
         if (table.isEnabled) throw authErrors.invalidManagement;
-        return rootsOf(table).map((user) => withoutRole(user, rootRole));
+        return rootUsers(table).map((user) => withoutRole(user, rootRole));
       }),
     'Auth.RoleGrantPermission': ({ name, perm }, call) =>
       changeTable(context, call, (table) => {
         if (perm === undefined) throw authErrors.permissionNotGiven;
-        const grant = grantOf(perm);
+        const grant = toGrant(perm);
         if (name === rootRole) return [];
-        const role = roleOf(table, name);
+        const role = requireRole(table, name);
         return [{ kind: 'putRole', ...role, grants: [...grantsExcept(role, perm), grant] }];
       }),
     'Auth.RoleRevokePermission': (request, call) =>
       changeTable(context, call, (table) => {
         if (request.role === rootRole) throw authErrors.invalidManagement;
-        const role = roleOf(table, request.role);
+        const role = requireRole(table, request.role);
         const grants = grantsExcept(role, request);
         if (grants.length === role.grants.length) throw authErrors.permissionNotGranted;
         return [{ kind: 'putRole', ...role, grants }];
       }),
     'Auth.RoleGet': async ({ role }, call) => {
       const table = await readTable(context, call);
-      const perm = role === rootRole ? [rootPermission] : roleOf(table, role).grants.map(permissionOf);
+      const perm = role === rootRole ? [rootPermission] : requireRole(table, role).grants.map(toPermission);
       return {
         header: context.header(),
         perm: perm.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0)),
@@ -57,23 +57,23 @@ export function roleHandlers(context: EtcdContext): Handlers {
       const names = table.roles.map(({ name }) => name);
       return {
         header: context.header(),
-        roles: rootsOf(table).length > 0 ? [...names, rootRole].sort() : names,
+        roles: rootUsers(table).length > 0 ? [...names, rootRole].sort() : names,
       };
     },
   };
 }
 
-function roleOf({ roles }: Table, name: string): Role {
+function requireRole({ roles }: Table, name: string): Role {
   const role = roles.find((one) => one.name === name);
   if (role === undefined) throw authErrors.roleNotFound;
   return role;
 }
 
-function rootsOf({ users }: Table): Table['users'] {
+function rootUsers({ users }: Table): Table['users'] {
   return users.filter(({ roles }) => roles.includes(rootRole));
 }
 
-function grantOf({ permType, key, range_end: end }: Permission): Grant {
+function toGrant({ permType, key, range_end: end }: Permission): Grant {
   const rights = {
     read: permType === 'READ' || permType === 'READWRITE',
     write: permType === 'WRITE' || permType === 'READWRITE',
@@ -84,7 +84,7 @@ function grantOf({ permType, key, range_end: end }: Permission): Grant {
   return { form: 'range', start: key, end, ...rights };
 }
 
-function permissionOf({ form, start, end, read, write }: Grant): Permission {
+function toPermission({ form, start, end, read, write }: Grant): Permission {
   const permType = read && write ? 'READWRITE' : read ? 'READ' : 'WRITE';
   if (form === 'key') return { permType, key: start, range_end: '' };
   return { permType, key: start || '\0', range_end: (form === 'prefix' ? prefixEnd(start) : end) ?? '\0' };
@@ -93,7 +93,7 @@ function permissionOf({ form, start, end, read, write }: Grant): Permission {
 /** The role's grants, without those on exactly this range. */
 function grantsExcept({ grants }: Role, { key, range_end: end }: Range): Grant[] {
   return grants.filter((grant) => {
-    const other = permissionOf(grant);
+    const other = toPermission(grant);
     return other.key !== (key || '\0') || other.range_end !== end;
   });
 }

@@ -1,7 +1,7 @@
 // etcd's Auth service, on the users, roles and tokens of access control.
 
 import { KvorumError } from '../../../base/errors.js';
-import { uriOf } from '../../../certificates/identity.js';
+import { identityUri } from '../../../certificates/identity.js';
 import { rootRole, type AccessChange } from '../../../kv/access/model.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
@@ -15,14 +15,14 @@ import { rootUser, userHandlers } from './users.js';
  * as the user `root` instead. That gives no caller a new right: while access control is off, any client can
  * create a token for that user.
  */
-const enabler = { name: uriOf({ cluster: 'etcd', kind: 'user', name: rootUser }) };
+const authEnablePrincipal = { name: identityUri({ cluster: 'etcd', kind: 'user', name: rootUser }) };
 
 export function authService(context: EtcdContext): Handlers {
   const { backend } = context;
   return {
     ...userHandlers(context),
     ...roleHandlers(context),
-    'Auth.AuthEnable': (_request, call) => changeTable(context, call, enabling, enabler),
+    'Auth.AuthEnable': (_request, call) => changeTable(context, call, enableAuthChanges, authEnablePrincipal),
     'Auth.AuthDisable': (_request, call) =>
       changeTable(context, call, ({ isEnabled }) => (isEnabled ? [{ kind: 'disable' }] : [])),
     'Auth.AuthStatus': async (_request, call) => {
@@ -42,7 +42,7 @@ export function authService(context: EtcdContext): Handlers {
   };
 }
 
-function enabling({ isEnabled, users }: Table): AccessChange[] {
+function enableAuthChanges({ isEnabled, users }: Table): AccessChange[] {
   if (isEnabled) return [];
   const root = users.find(({ name }) => name === rootUser);
   if (root === undefined) throw authErrors.rootUserMissing;

@@ -35,25 +35,25 @@ export function userHandlers(context: EtcdContext): Handlers {
       changeTable(context, call, async (table) => [
         {
           kind: 'setPassword',
-          name: userOf(table, request.name).name,
+          name: requireUser(table, request.name).name,
           passwordHash: await hasher.hash(request),
         },
       ]),
     'Auth.UserDelete': ({ name }, call) =>
       changeTable(context, call, (table) => {
         if (table.isEnabled && name === rootUser) throw authErrors.invalidManagement;
-        return [{ kind: 'removeUser', name: userOf(table, name).name }];
+        return [{ kind: 'removeUser', name: requireUser(table, name).name }];
       }),
     'Auth.UserGrantRole': ({ user: name, role }, call) =>
       changeTable(context, call, (table) => {
-        const user = userOf(table, name);
+        const user = requireUser(table, name);
         if (role !== rootRole && !table.roles.some((one) => one.name === role)) throw authErrors.roleNotFound;
         return user.roles.includes(role) ? [] : [withRoles(user, [...user.roles, role].sort())];
       }),
     'Auth.UserRevokeRole': ({ name, role }, call) =>
       changeTable(context, call, (table) => {
         if (table.isEnabled && name === rootUser && role === rootRole) throw authErrors.invalidManagement;
-        const user = userOf(table, name);
+        const user = requireUser(table, name);
         if (!user.roles.includes(role)) throw authErrors.roleNotGranted;
         return [withoutRole(user, role)];
       }),
@@ -61,7 +61,7 @@ export function userHandlers(context: EtcdContext): Handlers {
       // As in etcd, every user may read its own roles.
       const isSelf = name === userNameOf(call.principal.name);
       const self = isSelf ? await context.backend.query({ kind: 'whoami' }, context.step(call)) : undefined;
-      const { roles } = self?.exists === true ? self : userOf(await readTable(context, call), name);
+      const { roles } = self?.exists === true ? self : requireUser(await readTable(context, call), name);
       return { header: context.header(), roles };
     },
     'Auth.UserList': async (_request, call) => {
@@ -73,7 +73,7 @@ export function userHandlers(context: EtcdContext): Handlers {
 
 type User = Table['users'][number];
 
-function userOf({ users }: Table, name: string): User {
+function requireUser({ users }: Table, name: string): User {
   const user = users.find((one) => one.name === name);
   if (user === undefined) throw authErrors.userNotFound;
   return user;

@@ -13,15 +13,15 @@ import {
 import { SharedReads } from '../../shared-reads.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
-import { keyValueOf } from '../kv/keys.js';
-import { readLatest, View } from '../kv/view.js';
+import { toKeyValue } from '../kv/keys.js';
+import { readLatest, ReadView } from '../kv/view.js';
 import { isLeaseId } from '../lease/ids.js';
 import type { LeaseService } from '../lease/service.js';
 import type { ResponseOf } from '../proto/methods.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { nextChange } from './next-change.js';
-import { acquire, keySpanOf, queueSpanOf, readHolder, readKey } from './queue.js';
+import { acquire, singleKeySpan, queueSpan, readHolder, readKey } from './queue.js';
 
 /** An election at one revision. */
 interface Observed {
@@ -43,7 +43,7 @@ export function electionService(context: EtcdContext, leases: LeaseService): Han
     'Election.Proclaim': async ({ leader, value }, call) => {
       if (leader === undefined) throw leaderMissing;
       const lease = isLeaseId(leader.lease) ? { leaseId: leader.lease } : { keepLease: true as const };
-      const { isLeader, revision } = await ifLeader(context, call, leader, {
+      const { isLeader, revision } = await applyIfLeader(context, call, leader, {
         kind: 'put',
         key: leader.key,
         value,
@@ -54,20 +54,20 @@ export function electionService(context: EtcdContext, leases: LeaseService): Han
     },
     'Election.Resign': async ({ leader }, call) => {
       if (leader === undefined) throw leaderMissing;
-      const { revision } = await ifLeader(context, call, leader, { kind: 'delete', key: leader.key });
+      const { revision } = await applyIfLeader(context, call, leader, { kind: 'delete', key: leader.key });
       return { header: context.header(revision) };
     },
     'Election.Leader': async ({ name }, call) => {
-      const { leader, revision } = await readElection(context, call, queueSpanOf(name));
+      const { leader, revision } = await readElection(context, call, queueSpan(name));
       if (leader === undefined) throw etcdErrors.electionNoLeader;
-      return { header: context.header(revision), kv: keyValueOf(leader) };
+      return { header: context.header(revision), kv: toKeyValue(leader) };
     },
-    'Election.Observe': async ({ name }, call, out) => observe(context, call, queueSpanOf(name), out),
+    'Election.Observe': async ({ name }, call, out) => observe(context, call, queueSpan(name), out),
   };
 }
 
 /** Applies the step only if the leader's key still has the create revision that its campaign returned. */
-async function ifLeader(
+async function applyIfLeader(
   context: EtcdContext,
   call: EtcdCall,
   { key, rev }: Message<'LeaderKey'>,
@@ -106,12 +106,12 @@ async function observe(
       out.send({ header: context.header(revision) }, [shareLeader(context, leader)]);
       await out.drained();
     }
-    const ranges = [leader === undefined ? span : keySpanOf(leader.key)];
+    const ranges = [leader === undefined ? span : singleKeySpan(leader.key)];
     const changedAt = await nextChange(context, call, { ranges, only: 'all' }, revision);
     const next =
       changedAt === undefined
         ? undefined
-        : await readChanged(new View(context, call, changedAt), span, leader);
+        : await readChanged(new ReadView(context, call, changedAt), span, leader);
     ({ leader, revision } = next ?? (await readElection(context, call, span)));
   }
 }
@@ -120,14 +120,14 @@ const sharedLeaders = new SharedReads<ResponseOf<'Election.Observe'>>();
 
 function shareLeader({ backend }: EtcdContext, leader: KeyRecord): ResponseOf<'Election.Observe'> {
   // A copy, so that a remembered value does not retain the memory of its whole page.
-  return sharedLeaders.obtain(backend, [leader], () => ({
-    kv: keyValueOf({ ...leader, value: copyBytes(leader.value) }),
+  return sharedLeaders.getOrRead(backend, [leader], () => ({
+    kv: toKeyValue({ ...leader, value: copyBytes(leader.value) }),
   }));
 }
 
 /** The election at the view's revision, or `undefined` if that has been compacted. */
 async function readChanged(
-  view: View,
+  view: ReadView,
   span: KeySpan,
   before: KeyRecord | undefined,
 ): Promise<Observed | undefined> {

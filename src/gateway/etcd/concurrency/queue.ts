@@ -7,7 +7,7 @@ import { kvLimits, type KeyRecord, type KeySpan, type LeaseId, type Revision } f
 import { checkMayRead } from '../auth/caller.js';
 import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
-import { readLatest, type View } from '../kv/view.js';
+import { readLatest, type ReadView } from '../kv/view.js';
 import { isLeaseId } from '../lease/ids.js';
 import type { LeaseService } from '../lease/service.js';
 import type { EtcdCall } from '../service.js';
@@ -30,12 +30,12 @@ export interface Holder {
 
 const defaultTtlSeconds = 60;
 
-export function queueSpanOf(name: ByteString): KeySpan {
+export function queueSpan(name: ByteString): KeySpan {
   if (name.length >= kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
   return { start: `${name}/`, end: prefixEnd(`${name}/`) };
 }
 
-export function keySpanOf(key: ByteString): KeySpan {
+export function singleKeySpan(key: ByteString): KeySpan {
   return { start: key, end: `${key}\0` };
 }
 
@@ -46,7 +46,7 @@ export async function acquire(
   { name, lease, value }: Contender,
   call: EtcdCall,
 ): Promise<Holder> {
-  const span = queueSpanOf(name);
+  const span = queueSpan(name);
   // A caller that cannot read the queue could not leave it either, and its key would block the others.
   await checkMayRead(context, call, [span]);
   const leaseId =
@@ -62,7 +62,7 @@ export async function acquire(
   const put = { kind: 'put', key, value, leaseId } as const;
   const { revision } = await context.backend.execute({ kind: 'write', operation: put }, detached);
   try {
-    return await awaitTurn(context, call, span, key, revision);
+    return await waitUntilFirst(context, call, span, key, revision);
   } catch (error) {
     const operation = { kind: 'delete', key, condition: { kind: 'modRevision', revision } } as const;
     // If this fails too, the key ends with its lease.
@@ -75,7 +75,7 @@ export async function acquire(
  * One linearizable read must show both the contender's own key and no older one. Otherwise a waiter whose lease
  * has expired could be granted the lock (etcd#11456).
  */
-async function awaitTurn(
+async function waitUntilFirst(
   context: EtcdContext,
   call: EtcdCall,
   span: KeySpan,
@@ -86,7 +86,7 @@ async function awaitTurn(
     const { own, predecessor, revision } = await readLatest(context, call, false, async (view) => {
       const found = await readKey(view, key, true);
       if (found === undefined || found.createRevision > writtenAt) throw etcdErrors.sessionExpired;
-      const newestOlder = await pick(
+      const newestOlder = await pickContender(
         view,
         span,
         (one, best) => isOlder(one, found) && (best === undefined || isOlder(best, one)),
@@ -99,31 +99,31 @@ async function awaitTurn(
     await nextChange(
       context,
       call,
-      { ranges: [keySpanOf(predecessor.key), keySpanOf(key)], only: 'deletes' },
+      { ranges: [singleKeySpan(predecessor.key), singleKeySpan(key)], only: 'deletes' },
       revision,
     );
   }
 }
 
 /** The holder's record, with its value. */
-export async function readHolder(view: View, span: KeySpan): Promise<KeyRecord | undefined> {
-  const oldest = await pick(view, span, (one, best) => best === undefined || isOlder(one, best));
+export async function readHolder(view: ReadView, span: KeySpan): Promise<KeyRecord | undefined> {
+  const oldest = await pickContender(view, span, (one, best) => best === undefined || isOlder(one, best));
   return oldest === undefined ? undefined : readKey(view, oldest.key, false);
 }
 
 export async function readKey(
-  view: View,
+  view: ReadView,
   key: ByteString,
   keysOnly: boolean,
 ): Promise<KeyRecord | undefined> {
-  for await (const [record] of view.scan(keySpanOf(key), { reverse: false, keysOnly, limit: 1 }))
+  for await (const [record] of view.scan(singleKeySpan(key), { reverse: false, keysOnly, limit: 1 }))
     return record;
   return undefined;
 }
 
 /** Scans the queue without values, and returns the last record that `isBetter` accepted. */
-async function pick(
-  view: View,
+async function pickContender(
+  view: ReadView,
   span: KeySpan,
   isBetter: (record: KeyRecord, best: KeyRecord | undefined) => boolean,
 ): Promise<KeyRecord | undefined> {

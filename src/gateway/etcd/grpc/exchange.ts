@@ -10,10 +10,10 @@ import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
 import { methods, type MethodName, type RequestOf, type ResponseOf } from '../proto/methods.js';
 import { encodeShared } from '../proto/shared.js';
-import { byteLengthOf, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
+import { totalByteLength, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import {
-  PartedResponse,
+  ChunkedResponse,
   requestBytesMax,
   type EtcdCall,
   type EtcdServer,
@@ -50,16 +50,16 @@ const notOneRequest = new EtcdError(
   grpcCodes.INTERNAL,
   'grpc: this method takes exactly one request message',
 );
-const truncated = new EtcdError(grpcCodes.INTERNAL, 'grpc: the request ended within a message');
+const truncatedError = new EtcdError(grpcCodes.INTERNAL, 'grpc: the request ended within a message');
 
 /** Ends a stream that has sent nothing yet with a status alone. */
 export function rejectStream(stream: ServerHttp2Stream, error: EtcdError): void {
   if (stream.destroyed || stream.closed) return;
-  stream.respond({ ...responseHeaders, ...trailersOf(error) }, { endStream: true });
+  stream.respond({ ...responseHeaders, ...errorTrailers(error) }, { endStream: true });
   closeAfterResponse(stream);
 }
 
-function trailersOf({ code, message }: EtcdError): OutgoingHttpHeaders {
+function errorTrailers({ code, message }: EtcdError): OutgoingHttpHeaders {
   return { 'grpc-status': String(code), 'grpc-message': encodeStatusMessage(message) };
 }
 
@@ -90,7 +90,7 @@ export class GrpcExchange implements ResponseStream<Response> {
   private isWorking = false;
   private isEnded = false;
   private isClosed = false;
-  private isWithinMessage = false;
+  private isMidMessage = false;
 
   constructor(
     stream: ServerHttp2Stream,
@@ -106,12 +106,12 @@ export class GrpcExchange implements ResponseStream<Response> {
     this.calls = calls;
     stream.on('data', (chunk: Buffer) => this.receive(chunk));
     stream.on('end', () => this.receiveEnd());
-    stream.on('close', () => this.closed());
+    stream.on('close', () => this.onClosed());
     if (methods[name].kind === 'unary') return;
     // Node closes a reset stream only after its input is read, and a paused stream would never get that far.
     stream.on('aborted', () => stream.destroy());
     this.requests = new RequestQueue(stream);
-    void this.work(server.stream(name, this.requests, call, this));
+    void this.trackWork(server.stream(name, this.requests, call, this));
   }
 
   get heldBytes(): number {
@@ -138,7 +138,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     const parts = encodeShared(name, response, shared);
     this.respond();
     this.queue ??= this.createQueue();
-    this.queue.sendParts([framePrefix(byteLengthOf(parts)), ...parts]);
+    this.queue.sendParts([framePrefix(totalByteLength(parts)), ...parts]);
   }
 
   drained(): Promise<void> {
@@ -155,8 +155,8 @@ export class GrpcExchange implements ResponseStream<Response> {
     if (isOver) return;
     if (error !== undefined && !stream.headersSent) return rejectStream(stream, error);
     // A status cannot follow half a message.
-    if (this.isWithinMessage) return void stream.destroy(error);
-    if (error !== undefined) this.trailers = trailersOf(error);
+    if (this.isMidMessage) return void stream.destroy(error);
+    if (error !== undefined) this.trailers = errorTrailers(error);
     this.respond();
     if (this.queue?.isEmpty !== false) stream.end();
   }
@@ -181,16 +181,16 @@ export class GrpcExchange implements ResponseStream<Response> {
 
   private receiveEnd(): void {
     if (this.isOver) return;
-    if (this.reader.heldBytes > 0) this.end(truncated);
+    if (this.reader.heldBytes > 0) this.end(truncatedError);
     else if (this.requests !== undefined) this.requests.end();
     else if (this.request === undefined) this.end(notOneRequest);
-    else void this.work(this.serveUnary(this.request));
+    else void this.trackWork(this.serveUnary(this.request));
   }
 
   private async serveUnary(bytes: Buffer): Promise<void> {
     const { request } = methods[this.name];
     const result = await this.server.unary(this.name, decodeMessage(request, bytes), this.call);
-    if (result instanceof PartedResponse) await this.sendParts(result);
+    if (result instanceof ChunkedResponse) await this.sendParts(result);
     else if (this.call.heldBytes >= largeResponseBytes) await this.sendLarge(result);
     else this.send(result);
   }
@@ -201,24 +201,24 @@ export class GrpcExchange implements ResponseStream<Response> {
       if (this.isOver) throw etcdErrors.cancelled;
     });
     if (this.isOver) return;
-    for (const piece of [framePrefix(byteLengthOf(pieces)), ...pieces])
+    for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces])
       if (piece.length > 0) this.write(piece);
   }
 
-  private async sendParts(result: PartedResponse<Response>): Promise<void> {
+  private async sendParts(result: ChunkedResponse<Response>): Promise<void> {
     const { response } = methods[this.name];
     if (this.isOver) return;
-    this.isWithinMessage = true;
+    this.isMidMessage = true;
     this.write(framePrefix(result.byteLength));
     for await (const part of result.parts) {
       if (this.isOver) return;
       this.write(encodeMessage(response, part));
       await this.drained();
     }
-    this.isWithinMessage = false;
+    this.isMidMessage = false;
   }
 
-  private async work(running: Promise<void>): Promise<void> {
+  private async trackWork(running: Promise<void>): Promise<void> {
     this.isWorking = true;
     let status: EtcdError | undefined;
     try {
@@ -272,7 +272,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     if (this.isWritable) for (const wake of this.drainWaiters.splice(0)) wake();
   }
 
-  private closed(): void {
+  private onClosed(): void {
     this.isClosed = true;
     this.queue?.clear();
     this.cancel();

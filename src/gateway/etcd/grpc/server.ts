@@ -11,13 +11,13 @@ import {
   type ServerOptions,
 } from 'node:http2';
 import type { Clock } from '../../../base/env.js';
-import { addressOf } from '../../../base/http.js';
+import { clientAddress } from '../../../base/http.js';
 import { mebibyte } from '../../../base/settings.js';
-import { principalOf, type Principal } from '../../../server/api/caller.js';
+import { toPrincipal, type Principal } from '../../../server/api/caller.js';
 import type { Http2Connection } from '../../../transport/http2-connection.js';
 import { ConnectionSlots } from '../auth/connection-slots.js';
 import { EtcdError, etcdErrors, grpcCodes, originRefused, toEtcdError } from '../errors.js';
-import { grpcPathOf, methodNames } from '../proto/methods.js';
+import { grpcPath, methodNames } from '../proto/methods.js';
 import { EtcdCall, type EtcdServer } from '../service.js';
 import { AuthorityFilter } from './authority.js';
 import { GrpcExchange, rejectStream } from './exchange.js';
@@ -50,7 +50,7 @@ export const grpcLimits = {
  */
 const sessionMemoryUnlimited = 2 ** 32 - 1;
 
-const methodsByPath = new Map(methodNames.map((name) => [grpcPathOf(name), name]));
+const methodsByPath = new Map(methodNames.map((name) => [grpcPath(name), name]));
 
 interface Client {
   readonly connection: Http2Connection;
@@ -106,7 +106,7 @@ export class GrpcServer {
   }
 
   private serve(session: ServerHttp2Session, connection: Http2Connection): void {
-    const principal = principalOf(connection.identity);
+    const principal = toPrincipal(connection.identity);
     const slots = new ConnectionSlots();
     const client: Client = { connection, principal, slots, exchanges: new Set(), rejection: undefined };
     connection.countHeldBytes = () => {
@@ -170,11 +170,11 @@ export class GrpcServer {
     const call = new EtcdCall({
       principal,
       token: headers['token']?.toString() ?? headers.authorization,
-      address: addressOf(connection.remote),
+      address: clientAddress(connection.remote),
       connection: slots,
       requiresLeader: headers['hasleader'] === 'true',
       deadlineMs: this.options.clock.nowMs() + parseTimeout(headers['grpc-timeout']?.toString()),
-      acceptsParts: true,
+      acceptsChunks: true,
     });
     const exchange = new GrpcExchange(stream, name, call, this.options.server, {
       count: () => exchanges.size,

@@ -1,7 +1,7 @@
 // The response of a streaming call to the JSON gateway, between the handler that sends messages and the
 // connection that takes them as it can. Each chunk is one message, because etcd3gw parses chunk by chunk.
 
-import { byteLengthOf } from '../proto/slices.js';
+import { totalByteLength } from '../proto/slices.js';
 import type { ResponseStream } from '../service.js';
 
 const unsentBytesMax = 262_144;
@@ -67,7 +67,7 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
       this.chunks = [];
       for (const chunk of chunks) {
         yield chunk;
-        this.unsentBytes -= byteLengthOf(chunk);
+        this.unsentBytes -= totalByteLength(chunk);
       }
       if (this.isWritable) this.wakeWriters();
     }
@@ -75,7 +75,7 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
 
   private push(chunk: Chunk): void {
     this.chunks.push(chunk);
-    this.unsentBytes += byteLengthOf(chunk);
+    this.unsentBytes += totalByteLength(chunk);
     this.wakeReader?.();
   }
 

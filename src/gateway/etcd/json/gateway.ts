@@ -2,8 +2,8 @@
 
 import { STATUS_CODES } from 'node:http';
 import { assert } from '../../../base/assert.js';
-import { addressOf, type ApiRequest, type ApiResponse } from '../../../base/http.js';
-import { principalOf } from '../../../server/api/caller.js';
+import { clientAddress, type ApiRequest, type ApiResponse } from '../../../base/http.js';
+import { toPrincipal } from '../../../server/api/caller.js';
 import type { Backend } from '../../backend.js';
 import { largeBodyBytes, ParseQueue } from '../../http/parse-queue.js';
 import { etcdVersion } from '../context.js';
@@ -15,7 +15,7 @@ import { methodNames, methods, type MethodName, type RequestOf, type ResponseOf 
 import { stringifyShared } from '../proto/shared.js';
 import { largeResponseBytes, stringifyInSlices } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
-import { EtcdCall, PartedResponse, requestBytesMax, type EtcdServer } from '../service.js';
+import { EtcdCall, ChunkedResponse, requestBytesMax, type EtcdServer } from '../service.js';
 import { parseBody } from './body.js';
 import { ChunkStream } from './chunks.js';
 
@@ -47,12 +47,12 @@ const severalRequests = new EtcdError(
 export class JsonGateway {
   private readonly server: EtcdServer;
   private readonly backend: Pick<Backend, 'env' | 'readiness'>;
-  private readonly parses: ParseQueue;
+  private readonly parseQueue: ParseQueue;
 
   constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'readiness'>) {
     this.server = server;
     this.backend = backend;
-    this.parses = new ParseQueue(backend.env);
+    this.parseQueue = new ParseQueue(backend.env);
   }
 
   async handle(request: ApiRequest): Promise<ApiResponse> {
@@ -65,16 +65,16 @@ export class JsonGateway {
       if (request.method !== 'POST') throw wrongMethod;
       request.admit();
       const body = await request.body(bodyBytesMax);
-      const parse = (): Request[] => requestsOf(name, body);
-      const messages = body.length < largeBodyBytes ? parse() : await this.parses.run(parse, request.signal);
-      const call = this.callOf(request);
+      const parse = (): Request[] => parseRequests(name, body);
+      const messages = body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
+      const call = this.createCall(request);
       return await (methods[name].kind === 'unary'
         ? this.serveUnary(name, messages, call)
         : this.serveStream(name, messages, call));
     } catch (error) {
       const { code, message } = toEtcdError(error);
       // Older clients read `error`, newer ones `message` (patroni#3525).
-      return respond(httpStatusOf(code), { error: message, code, message });
+      return respond(toHttpStatus(code), { error: message, code, message });
     }
   }
 
@@ -89,12 +89,12 @@ export class JsonGateway {
     });
   }
 
-  private callOf(request: ApiRequest): EtcdCall {
+  private createCall(request: ApiRequest): EtcdCall {
     const header = (name: string): string | undefined => request.headers[name]?.toString();
     const call = new EtcdCall({
-      principal: principalOf(request.identity),
+      principal: toPrincipal(request.identity),
       token: header('grpc-metadata-token') ?? header('authorization'),
-      address: addressOf(request.remote),
+      address: clientAddress(request.remote),
       requiresLeader: header('grpc-metadata-hasleader') === 'true',
       deadlineMs: this.backend.env.clock.nowMs() + parseTimeout(header('grpc-timeout')),
     });
@@ -109,7 +109,7 @@ export class JsonGateway {
     call: EtcdCall,
   ): Promise<ApiResponse> {
     const result = await this.server.unary(name, message ?? fromJson(methods[name].request, {}), call);
-    assert(!(result instanceof PartedResponse), 'the JSON gateway accepts no response in parts');
+    assert(!(result instanceof ChunkedResponse), 'the JSON gateway accepts no response in parts');
     const { response } = methods[name];
     if (call.heldBytes < largeResponseBytes) return respond(200, toJson(response, result));
     const pause = (): Promise<void> => new Promise((resolve) => this.backend.env.timers.defer(resolve));
@@ -132,7 +132,7 @@ export class JsonGateway {
     );
     let status = 200;
     const fail = ({ code, message }: EtcdError): void => {
-      const http_code = httpStatusOf(code);
+      const http_code = toHttpStatus(code);
       if (out.isEmpty) status = http_code;
       out.end({ error: { grpc_code: code, code, http_code, message, http_status: STATUS_CODES[http_code] } });
     };
@@ -152,7 +152,7 @@ export class JsonGateway {
   }
 }
 
-function requestsOf(name: MethodName, body: Uint8Array): Request[] {
+function parseRequests(name: MethodName, body: Uint8Array): Request[] {
   const { kind, request } = methods[name];
   const messages = parseBody(body).map((json) => fromJson(request, json));
   if (messages.length > 1 && kind !== 'bidi') throw severalRequests;
@@ -161,7 +161,7 @@ function requestsOf(name: MethodName, body: Uint8Array): Request[] {
   return messages;
 }
 
-function httpStatusOf(code: GrpcCode): number {
+function toHttpStatus(code: GrpcCode): number {
   return httpStatuses[code] ?? 500;
 }
 

@@ -4,8 +4,8 @@ import { kvLimits, type CompareNumber, type CompareValue, type Relation } from '
 import { numberHolds, valueHolds } from '../../../kv/operations/transactions/compare.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { Message } from '../proto/schema.js';
-import { isOneKey, spanOf } from './keys.js';
-import type { View } from './view.js';
+import { isOneKey, parseSpan } from './keys.js';
+import type { ReadView } from './view.js';
 
 export type KeyCompare = CompareNumber | CompareValue;
 
@@ -25,12 +25,12 @@ const invalidCompare = new EtcdError(
 );
 
 /** Returns `undefined` for a compare that is always true. */
-export function compareOf(compare: Message<'Compare'>): KeyCompare | undefined {
+export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefined {
   const { key, result, target } = compare;
   if (key === '') throw etcdErrors.emptyKey;
   if (typeof result === 'number' || typeof target === 'number') throw invalidCompare;
   const relation = relations[result];
-  const span = spanOf(key, compare.range_end);
+  const span = parseSpan(key, compare.range_end);
   const of = span === undefined ? key.slice(0, kvLimits.keyBytesMax) : isOneKey(span) ? span.start : span;
   const never = { kind: 'version', of, relation: '<', number: 0 } as const;
   if (target === 'VALUE') {
@@ -47,12 +47,12 @@ export function compareOf(compare: Message<'Compare'>): KeyCompare | undefined {
   return numberHolds(translated, undefined) ? undefined : never;
 }
 
-export async function allHold(view: View, compares: readonly KeyCompare[]): Promise<boolean> {
-  for (const compare of compares) if (!(await holds(view, compare))) return false;
+export async function allHold(view: ReadView, compares: readonly KeyCompare[]): Promise<boolean> {
+  for (const compare of compares) if (!(await compareHolds(view, compare))) return false;
   return true;
 }
 
-async function holds(view: View, compare: KeyCompare): Promise<boolean> {
+async function compareHolds(view: ReadView, compare: KeyCompare): Promise<boolean> {
   const { of } = compare;
   const span = typeof of === 'string' ? { start: of, end: `${of}\0` } : of;
   let isEmpty = true;

@@ -3,9 +3,9 @@
 // revision never changes.
 
 import type { KeySpan } from '../../../kv/commands.js';
-import type { Segment, View } from './view.js';
+import type { Segment, ReadView } from './view.js';
 
-interface Counted extends Segment {
+interface CountedSegment extends Segment {
   /** A count is reused only for the principal that was allowed to read its span. */
   readonly principal: string;
   readonly count: number;
@@ -17,37 +17,37 @@ interface Counted extends Segment {
  */
 const rememberedMax = 256;
 
-export class Counts {
+export class CountCache {
   /** Oldest first. */
-  private readonly remembered: Counted[] = [];
+  private readonly remembered: CountedSegment[] = [];
 
   /** The number of keys that the view has in the span. */
-  async count(view: View, span: KeySpan): Promise<number> {
+  async count(view: ReadView, span: KeySpan): Promise<number> {
     let count = 0;
-    for (const segment of view.segmentsOf(span)) count += await this.countSegment(view, segment);
+    for (const segment of view.splitAtWrites(span)) count += await this.countSegment(view, segment);
     return count;
   }
 
   /** Records that `rest`, the part of `span` after a page, has `count` keys. The next page then counts nothing. */
-  rememberRest(view: View, span: KeySpan, rest: KeySpan, count: number): void {
-    const [segment] = view.segmentsOf(span);
+  cacheRemainder(view: ReadView, span: KeySpan, rest: KeySpan, count: number): void {
+    const [segment] = view.splitAtWrites(span);
     // If the span has several segments, the view includes writes of a transaction. It is then not the state
     // at any revision, so its count cannot be reused.
     const isWhole = segment?.start === span.start && segment.end === span.end;
     if (!isWhole) return;
-    const at = this.remembered.findLastIndex((known) => isSame(view, known, segment));
+    const at = this.remembered.findLastIndex((known) => isUnchanged(view, known, segment));
     // The first page's count stays, for other clients that list at the same revision.
-    const isLaterPage = at >= 0 && this.remembered.some((known) => gapOf(view, known, segment) !== undefined);
+    const isLaterPage = at >= 0 && this.remembered.some((known) => findGap(view, known, segment) !== undefined);
     if (isLaterPage) this.remembered.splice(at, 1);
     this.remember(view, { ...rest, revision: segment.revision }, count);
   }
 
-  private async countSegment(view: View, segment: Segment): Promise<number> {
-    const same = this.remembered.findLast((known) => isSame(view, known, segment));
+  private async countSegment(view: ReadView, segment: Segment): Promise<number> {
+    const same = this.remembered.findLast((known) => isUnchanged(view, known, segment));
     if (same !== undefined) return same.count;
     let nearest: { readonly count: number; readonly gap: Segment } | undefined;
     for (const known of this.remembered) {
-      const gap = gapOf(view, known, segment);
+      const gap = findGap(view, known, segment);
       if (gap !== undefined && known.count < (nearest?.count ?? Infinity))
         nearest = { count: known.count, gap };
     }
@@ -57,22 +57,22 @@ export class Counts {
     return count;
   }
 
-  private remember(view: View, { start, end, revision }: Segment, count: number): void {
+  private remember(view: ReadView, { start, end, revision }: Segment, count: number): void {
     this.remembered.push({ start, end, revision, count, principal: view.call.principal.name });
     if (this.remembered.length > rememberedMax) this.remembered.shift();
   }
 }
 
-function isUsable(view: View, known: Counted, { revision }: Segment): boolean {
+function isUsable(view: ReadView, known: CountedSegment, { revision }: Segment): boolean {
   return known.revision === revision && known.principal === view.call.principal.name;
 }
 
-function isSame(view: View, known: Counted, segment: Segment): boolean {
+function isUnchanged(view: ReadView, known: CountedSegment, segment: Segment): boolean {
   return isUsable(view, known, segment) && known.start === segment.start && known.end === segment.end;
 }
 
 /** If the known span extends the segment at exactly one end, returns that extension. */
-function gapOf(view: View, known: Counted, segment: Segment): Segment | undefined {
+function findGap(view: ReadView, known: CountedSegment, segment: Segment): Segment | undefined {
   if (!isUsable(view, known, segment)) return undefined;
   const { start, end, revision } = segment;
   if (known.end === end && known.start < start) return { start: known.start, end: start, revision };

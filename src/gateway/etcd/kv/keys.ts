@@ -10,14 +10,14 @@ export type KeyValue = MessageInit<'KeyValue'>;
  * The keys that etcd's `key` and `range_end` select, or `undefined` if they cannot select any. No `rangeEnd`
  * means one key, and `\0` means "to the last key".
  */
-export function spanOf(key: ByteString, rangeEnd: ByteString): KeySpan | undefined {
-  const start = boundOf(key);
-  const end = rangeEnd === '\0' ? undefined : boundOf(rangeEnd === '' ? `${key}\0` : rangeEnd);
+export function parseSpan(key: ByteString, rangeEnd: ByteString): KeySpan | undefined {
+  const start = truncateBound(key);
+  const end = rangeEnd === '\0' ? undefined : truncateBound(rangeEnd === '' ? `${key}\0` : rangeEnd);
   return end !== undefined && end <= start ? undefined : { start, end };
 }
 
 /** Shortens a bound that is longer than any key to one that divides all possible keys in the same way. */
-function boundOf(bound: ByteString): ByteString {
+function truncateBound(bound: ByteString): ByteString {
   return bound.length <= kvLimits.keyBytesMax ? bound : `${bound.slice(0, kvLimits.keyBytesMax)}\0`;
 }
 
@@ -25,7 +25,7 @@ export function isOneKey({ start, end }: KeySpan): boolean {
   return end?.length === start.length + 1 && end === `${start}\0`;
 }
 
-export function keyValueOf(record: KeyRecord, keysOnly = false): KeyValue {
+export function toKeyValue(record: KeyRecord, keysOnly = false): KeyValue {
   return {
     key: record.key,
     create_revision: record.createRevision,
@@ -37,12 +37,12 @@ export function keyValueOf(record: KeyRecord, keysOnly = false): KeyValue {
 }
 
 /** The memory that a record takes in a response, including its objects. */
-export function heldBytesOf({ key, value }: KeyRecord): number {
+export function memorySize({ key, value }: KeyRecord): number {
   return key.length + value.length + 128;
 }
 
-/** The exact size of `keyValueOf(record, keysOnly)` as a field of a protobuf message. */
-export function encodedBytesOf(record: KeyRecord, keysOnly: boolean): number {
+/** The exact size of `toKeyValue(record, keysOnly)` as a field of a protobuf message. */
+export function encodedSize(record: KeyRecord, keysOnly: boolean): number {
   const { key, value, createRevision, modRevision, version, leaseId } = record;
   const valueBytes = keysOnly ? 0 : value.length;
   let bytes = key.length + valueBytes;

@@ -7,10 +7,10 @@ import type { Header } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
 import type { Message, MessageInit } from '../proto/schema.js';
-import { PartedResponse } from '../service.js';
-import type { Counts } from './counts.js';
-import { encodedBytesOf, heldBytesOf, keyValueOf, spanOf } from './keys.js';
-import { spanAfter, View } from './view.js';
+import { ChunkedResponse } from '../service.js';
+import type { CountCache } from './counts.js';
+import { encodedSize, memorySize, toKeyValue, parseSpan } from './keys.js';
+import { spanAfter, ReadView } from './view.js';
 
 export type RangeRequest = Message<'RangeRequest'>;
 export type RangeResponse = MessageInit<'RangeResponse'>;
@@ -39,19 +39,19 @@ export function checkRange({ key, sort_order, sort_target }: RangeRequest): void
 }
 
 /** `latest` is the view of the present. A request that names a revision reads that revision instead. */
-export function viewFor(request: RangeRequest, latest: View): View {
+export function viewFor(request: RangeRequest, latest: ReadView): ReadView {
   if (request.revision <= 0) return latest;
   if (request.revision > latest.revision) throw etcdErrors.futureRevision;
-  return new View(latest.context, latest.call, request.revision);
+  return new ReadView(latest.context, latest.call, request.revision);
 }
 
 export async function readRange(
-  view: View,
+  view: ReadView,
   request: RangeRequest,
-  counts: Counts,
+  counts: CountCache,
   bytesMax = Infinity,
 ): Promise<RangeResult> {
-  const span = spanOf(request.key, request.range_end);
+  const span = parseSpan(request.key, request.range_end);
   if (span === undefined) {
     // A compacted revision is an error even if no key is selected.
     if (request.revision > 0) await view.count({ start: '\0', end: '\0', revision: view.revision });
@@ -64,7 +64,7 @@ export async function readRange(
 }
 
 /** Reads first, because a remembered count would skip the checks of compaction and permissions. */
-async function countOnly(view: View, span: KeySpan, counts: Counts): Promise<number> {
+async function countOnly(view: ReadView, span: KeySpan, counts: CountCache): Promise<number> {
   let found = 0;
   for await (const page of view.scan(span, { reverse: false, keysOnly: true, limit: 2 }))
     found += page.length;
@@ -72,10 +72,10 @@ async function countOnly(view: View, span: KeySpan, counts: Counts): Promise<num
 }
 
 async function readInKeyOrder(
-  view: View,
+  view: ReadView,
   span: KeySpan,
   request: RangeRequest,
-  counts: Counts,
+  counts: CountCache,
   bytesMax: number,
 ): Promise<RangeResult> {
   const { keys_only: keysOnly } = request;
@@ -99,26 +99,26 @@ async function readInKeyOrder(
       lastKey = record.key;
       if (!isSelected) continue;
       if (keptBytes < bytesMax) {
-        view.context.hold(view.call, heldBytesOf(record));
-        keptBytes += heldBytesOf(record);
+        view.context.hold(view.call, memorySize(record));
+        keptBytes += memorySize(record);
         records.push(record);
         if (keptBytes >= bytesMax) unread.span = spanAfter(span, record.key, reverse);
       } else {
         unread.length++;
-        unread.bytes += encodedBytesOf(record, keysOnly);
+        unread.bytes += encodedSize(record, keysOnly);
       }
     }
     if (more) break;
   }
   const count = more ? await counts.count(view, span) : scanned;
-  if (more) counts.rememberRest(view, span, spanAfter(span, lastKey, reverse), count - scanned);
+  if (more) counts.cacheRemainder(view, span, spanAfter(span, lastKey, reverse), count - scanned);
   return { records, more, count, unread: unread.length > 0 ? unread : undefined };
 }
 
 /** Scans the whole span and keeps the best records. The sort is stable, so ties stay in key order. */
-async function readSorted(view: View, span: KeySpan, request: RangeRequest): Promise<RangeResult> {
+async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest): Promise<RangeResult> {
   const limit = limitOf(request);
-  const compare = comparatorOf(request);
+  const compare = createComparator(request);
   const keysOnly = request.keys_only && request.sort_target !== 'VALUE';
   const records: KeyRecord[] = [];
   let count = 0;
@@ -127,13 +127,13 @@ async function readSorted(view: View, span: KeySpan, request: RangeRequest): Pro
   const keepBest = (): void => {
     selectedAtLastSort = selected;
     for (const dropped of records.sort(compare).splice(limit))
-      view.context.hold(view.call, -heldBytesOf(dropped));
+      view.context.hold(view.call, -memorySize(dropped));
   };
   for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
     count += page.length;
     for (const record of page) {
       if (!passesFilters(request, record)) continue;
-      view.context.hold(view.call, heldBytesOf(record));
+      view.context.hold(view.call, memorySize(record));
       selected++;
       // A copy, so that one kept value does not retain the memory of its whole page.
       records.push(limit === Infinity ? record : { ...record, value: Buffer.from(record.value) });
@@ -144,7 +144,7 @@ async function readSorted(view: View, span: KeySpan, request: RangeRequest): Pro
   return { records, more: selected > limit, count };
 }
 
-function comparatorOf({ sort_target, sort_order }: RangeRequest): (a: KeyRecord, b: KeyRecord) => number {
+function createComparator({ sort_target, sort_order }: RangeRequest): (a: KeyRecord, b: KeyRecord) => number {
   const sign = sort_order === 'DESCEND' ? -1 : 1;
   if (sort_target === 'VALUE') return (a, b) => sign * asBuffer(a.value).compare(b.value);
   const field =
@@ -171,27 +171,27 @@ export function passesFilters(request: RangeRequest, { modRevision, createRevisi
   );
 }
 
-export function rangeResponseOf(
+export function buildRangeResponse(
   header: Header,
   request: RangeRequest,
   { records, more, count }: RangeResult,
 ): RangeResponse {
-  return { header, kvs: records.map((record) => keyValueOf(record, request.keys_only)), more, count };
+  return { header, kvs: records.map((record) => toKeyValue(record, request.keys_only)), more, count };
 }
 
 /** A large response, which is encoded, and for its `unread` part also read, as the client receives it. */
-export function partedResponseOf(
+export function buildChunkedResponse(
   header: Header,
   request: RangeRequest,
   result: RangeResult,
-  view: View,
-): PartedResponse<RangeResponse> {
+  view: ReadView,
+): ChunkedResponse<RangeResponse> {
   const { records, more, count, unread } = result;
   const { keys_only: keysOnly } = request;
   let byteLength = encodeMessage('RangeResponse', { header, more, count }).length + (unread?.bytes ?? 0);
-  for (const record of records) byteLength += encodedBytesOf(record, keysOnly);
+  for (const record of records) byteLength += encodedSize(record, keysOnly);
   const partOf = (some: readonly KeyRecord[]): RangeResponse => ({
-    kvs: some.map((record) => keyValueOf(record, keysOnly)),
+    kvs: some.map((record) => toKeyValue(record, keysOnly)),
   });
   async function* parts(): AsyncGenerator<RangeResponse> {
     yield { header };
@@ -206,7 +206,7 @@ export function partedResponseOf(
       };
       // Use a new view, in which a compaction fails the call. The caller's view would restart the read, which
       // is impossible once bytes have been sent.
-      for await (const page of new View(view.context, view.call, view.revision).scan(unread.span, options)) {
+      for await (const page of new ReadView(view.context, view.call, view.revision).scan(unread.span, options)) {
         const selected = page.filter((record) => passesFilters(request, record)).slice(0, left);
         yield partOf(selected);
         left -= selected.length;
@@ -215,5 +215,5 @@ export function partedResponseOf(
     }
     yield { more, count };
   }
-  return new PartedResponse(byteLength, parts());
+  return new ChunkedResponse(byteLength, parts());
 }

@@ -5,25 +5,25 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { RequestOf, ResponseOf } from '../proto/methods.js';
 import type { EtcdCall, Handlers, UnaryResult } from '../service.js';
-import { Counts } from './counts.js';
-import { isOneKey, spanOf } from './keys.js';
+import { CountCache } from './counts.js';
+import { isOneKey, parseSpan } from './keys.js';
 import {
   checkRange,
   keptBytesMax,
-  partedResponseOf,
+  buildChunkedResponse,
   passesFilters,
-  rangeResponseOf,
+  buildRangeResponse,
   readRange,
   viewFor,
   type RangeRequest,
   type RangeResponse,
 } from './range.js';
 import { runTxn } from './txn.js';
-import { readLatest, View } from './view.js';
+import { readLatest, ReadView } from './view.js';
 import {
   checkNotLagging,
-  deleteOperationOf,
-  putOperationOf,
+  toDeleteOperation,
+  toPutOperation,
   readAfterWrite,
   readKeyValues,
   rethrowPutError,
@@ -31,7 +31,7 @@ import {
 
 export class KvService {
   private readonly context: EtcdContext;
-  private readonly counts = new Counts();
+  private readonly counts = new CountCache();
 
   constructor(context: EtcdContext) {
     this.context = context;
@@ -50,7 +50,7 @@ export class KvService {
   async range(request: RangeRequest, call: EtcdCall): Promise<UnaryResult<'KV.Range'>> {
     const { context } = this;
     checkRange(request);
-    const span = spanOf(request.key, request.range_end);
+    const span = parseSpan(request.key, request.range_end);
     const isGet = span !== undefined && isOneKey(span) && !request.keys_only && !request.count_only;
     if (isGet && request.revision <= 0) return this.get(span.start, request, call);
     // A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell
@@ -58,13 +58,13 @@ export class KvService {
     const isLocal = request.serializable && request.revision <= context.cluster().revision;
     return readLatest(context, call, isLocal, async (latest) => {
       const view = viewFor(request, latest);
-      const result = await readRange(view, request, this.counts, call.acceptsParts ? keptBytesMax : Infinity);
+      const result = await readRange(view, request, this.counts, call.acceptsChunks ? keptBytesMax : Infinity);
       // Kubernetes watches from this revision, so it must be the one that was read.
       const header = context.header(latest.revision);
-      const isParted = call.acceptsParts && call.heldBytes >= keptBytesMax;
-      return isParted
-        ? partedResponseOf(header, request, result, view)
-        : rangeResponseOf(header, request, result);
+      const isChunked = call.acceptsChunks && call.heldBytes >= keptBytesMax;
+      return isChunked
+        ? buildChunkedResponse(header, request, result, view)
+        : buildRangeResponse(header, request, result);
     });
   }
 
@@ -81,7 +81,7 @@ export class KvService {
       : ({ kind: 'get', key } as const);
     const { revision, record } = await context.backend.query(query, context.step(call));
     const records = record !== undefined && passesFilters(request, record) ? [record] : [];
-    return rangeResponseOf(context.header(revision), request, {
+    return buildRangeResponse(context.header(revision), request, {
       records,
       more: false,
       count: record === undefined ? 0 : 1,
@@ -90,8 +90,8 @@ export class KvService {
 
   async put(request: RequestOf<'KV.Put'>, call: EtcdCall): Promise<ResponseOf<'KV.Put'>> {
     const { context } = this;
-    const operation = putOperationOf(context, request);
-    if (request.prev_kv) await checkMayRead(context, call, [spanOf(request.key, '')]);
+    const operation = toPutOperation(context, request);
+    if (request.prev_kv) await checkMayRead(context, call, [parseSpan(request.key, '')]);
     if (request.prev_kv) checkNotLagging(context);
     const { revision } = await context.backend
       .execute({ kind: 'write', operation }, context.step(call))
@@ -99,7 +99,7 @@ export class KvService {
     const header = context.header(revision);
     if (!request.prev_kv) return { header };
     const span = { start: request.key, end: `${request.key}\0` };
-    const before = new View(context, call, revision - 1);
+    const before = new ReadView(context, call, revision - 1);
     const [previous] = await readAfterWrite(context, call, revision, () => readKeyValues(before, span));
     return { header, prev_kv: previous };
   }
@@ -110,16 +110,16 @@ export class KvService {
   ): Promise<ResponseOf<'KV.DeleteRange'>> {
     const { context } = this;
     if (request.key === '') throw etcdErrors.emptyKey;
-    const span = spanOf(request.key, request.range_end);
+    const span = parseSpan(request.key, request.range_end);
     if (span === undefined)
       return { header: context.header(await context.backend.readIndex(context.step(call))) };
     if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
-    const command = { kind: 'write', operation: deleteOperationOf(span) } as const;
+    const command = { kind: 'write', operation: toDeleteOperation(span) } as const;
     const { revision, count: deleted } = await context.backend.execute(command, context.step(call));
     const header = context.header(revision);
     if (!request.prev_kv || deleted === 0) return { header, deleted };
-    const before = new View(context, call, revision - 1);
+    const before = new ReadView(context, call, revision - 1);
     return {
       header,
       deleted,

@@ -9,10 +9,10 @@ import { findDuplicateWrite } from '../../../kv/operations/transactions/duplicat
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { Message } from '../proto/schema.js';
-import { compareOf, type KeyCompare } from './compare.js';
-import { spanOf } from './keys.js';
+import { parseCompare, type KeyCompare } from './compare.js';
+import { parseSpan } from './keys.js';
 import { checkRange, type RangeRequest } from './range.js';
-import { deleteOperationOf, putOperationOf } from './writes.js';
+import { toDeleteOperation, toPutOperation } from './writes.js';
 
 export interface TxnPlan {
   readonly kind: 'txn';
@@ -40,7 +40,7 @@ export function planTxn(
   const operations = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (operations > operationsMax) throw etcdErrors.tooManyOperations;
   const plan = (op: Message<'RequestOp'>): PlannedStep => planStep(context, op, operationsMax - operations);
-  const compare = request.compare.flatMap((one) => compareOf(one) ?? []);
+  const compare = request.compare.flatMap((one) => parseCompare(one) ?? []);
   return { kind: 'txn', compare, success: request.success.map(plan), failure: request.failure.map(plan) };
 }
 
@@ -51,11 +51,11 @@ function planStep(context: EtcdContext, op: Message<'RequestOp'>, operationsMax:
     return { kind: 'range', request: range };
   }
   if (put !== undefined)
-    return { kind: 'put', operation: putOperationOf(context, put), wantsPrevious: put.prev_kv };
+    return { kind: 'put', operation: toPutOperation(context, put), wantsPrevious: put.prev_kv };
   if (txn !== undefined) return planTxn(context, txn, operationsMax);
   if (deletion === undefined) throw etcdErrors.keyNotFound;
   if (deletion.key === '') throw etcdErrors.emptyKey;
-  return { kind: 'delete', span: spanOf(deletion.key, deletion.range_end), wantsPrevious: deletion.prev_kv };
+  return { kind: 'delete', span: parseSpan(deletion.key, deletion.range_end), wantsPrevious: deletion.prev_kv };
 }
 
 /** The steps of all branches. */
@@ -64,8 +64,8 @@ export function allLeaves({ success, failure }: TxnPlan): LeafStep[] {
 }
 
 /** Throws if the transaction exceeds kvorum's limits, or writes a key twice on any path. */
-export function operationOf(plan: TxnPlan): TransactionOperation {
-  const operation = transactionOf(plan);
+export function toCheckedOperation(plan: TxnPlan): TransactionOperation {
+  const operation = toTransaction(plan);
   const overLimit = transactionTooLarge(operation);
   if (overLimit !== undefined)
     throw 'bytes' in overLimit.details ? etcdErrors.requestTooLarge : etcdErrors.tooManyOperations;
@@ -73,16 +73,16 @@ export function operationOf(plan: TxnPlan): TransactionOperation {
   return operation;
 }
 
-function transactionOf({ compare, success, failure }: TxnPlan): TransactionOperation {
+function toTransaction({ compare, success, failure }: TxnPlan): TransactionOperation {
   return {
     kind: 'transaction',
     compare,
-    success: success.flatMap(loggedStepsOf),
-    failure: failure.flatMap(loggedStepsOf),
+    success: success.flatMap(toLoggedSteps),
+    failure: failure.flatMap(toLoggedSteps),
   };
 }
 
-function loggedStepsOf(step: PlannedStep): TransactionStep[] {
+function toLoggedSteps(step: PlannedStep): TransactionStep[] {
   switch (step.kind) {
     case 'range': {
       // Every replica must reject the whole transaction if this revision cannot be read (etcd#18667).
@@ -92,9 +92,9 @@ function loggedStepsOf(step: PlannedStep): TransactionStep[] {
     case 'put':
       return [step.operation];
     case 'delete':
-      return step.span === undefined ? [] : [deleteOperationOf(step.span)];
+      return step.span === undefined ? [] : [toDeleteOperation(step.span)];
     case 'txn':
-      return [transactionOf(step)];
+      return [toTransaction(step)];
     default:
       return assertNever(step);
   }

@@ -10,11 +10,11 @@ import { etcdErrors } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
 import { allHold } from './compare.js';
-import type { Counts } from './counts.js';
-import { spanOf } from './keys.js';
-import { rangeResponseOf, readRange, viewFor } from './range.js';
-import { allLeaves, operationOf, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
-import { readLatest, View } from './view.js';
+import type { CountCache } from './counts.js';
+import { parseSpan } from './keys.js';
+import { buildRangeResponse, readRange, viewFor } from './range.js';
+import { allLeaves, toCheckedOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
+import { readLatest, ReadView } from './view.js';
 import { checkNotLagging, readAfterWrite, readKeyValues, rethrowPutError } from './writes.js';
 
 type TxnResponse = MessageInit<'TxnResponse'>;
@@ -28,7 +28,7 @@ interface Branch {
 
 export async function runTxn(
   context: EtcdContext,
-  counts: Counts,
+  counts: CountCache,
   request: Message<'TxnRequest'>,
   call: EtcdCall,
 ): Promise<TxnResponse> {
@@ -48,12 +48,12 @@ export async function runTxn(
 
 async function write(
   context: EtcdContext,
-  counts: Counts,
+  counts: CountCache,
   plan: TxnPlan,
   leaves: readonly LeafStep[],
   call: EtcdCall,
 ): Promise<TxnResponse> {
-  const command = { kind: 'transaction', operation: operationOf(plan) } as const;
+  const command = { kind: 'transaction', operation: toCheckedOperation(plan) } as const;
   if (leaves.some(needsRead)) {
     await checkMayRead(context, call, leaves.filter(needsRead).map(spanOfStep));
     checkNotLagging(context);
@@ -64,13 +64,13 @@ async function write(
   const header = context.header(revision);
   let reached = 0;
   const branch = await takeBranch(plan, () => path[reached++] === '\x01');
-  const taken = leavesOf(branch);
+  const taken = leafSteps(branch);
   // The deletes are the only logged steps that have results. These are missing if history was compacted.
   const deletes = taken.filter((step) => step.kind === 'delete' && step.span !== undefined);
   if (results.length !== deletes.length) throw etcdErrors.timedOut;
   const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
   const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
-  const view = new View(context, call, hasChanged ? revision - 1 : revision);
+  const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
   const respond = (): Promise<TxnResponse> => new Responder(view, counts, revision, deleted).respond(branch);
   const response = await (taken.some(needsRead)
     ? readAfterWrite(context, call, revision, respond)
@@ -79,8 +79,8 @@ async function write(
 }
 
 function spanOfStep(step: LeafStep): KeySpan | undefined {
-  if (step.kind === 'range') return spanOf(step.request.key, step.request.range_end);
-  return step.kind === 'put' ? spanOf(step.operation.key, '') : step.span;
+  if (step.kind === 'range') return parseSpan(step.request.key, step.request.range_end);
+  return step.kind === 'put' ? parseSpan(step.operation.key, '') : step.span;
 }
 
 function needsRead(step: LeafStep): boolean {
@@ -100,20 +100,20 @@ async function takeBranch(
   return { kind: 'branch', succeeded, steps };
 }
 
-function leavesOf({ steps }: Branch): LeafStep[] {
-  return steps.flatMap((step) => (step.kind === 'branch' ? leavesOf(step) : step));
+function leafSteps({ steps }: Branch): LeafStep[] {
+  return steps.flatMap((step) => (step.kind === 'branch' ? leafSteps(step) : step));
 }
 
 /** Replays the steps of a transaction on a view of the state before it. */
 class Responder {
-  private readonly view: View;
-  private readonly counts: Counts;
+  private readonly view: ReadView;
+  private readonly counts: CountCache;
   private readonly written: Revision;
   private readonly deleted: ReadonlyMap<LeafStep, number>;
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
 
-  constructor(view: View, counts: Counts, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
+  constructor(view: ReadView, counts: CountCache, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
     this.view = view;
     this.counts = counts;
     this.written = written;
@@ -134,7 +134,7 @@ class Responder {
         return { response_txn: await this.respond(step) };
       case 'range': {
         const result = await readRange(viewFor(step.request, view), step.request, this.counts);
-        return { response_range: rangeResponseOf({ revision: this.revision }, step.request, result) };
+        return { response_range: buildRangeResponse({ revision: this.revision }, step.request, result) };
       }
       case 'put': {
         const { key } = step.operation;

@@ -13,7 +13,7 @@ import { isOneKey } from './keys.js';
  * Thrown when the revision that a read chose as the latest has been compacted meanwhile. The read can start
  * again.
  */
-export class Overtaken extends Error {}
+export class CompactedDuringRead extends Error {}
 
 /** A part of a span that is read at one revision. */
 export interface Segment extends KeySpan {
@@ -28,23 +28,23 @@ export interface ScanOptions {
 }
 
 /** The keys that a transaction's earlier steps wrote. `revision` is `undefined` if they were deleted. */
-interface Written extends KeySpan {
+interface WrittenSpan extends KeySpan {
   readonly revision: Revision | undefined;
 }
 
-const local = { kind: 'serializable' } as const;
+const serializable = { kind: 'serializable' } as const;
 const pageRecordsMax = 10_000;
 /** Counting millions of keys takes longer than the time limit of other steps. */
 const countTimeoutMs = 60_000;
 
-export class View {
+export class ReadView {
   readonly context: EtcdContext;
   readonly call: EtcdCall;
   readonly revision: Revision;
   private readonly isLatest: boolean;
-  private readonly written: Written[] = [];
+  private readonly written: WrittenSpan[] = [];
 
-  /** This node must have applied `revision`. With `isLatest`, compaction raises `Overtaken`. */
+  /** This node must have applied `revision`. With `isLatest`, compaction raises `CompactedDuringRead`. */
   constructor(context: EtcdContext, call: EtcdCall, revision: Revision, isLatest = false) {
     this.context = context;
     this.call = call;
@@ -62,7 +62,7 @@ export class View {
   }
 
   /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
-  segmentsOf(span: KeySpan): Segment[] {
+  splitAtWrites(span: KeySpan): Segment[] {
     const segments: Segment[] = [];
     let { start } = span;
     for (const written of this.written.sort((a, b) => (a.start < b.start ? -1 : 1))) {
@@ -83,7 +83,7 @@ export class View {
     span: KeySpan,
     { reverse, keysOnly, limit }: ScanOptions,
   ): AsyncGenerator<readonly KeyRecord[]> {
-    const segments = this.segmentsOf(span);
+    const segments = this.splitAtWrites(span);
     let left = limit;
     for (const segment of reverse ? segments.reverse() : segments) {
       for (let rest: Segment | undefined = segment; rest !== undefined && left > 0;) {
@@ -97,7 +97,7 @@ export class View {
   }
 
   async count({ start, end, revision }: Segment): Promise<number> {
-    const query = { kind: 'count', start, end, revision, consistency: local } as const;
+    const query = { kind: 'count', start, end, revision, consistency: serializable } as const;
     const counting = this.context.backend.query(query, this.context.step(this.call, countTimeoutMs));
     return (await this.guard(counting)).count;
   }
@@ -111,19 +111,19 @@ export class View {
     const step = this.context.step(this.call);
     if (isOneKey(segment) && !keysOnly) {
       const { record } = await this.guard(
-        backend.query({ kind: 'get', key: start, revision, consistency: local }, step),
+        backend.query({ kind: 'get', key: start, revision, consistency: serializable }, step),
       );
       return { records: record === undefined ? [] : [record], more: false };
     }
     const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax) };
-    return this.guard(backend.query({ kind: 'range', ...page, revision, consistency: local }, step));
+    return this.guard(backend.query({ kind: 'range', ...page, revision, consistency: serializable }, step));
   }
 
   private async guard<T>(reading: Promise<T>): Promise<T> {
     try {
       return await reading;
     } catch (error) {
-      throw this.isLatest && KvorumError.is(error, 'COMPACTED') ? new Overtaken() : error;
+      throw this.isLatest && KvorumError.is(error, 'COMPACTED') ? new CompactedDuringRead() : error;
     }
   }
 }
@@ -141,7 +141,7 @@ export async function readLatest<T>(
   context: EtcdContext,
   call: EtcdCall,
   isSerializable: boolean,
-  read: (view: View) => Promise<T>,
+  read: (view: ReadView) => Promise<T>,
 ): Promise<T> {
   const { backend } = context;
   for (;;) {
@@ -150,9 +150,9 @@ export async function readLatest<T>(
       ? context.cluster().revision
       : await backend.readIndex(context.step(call));
     try {
-      return await read(new View(context, call, revision, true));
+      return await read(new ReadView(context, call, revision, true));
     } catch (error) {
-      if (!(error instanceof Overtaken)) throw error;
+      if (!(error instanceof CompactedDuringRead)) throw error;
       context.hold(call, -call.heldBytes);
     }
   }

@@ -14,8 +14,8 @@ import { etcdErrors } from '../errors.js';
 import { isLeaseId, randomLeaseId } from '../lease/ids.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
-import { heldBytesOf, isOneKey, keyValueOf, type KeyValue } from './keys.js';
-import { awaitApplied, type View } from './view.js';
+import { memorySize, isOneKey, toKeyValue, type KeyValue } from './keys.js';
+import { awaitApplied, type ReadView } from './view.js';
 
 /**
  * The most revisions by which this node may lag and still accept a write whose response needs reads. With
@@ -23,7 +23,7 @@ import { awaitApplied, type View } from './view.js';
  */
 const lagRevisionsMax = 5_000;
 
-export function putOperationOf(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
+export function toPutOperation(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
   const { key, value, lease, ignore_value, ignore_lease } = request;
   if (key === '') throw etcdErrors.emptyKey;
   if (ignore_value && value.length > 0) throw etcdErrors.valueProvided;
@@ -38,7 +38,7 @@ export function putOperationOf(context: EtcdContext, request: Message<'PutReques
   return ignore_lease ? { ...put, keepLease: true } : put;
 }
 
-export function deleteOperationOf(span: KeySpan): DeleteOperation | DeleteRangeOperation {
+export function toDeleteOperation(span: KeySpan): DeleteOperation | DeleteRangeOperation {
   return isOneKey(span) ? { kind: 'delete', key: span.start } : { kind: 'deleteRange', ...span, bulk: true };
 }
 
@@ -76,12 +76,12 @@ export async function readAfterWrite<T>(
 }
 
 /** All key-values that the view has in the span. */
-export async function readKeyValues(view: View, span: KeySpan): Promise<KeyValue[]> {
+export async function readKeyValues(view: ReadView, span: KeySpan): Promise<KeyValue[]> {
   const found: KeyValue[] = [];
   for await (const page of view.scan(span, { reverse: false, keysOnly: false, limit: Infinity })) {
     for (const record of page) {
-      view.context.hold(view.call, heldBytesOf(record));
-      found.push(keyValueOf(record));
+      view.context.hold(view.call, memorySize(record));
+      found.push(toKeyValue(record));
     }
   }
   return found;

@@ -5,7 +5,7 @@
 import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
-import { keyOf } from '../../context.js';
+import { principalKey } from '../../context.js';
 import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import type { RequestOf, ResponseOf } from '../proto/methods.js';
@@ -68,7 +68,7 @@ export class KeepAlives {
     const { context } = this;
     if (!isLeaseId(ID)) return { header: context.header(), ID };
     while (!call.isCancelled) {
-      const { positions, result } = this.batchOf(call.principal);
+      const { positions, result } = this.batchFor(call.principal);
       const position = positions.get(Number(ID)) ?? positions.size;
       positions.set(Number(ID), position);
       this.nodePending++;
@@ -85,8 +85,8 @@ export class KeepAlives {
     throw etcdErrors.cancelled;
   }
 
-  private batchOf(principal: Principal): Batch {
-    const name = keyOf(principal);
+  private batchFor(principal: Principal): Batch {
+    const name = principalKey(principal);
     const open = this.batches.get(name);
     if (open !== undefined && open.positions.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;

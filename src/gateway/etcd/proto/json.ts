@@ -65,7 +65,7 @@ function messageFromJson(name: MessageName, json: unknown, path: string, depth: 
   const schema = schemaOf(name);
   const message = { ...schema.empty };
   for (const field of schema.fields) {
-    const given = (json as AnyMessage)[field.name] ?? (json as AnyMessage)[camelCaseOf(field)];
+    const given = (json as AnyMessage)[field.name] ?? (json as AnyMessage)[camelCaseName(field)];
     if (given === undefined || given === null) continue;
     const fieldPath = `${path}.${field.name}`;
     if (field.isRepeated && !Array.isArray(given)) throw invalid(fieldPath, 'an array');
@@ -78,7 +78,7 @@ function messageFromJson(name: MessageName, json: unknown, path: string, depth: 
 
 const camelCaseNames = new Map<Field, string>();
 
-function camelCaseOf(field: Field): string {
+function camelCaseName(field: Field): string {
   let name = camelCaseNames.get(field);
   if (name === undefined) {
     name = field.name.replace(/_(.)/g, (_match, letter: string) => letter.toUpperCase());

@@ -88,7 +88,7 @@ const packages: Readonly<Record<string, string>> = {
 };
 
 /** The `:path` of a method, such as `/etcdserverpb.KV/Range`. */
-export function grpcPathOf(name: MethodName): string {
+export function grpcPath(name: MethodName): string {
   const [service = '', call = ''] = name.split('.');
   return `/${packages[service] ?? 'etcdserverpb'}.${service}/${call}`;
 }

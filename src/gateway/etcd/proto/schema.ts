@@ -21,14 +21,14 @@ interface Scalars {
 }
 
 /** An enum value that has no name is a number. */
-type Plain<Type> = Type extends keyof Scalars
+type ScalarValue<Type> = Type extends keyof Scalars
   ? Scalars[Type]
   : Type extends EnumName
     ? (typeof enums)[Type][number] | number
     : never;
 
-type Decoded<Type> = Type extends MessageName ? Message<Type> : Plain<Type>;
-type Given<Type> = Type extends MessageName ? MessageInit<Type> : Plain<Type>;
+type Decoded<Type> = Type extends MessageName ? Message<Type> : ScalarValue<Type>;
+type InitValue<Type> = Type extends MessageName ? MessageInit<Type> : ScalarValue<Type>;
 
 type DecodedField<Field> = Field extends `${number} ${infer Type}[]`
   ? readonly Decoded<Type>[]
@@ -38,12 +38,12 @@ type DecodedField<Field> = Field extends `${number} ${infer Type}[]`
       ? Decoded<Type> | (Type extends MessageName ? undefined : never)
       : never;
 
-type GivenField<Field> = Field extends `${number} ${infer Type}[]`
-  ? readonly Given<Type>[]
+type InitField<Field> = Field extends `${number} ${infer Type}[]`
+  ? readonly InitValue<Type>[]
   : Field extends `${number} ${infer Type}?`
-    ? Given<Type>
+    ? InitValue<Type>
     : Field extends `${number} ${infer Type}`
-      ? Given<Type>
+      ? InitValue<Type>
       : never;
 
 /** A decoded message. An absent field has its zero value; an absent message or `oneof` member is `undefined`. */
@@ -53,7 +53,7 @@ export type Message<Name extends MessageName> = {
 
 /** A message to encode, in which any field may be left out. */
 export type MessageInit<Name extends MessageName> = {
-  readonly [Field in keyof Fields<Name>]?: GivenField<Fields<Name>[Field]> | undefined;
+  readonly [Field in keyof Fields<Name>]?: InitField<Fields<Name>[Field]> | undefined;
 };
 
 export type FieldType =
@@ -129,21 +129,21 @@ export function setField(schema: Schema, message: AnyMessage, field: Field, valu
 function parseField(name: string, declaration: string): Field {
   const [, number, typeName, suffix] = /^(\d+) (\w+)(\[\]|\?)?$/.exec(declaration) ?? [];
   assert(typeName !== undefined, `invalid field declaration ${declaration}`);
-  const type = typeOf(typeName);
+  const type = parseFieldType(typeName);
   const isRepeated = suffix === '[]';
   const isOneof = suffix === '?';
-  const zero = isRepeated ? emptyList : isOneof ? undefined : zeroOf(type);
+  const zero = isRepeated ? emptyList : isOneof ? undefined : zeroValue(type);
   return { name, number: Number(number), type, isRepeated, isOneof, zero };
 }
 
-function typeOf(name: string): FieldType {
+function parseFieldType(name: string): FieldType {
   if (name in zeros) return { kind: name as keyof Scalars };
   if (name in enums) return { kind: 'enum', names: enums[name as EnumName] };
   assert(name in messages, `unknown field type ${name}`);
   return { kind: 'message', name: name as MessageName };
 }
 
-function zeroOf(type: FieldType): unknown {
+function zeroValue(type: FieldType): unknown {
   if (type.kind === 'message') return undefined;
   return type.kind === 'enum' ? type.names[0] : zeros[type.kind];
 }

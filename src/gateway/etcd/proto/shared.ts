@@ -12,7 +12,7 @@ interface JsonField {
   readonly text: Uint8Array;
 }
 
-const binaries = new WeakMap<object, Uint8Array>();
+const encodedMessages = new WeakMap<object, Uint8Array>();
 const jsonFields = new WeakMap<object, JsonField>();
 const comma = Buffer.from(',');
 
@@ -24,8 +24,8 @@ export function encodeShared<Name extends MessageName>(
 ): Uint8Array[] {
   const parts = [encodeMessage(name, own)];
   for (const message of shared) {
-    let bytes = binaries.get(message);
-    if (bytes === undefined) binaries.set(message, (bytes = encodeMessage(name, message)));
+    let bytes = encodedMessages.get(message);
+    if (bytes === undefined) encodedMessages.set(message, (bytes = encodeMessage(name, message)));
     parts.push(bytes);
   }
   return parts;

@@ -13,13 +13,13 @@ const sliceRecordsMax = 1_000;
 const sliceBytesMax = 1_048_576;
 
 /** Resolves in a later event-loop tick. It may reject to end the encoding. */
-type Pause = () => Promise<void>;
+type YieldTick = () => Promise<void>;
 
 /** Returns pieces that concatenate to the message's protobuf encoding. */
 export async function encodeInSlices<Name extends MessageName>(
   name: Name,
   message: MessageInit<Name>,
-  pause: Pause,
+  pause: YieldTick,
 ): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = [];
   for (const { name: field, number, type } of schemaOf(name).fields) {
@@ -29,11 +29,11 @@ export async function encodeInSlices<Name extends MessageName>(
     if (type.kind !== 'message') {
       pieces.push(only(value));
     } else if (type.name === 'KeyValue' && Array.isArray(value)) {
-      for await (const slice of slicesOf(value as MessageInit<'KeyValue'>[], pause)) pieces.push(only(slice));
+      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause)) pieces.push(only(slice));
     } else {
       for (const item of [value].flat()) {
         const nested = await encodeInSlices(type.name, item as AnyMessage, pause);
-        const prefix = new BinaryWriter().tag(number, WireType.LengthDelimited).uint32(byteLengthOf(nested));
+        const prefix = new BinaryWriter().tag(number, WireType.LengthDelimited).uint32(totalByteLength(nested));
         pieces.push(prefix.finish(), ...nested);
       }
     }
@@ -45,7 +45,7 @@ export async function encodeInSlices<Name extends MessageName>(
 export async function stringifyInSlices<Name extends MessageName>(
   name: Name,
   message: MessageInit<Name>,
-  pause: Pause,
+  pause: YieldTick,
 ): Promise<Uint8Array[]> {
   const members: Uint8Array[][] = [];
   for (const { name: field, type, isRepeated } of schemaOf(name).fields) {
@@ -59,26 +59,26 @@ export async function stringifyInSlices<Name extends MessageName>(
     }
     const items: Uint8Array[][] = [];
     if (type.name === 'KeyValue' && isRepeated) {
-      for await (const slice of slicesOf(value as MessageInit<'KeyValue'>[], pause))
+      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause))
         items.push([Buffer.from(JSON.stringify(only(slice))).subarray(1, -1)]);
     } else {
       for (const item of [value].flat())
         items.push(await stringifyInSlices(type.name, item as AnyMessage, pause));
     }
     if (items.length > 0)
-      members.push(isRepeated ? joined(`"${field}":[`, items, ']') : joined(`"${field}":`, items, ''));
+      members.push(isRepeated ? joinItems(`"${field}":[`, items, ']') : joinItems(`"${field}":`, items, ''));
   }
-  return joined('{', members, '}');
+  return joinItems('{', members, '}');
 }
 
-export function byteLengthOf(pieces: readonly Uint8Array[]): number {
+export function totalByteLength(pieces: readonly Uint8Array[]): number {
   return pieces.reduce((sum, { length }) => sum + length, 0);
 }
 
 /** Pauses before each slice. */
-async function* slicesOf(
+async function* splitIntoSlices(
   records: readonly MessageInit<'KeyValue'>[],
-  pause: Pause,
+  pause: YieldTick,
 ): AsyncGenerator<MessageInit<'KeyValue'>[]> {
   for (let start = 0, end = 0; start < records.length; start = end) {
     await pause();
@@ -89,7 +89,7 @@ async function* slicesOf(
   }
 }
 
-function joined(open: string, items: readonly Uint8Array[][], close: string): Uint8Array[] {
+function joinItems(open: string, items: readonly Uint8Array[][], close: string): Uint8Array[] {
   const separated = items.flatMap((pieces, at) => (at === 0 ? pieces : [Buffer.from(','), ...pieces]));
   return [Buffer.from(open), ...separated, Buffer.from(close)];
 }

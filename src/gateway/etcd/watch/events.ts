@@ -4,7 +4,7 @@
 import type { Revision } from '../../../kv/commands.js';
 import type { WatchedChange } from '../../../wire/clients/watches.js';
 import type { WatchEvent } from '../../backend.js';
-import { keyValueOf } from '../kv/keys.js';
+import { toKeyValue } from '../kv/keys.js';
 import type { MessageInit } from '../proto/schema.js';
 import { requestBytesMax } from '../service.js';
 
@@ -39,7 +39,7 @@ export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] 
     run.revision = revision;
     for (const change of frame.changes) {
       run.message.events.push(toEvent(change, revision));
-      run.bytes += boundBytes(change) + (change.previous === undefined ? 0 : boundBytes(change.previous));
+      run.bytes += sizeUpperBound(change) + (change.previous === undefined ? 0 : sizeUpperBound(change.previous));
     }
   }
   runsByFrames.set(frames, runs);
@@ -48,7 +48,7 @@ export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] 
 
 function toEvent(change: WatchedChange, revision: Revision): Event {
   const { key, value, createRevision, version, leaseId, previous } = change;
-  const prev_kv = previous === undefined ? undefined : keyValueOf(previous);
+  const prev_kv = previous === undefined ? undefined : toKeyValue(previous);
   if (version === 0) return { type: 'DELETE', kv: { key, mod_revision: revision }, prev_kv };
   return {
     kv: { key, create_revision: createRevision, mod_revision: revision, version, value, lease: leaseId },
@@ -56,12 +56,12 @@ function toEvent(change: WatchedChange, revision: Revision): Event {
   };
 }
 
-function boundBytes({ key, value }: Pick<WatchedChange, 'key' | 'value'>): number {
+function sizeUpperBound({ key, value }: Pick<WatchedChange, 'key' | 'value'>): number {
   return key.length + value.length + 64;
 }
 
 /** Each fragment has at most 1.5 MiB, or one larger event. A run of several events is far smaller. */
-export function fragmentsOf(runs: readonly EventRun[]): EventRun[][] {
+export function splitIntoFragments(runs: readonly EventRun[]): EventRun[][] {
   const fragments: EventRun[][] = [];
   let fragment: EventRun[] = [];
   let bytes = Infinity;

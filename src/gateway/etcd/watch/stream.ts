@@ -6,7 +6,7 @@ import type { Revision } from '../../../kv/commands.js';
 import type { WatchOutlet } from '../../backend.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
-import { spanOf } from '../kv/keys.js';
+import { parseSpan } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { AssemblyPermit } from './assembly-permit.js';
@@ -21,7 +21,7 @@ const progressRetryMsMax = 500;
  * A progress request examines every watch of its stream. A stream with more watches than this is limited to
  * one such request per event-loop tick.
  */
-const unpacedWatchersMax = 64;
+const unthrottledWatchersMax = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerInterval = 5;
 
@@ -42,7 +42,7 @@ class WatchStream implements WatcherOwner, WatchOutlet {
   private readonly blocked = new Set<Watcher>();
   private nextId = 0n;
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
-  private progressWanted: Revision | undefined;
+  private pendingProgressRevision: Revision | undefined;
   private progressTimer: TimerHandle | undefined;
   private progressRetryMs = progressRetryMsMin;
   private notifyTimer: TimerHandle | undefined;
@@ -85,7 +85,7 @@ class WatchStream implements WatcherOwner, WatchOutlet {
     this.end(error);
   }
 
-  refuse(reason: string): void {
+  rejectCreate(reason: string): void {
     this.out.send({
       header: this.context.header(),
       watch_id: noWatchId,
@@ -109,11 +109,11 @@ class WatchStream implements WatcherOwner, WatchOutlet {
    * watches are most likely to be synced.
    */
   onDelivered(): void {
-    if (this.progressWanted === undefined || this.isProgressDeferred) return;
+    if (this.pendingProgressRevision === undefined || this.isProgressDeferred) return;
     this.isProgressDeferred = true;
     queueMicrotask(() => {
       this.isProgressDeferred = false;
-      this.answerProgress();
+      this.respondToProgress();
     });
   }
 
@@ -137,11 +137,11 @@ class WatchStream implements WatcherOwner, WatchOutlet {
   private async create(request: Message<'WatchCreateRequest'>): Promise<void> {
     const { context } = this;
     const { start_revision: start, watch_id: chosenId } = request;
-    const span = spanOf(request.key || '\0', request.range_end);
-    if (start < 0) return this.refuse(etcdErrors.compacted.message);
-    if (span === undefined) return this.refuse('mvcc: watcher range is empty');
+    const span = parseSpan(request.key || '\0', request.range_end);
+    if (start < 0) return this.rejectCreate(etcdErrors.compacted.message);
+    if (span === undefined) return this.rejectCreate('mvcc: watcher range is empty');
     if (chosenId !== 0n && this.watchers.has(chosenId))
-      return this.refuse('mvcc: duplicate watch ID provided on the WatchStream');
+      return this.rejectCreate('mvcc: duplicate watch ID provided on the WatchStream');
     // This node may lag, and "now" must include every write that has completed (etcd#20221).
     if (start === 0 || start - 1 > context.cluster().revision) await this.readIndex();
     if (this.isEnded) return;
@@ -174,26 +174,26 @@ class WatchStream implements WatcherOwner, WatchOutlet {
     if (this.progressTimer !== undefined) timers.clear(this.progressTimer);
     this.progressTimer = undefined;
     this.progressRetryMs = progressRetryMsMin;
-    this.progressWanted = this.context.reportedRevision;
-    this.answerProgress();
-    if (this.watchers.size > unpacedWatchersMax) await new Promise<void>((resolve) => timers.defer(resolve));
+    this.pendingProgressRevision = this.context.reportedRevision;
+    this.respondToProgress();
+    if (this.watchers.size > unthrottledWatchersMax) await new Promise<void>((resolve) => timers.defer(resolve));
   }
 
   /** Answers a progress request if one revision is true for all watches, and otherwise tries again soon. */
-  private answerProgress(): void {
+  private respondToProgress(): void {
     // Like etcd, a stream without watches does not answer.
-    if (this.watchers.size === 0) this.progressWanted = undefined;
-    if (this.progressWanted === undefined) return;
+    if (this.watchers.size === 0) this.pendingProgressRevision = undefined;
+    if (this.pendingProgressRevision === undefined) return;
     const revision = this.commonRevision();
-    if (revision !== undefined && revision >= this.progressWanted) {
-      this.progressWanted = undefined;
+    if (revision !== undefined && revision >= this.pendingProgressRevision) {
+      this.pendingProgressRevision = undefined;
       this.out.send({ header: this.context.header(revision), watch_id: noWatchId });
       return;
     }
     this.progressTimer ??= this.context.backend.env.timers.set(this.progressRetryMs, () => {
       this.progressRetryMs = Math.min(2 * this.progressRetryMs, progressRetryMsMax);
       this.progressTimer = undefined;
-      this.answerProgress();
+      this.respondToProgress();
     });
   }
 

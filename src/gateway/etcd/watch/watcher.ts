@@ -12,7 +12,7 @@ import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import type { Assembler, AssemblyPermit } from './assembly-permit.js';
-import { fragmentsOf, toEventRuns, type EventRun } from './events.js';
+import { splitIntoFragments, toEventRuns, type EventRun } from './events.js';
 
 export type WatchResponse = MessageInit<'WatchResponse'>;
 
@@ -26,7 +26,7 @@ export interface WatcherOwner {
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
   /** Answers a create request that is not accepted. */
-  refuse(reason: string): void;
+  rejectCreate(reason: string): void;
   onDelivered(): void;
   onClosed(watcher: Watcher): void;
   /** Ends the whole stream. */
@@ -64,15 +64,15 @@ export class Watcher implements WatchReader, Assembler {
   private readonly dropsAllEvents: boolean;
   private handle: WatchHandle | undefined;
   /** The revision in the last header. */
-  private reported: Revision;
+  private reportedRevision: Revision;
   /** Set until the create request has been answered. */
-  private onAnswered: (() => void) | undefined;
+  private onCreateResponse: (() => void) | undefined;
   /** The events of a revision whose further parts have not arrived. */
   private partial: EventRun[] = [];
   private partialBytes = 0;
   /** The part of `partialBytes` that no other watch held before this one, and that its call accounts for. */
   private chargedBytes = 0;
-  private owedBytes = 0;
+  private unreturnedCredit = 0;
   private isClosed = false;
 
   /** `reported` is the revision for the `created` response. */
@@ -87,7 +87,7 @@ export class Watcher implements WatchReader, Assembler {
       wantsProgress: request.progress_notify,
       wantsFragments: request.fragment,
     };
-    this.reported = reported;
+    this.reportedRevision = reported;
     this.dropsAllEvents = this.options.dropsPuts && this.options.dropsDeletes;
   }
 
@@ -112,7 +112,7 @@ export class Watcher implements WatchReader, Assembler {
       resync: false,
     } as const;
     return new Promise((resolve) => {
-      this.onAnswered = resolve;
+      this.onCreateResponse = resolve;
       this.handle = context.backend.watch(watch, call.principal, creditBytes, this);
     });
   }
@@ -123,8 +123,8 @@ export class Watcher implements WatchReader, Assembler {
    */
   syncedRevision(): Revision | undefined {
     const revision =
-      this.onAnswered === undefined && this.partial.length === 0 ? this.handle?.syncedRevision() : undefined;
-    return revision !== undefined && revision >= Math.max(this.options.startRevision, this.reported)
+      this.onCreateResponse === undefined && this.partial.length === 0 ? this.handle?.syncedRevision() : undefined;
+    return revision !== undefined && revision >= Math.max(this.options.startRevision, this.reportedRevision)
       ? revision
       : undefined;
   }
@@ -138,7 +138,7 @@ export class Watcher implements WatchReader, Assembler {
     if (this.isClosed) return;
     const { owner } = this;
     this.sendCreated();
-    this.owedBytes += bytes;
+    this.unreturnedCredit += bytes;
     if (frames.some((frame) => frame.kind === 'mark' && frame.state === 'stalled'))
       return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
     for (const run of this.dropsAllEvents ? [] : toEventRuns(frames)) {
@@ -174,8 +174,8 @@ export class Watcher implements WatchReader, Assembler {
   }
 
   private reject(reason: string): void {
-    if (this.onAnswered === undefined) return this.cancel({ cancel_reason: reason });
-    this.owner.refuse(reason);
+    if (this.onCreateResponse === undefined) return this.cancel({ cancel_reason: reason });
+    this.owner.rejectCreate(reason);
     this.close();
   }
 
@@ -185,19 +185,19 @@ export class Watcher implements WatchReader, Assembler {
    */
   returnCredit(): void {
     const { out, permit } = this.owner;
-    if (this.isClosed || this.owedBytes === 0) return;
+    if (this.isClosed || this.unreturnedCredit === 0) return;
     if (!permit.isHeldBy(this)) {
       if (!out.isWritable) return this.owner.awaitWritable(this);
       if (this.partialBytes > smallRevisionBytesMax && !permit.acquire(this)) return;
     }
-    const bytes = this.owedBytes;
-    this.owedBytes = 0;
+    const bytes = this.unreturnedCredit;
+    this.unreturnedCredit = 0;
     this.handle?.consumed(bytes);
   }
 
   /** Sends the watch's last response. A part of a revision is dropped. */
   cancel(details: WatchResponse = {}): void {
-    this.send({ ...details, canceled: true }, this.reported);
+    this.send({ ...details, canceled: true }, this.reportedRevision);
     this.close();
   }
 
@@ -206,15 +206,15 @@ export class Watcher implements WatchReader, Assembler {
     this.isClosed = true;
     this.handle?.close();
     this.takePartial();
-    this.onAnswered?.();
+    this.onCreateResponse?.();
     this.owner.onClosed(this);
   }
 
   private sendCreated(): void {
-    if (this.onAnswered === undefined) return;
-    this.send({ created: true }, this.reported);
-    this.onAnswered();
-    this.onAnswered = undefined;
+    if (this.onCreateResponse === undefined) return;
+    this.send({ created: true }, this.reportedRevision);
+    this.onCreateResponse();
+    this.onCreateResponse = undefined;
   }
 
   private collect(run: EventRun): void {
@@ -238,13 +238,13 @@ export class Watcher implements WatchReader, Assembler {
 
   /** All fragments are sent at once, because the Go client drops events if anything comes between them. */
   private sendEvents(runs: readonly EventRun[], revision: Revision): void {
-    const fragments = this.options.wantsFragments ? fragmentsOf(runs) : [runs];
+    const fragments = this.options.wantsFragments ? splitIntoFragments(runs) : [runs];
     fragments.forEach((some, at) => this.send({ fragment: at < fragments.length - 1 }, revision, some));
   }
 
   private send(response: WatchResponse, revision: Revision, runs: readonly EventRun[] = []): void {
     const { context, out } = this.owner;
-    this.reported = revision;
+    this.reportedRevision = revision;
     this.sentAtMs = context.nowMs();
     const events = runs.map(({ message }) => message);
     out.send({ header: context.header(revision), watch_id: this.id, ...response }, events);

@@ -5,18 +5,18 @@ import { z } from 'zod';
 import { asBuffer } from '../../../base/bytes.js';
 import type { AccessDefinitions, AccessGrant } from '../../../client/index.js';
 import { userLimitNames } from '../../../kv/access/model.js';
-import { conditionOf, entityTag } from '../headers.js';
-import { anyNotation } from '../json-body.js';
+import { parseCondition, entityTag } from '../headers.js';
+import { allowAnyNotation } from '../json-body.js';
 import { callParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, type Json, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, named } from '../schemas.js';
-import { bytesFields, listOf, mergeBase64 } from '../transaction-document.js';
+import { count, component } from '../schemas.js';
+import { bytesFields, arraySchema, mergeBase64 } from '../transaction-document.js';
 
 const bytesMax = 4 * 1_048_576;
 
-const grant = named(
+const grantSchema = component(
   'AccessGrant',
   z
     .strictObject({
@@ -32,17 +32,17 @@ const grant = named(
     .transform(mergeBase64),
 );
 
-const role = named(
+const roleSchema = component(
   'AccessRole',
   z.strictObject({
     name: z.string(),
-    grants: listOf('AccessGrant', () => grant).optional(),
+    grants: arraySchema('AccessGrant', () => grantSchema).optional(),
     verbs: z.array(z.enum(['backup', 'operate'])).optional(),
   }),
 );
 
-const limits = Object.fromEntries(userLimitNames.map((name) => [name, anyNotation(z.int()).optional()]));
-const user = named(
+const limits = Object.fromEntries(userLimitNames.map((name) => [name, allowAnyNotation(z.int()).optional()]));
+const userSchema = component(
   'AccessUser',
   z.strictObject({
     name: z.string(),
@@ -52,13 +52,13 @@ const user = named(
   }),
 );
 
-const table = named(
+const tableSchema = component(
   'AccessTable',
   z.strictObject({
-    version: anyNotation(count).optional().describe('PUT fails with 412 unless the table has this version.'),
+    version: allowAnyNotation(count).optional().describe('PUT fails with 412 unless the table has this version.'),
     isEnabled: z.boolean().optional().describe('Whether access control is on. PUT cannot change it.'),
-    users: listOf('AccessUser', () => user),
-    roles: listOf('AccessRole', () => role),
+    users: arraySchema('AccessUser', () => userSchema),
+    roles: arraySchema('AccessRole', () => roleSchema),
   }),
 );
 
@@ -69,7 +69,7 @@ export const accessRoutes: readonly Route[] = [
     operationId: 'getAccess',
     summary: 'Read all users and roles',
     parameters: callParameters,
-    responses: { 200: { description: 'The table. Its ETag is its version.', schema: table } },
+    responses: { 200: { description: 'The table. Its ETag is its version.', schema: tableSchema } },
     async handle({ backend, call: { principal, timeoutMs } }) {
       const found = await backend.withClient(principal, (client) => client.access.table({ timeoutMs }));
       const roles = found.roles.map((one) => ({ ...one, grants: one.grants.map(grantToJson) }));
@@ -84,13 +84,13 @@ export const accessRoutes: readonly Route[] = [
     description: 'Users that stay keep their passwords and tokens. If-Match takes the version of the table.',
     parameters: callParameters,
     headers: ['If-Match'],
-    body: { bytesMax, schema: table },
+    body: { bytesMax, schema: tableSchema },
     responses: {
-      200: { description: 'The new version.', schema: named('AccessVersion', z.object({ version: count })) },
+      200: { description: 'The new version.', schema: component('AccessVersion', z.object({ version: count })) },
       412: { description: 'The table has another version. Nothing was changed.' },
     },
     async handle({ backend, request, call: { principal, timeoutMs }, json }) {
-      const condition = conditionOf(request.headers);
+      const condition = parseCondition(request.headers);
       const ifVersion = condition?.kind === 'modRevision' ? condition.revision : json.version;
       if (json.version !== undefined && json.version !== ifVersion)
         throw invalid(`If-Match names version ${ifVersion}, but the body ${json.version}; give one of them`);

@@ -5,17 +5,17 @@ import { z } from 'zod';
 import type { ChangeRecord, KeySpan, Revision } from '../../../kv/commands.js';
 import { subMax, wireLimits } from '../../../wire/limits.js';
 import { SharedReads } from '../../shared-reads.js';
-import { callParameters, integer, key, spanOf, spanParameters, waitMsMax } from '../parameters.js';
+import { callParameters, integer, key, parseSpan, spanParameters, waitMsMax } from '../parameters.js';
 import { eventToJson, jsonReply } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, eventSchema, named } from '../schemas.js';
-import { awaitChanges, changesAfter, type Waited } from '../watch-queue.js';
+import { count, eventSchema, component } from '../schemas.js';
+import { awaitChanges, changesAfter, type WaitResult } from '../watch-queue.js';
 
 const limitMax = 1_000;
 const sharedEvents = new SharedReads<Uint8Array>();
 const bodyStart = Buffer.from('{"events":');
 
-const changesPage = named(
+const changesPage = component(
   'ChangesPage',
   z.object({
     events: z.array(eventSchema),
@@ -56,13 +56,13 @@ export const changesRoute = route({
   async handle(context) {
     const { backend, call, parameters } = context;
     const { after, waitMs = 0, limit = limitMax } = parameters;
-    const span = spanOf(parameters);
+    const span = parseSpan(parameters);
     const untilMs = backend.env.clock.nowMs() + waitMs;
     let page = await readPage(context, span, after ?? (await backend.readIndex(call)), limit);
     if (page.changes.length === 0 && waitMs > 0)
       page = toPage(await awaitChanges(context, changesAfter([span], page.position), untilMs), limit);
     const { changes, position, more } = page;
-    const events = sharedEvents.obtain(backend, changes, () =>
+    const events = sharedEvents.getOrRead(backend, changes, () =>
       Buffer.from(JSON.stringify(changes.map((change) => eventToJson(change)))),
     );
     const bodyEnd = Buffer.from(`,"position":${position},"more":${more}}\n`);
@@ -71,7 +71,7 @@ export const changesRoute = route({
 });
 
 /** Keeps the whole revisions within the limit, and at least one. */
-function toPage({ changes, revision, isSynced }: Waited, limit: number): Page {
+function toPage({ changes, revision, isSynced }: WaitResult, limit: number): Page {
   const beyond = changes[limit]?.modRevision;
   const position = beyond === undefined ? revision : Math.max(beyond - 1, changes[0]?.modRevision ?? 0);
   const kept = changes.filter(({ modRevision }) => modRevision <= position);

@@ -2,15 +2,15 @@
 
 import { z } from 'zod';
 import { statusToJson } from '../../../client/internal.js';
-import { userOf } from '../authenticate.js';
+import { displayName } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, named } from '../schemas.js';
+import { count, component } from '../schemas.js';
 
 const nodeIds = z.array(z.string()).nullable();
 
-const nodeReport = named(
+const nodeReport = component(
   'NodeReport',
   z.looseObject({
     id: z.string(),
@@ -24,7 +24,7 @@ const nodeReport = named(
   }),
 );
 
-const status = named(
+const statusSchema = component(
   'Status',
   z.object({
     clusterId: z.string().nullable(),
@@ -41,7 +41,7 @@ const status = named(
   }),
 );
 
-const caller = named(
+const callerSchema = component(
   'Caller',
   z.object({ principal: z.string().describe('The URI of the identity, or anonymous.'), user: z.string() }),
 );
@@ -53,7 +53,7 @@ export const clusterRoutes: readonly Route[] = [
     operationId: 'getStatus',
     summary: 'Describe every node, as this node reaches it',
     parameters: callParameters,
-    responses: { 200: { description: 'The status, also without a quorum.', schema: status } },
+    responses: { 200: { description: 'The status, also without a quorum.', schema: statusSchema } },
     async handle({ backend, call: { principal, timeoutMs } }) {
       return jsonReply(
         statusToJson(await backend.withClient(principal, (client) => client.status({ timeoutMs }))),
@@ -66,8 +66,8 @@ export const clusterRoutes: readonly Route[] = [
     operationId: 'whoami',
     summary: 'Show the identity of the caller',
     parameters: {},
-    responses: { 200: { description: 'The identity.', schema: caller } },
+    responses: { 200: { description: 'The identity.', schema: callerSchema } },
     handle: ({ call: { principal } }) =>
-      Promise.resolve(jsonReply({ principal: principal.name, user: userOf(principal) })),
+      Promise.resolve(jsonReply({ principal: principal.name, user: displayName(principal) })),
   }),
 ];

@@ -5,14 +5,14 @@ import { ConflictError } from '../../../client/index.js';
 import { formatKey } from '../../../client/internal.js';
 import { kvLimits } from '../../../kv/commands.js';
 import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '../../../kv/commands.js';
-import { conditionOf, entityTag, guardOf, headerOf, idempotencyKeyOf, tagsOf } from '../headers.js';
+import { parseCondition, entityTag, parseGuard, readHeader, parseIdempotencyKey, parseEntityTags } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import * as parameter from '../parameters.js';
 import { invalid, problem, problemReply } from '../problem.js';
 import { jsonReply, revisionHeader, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
 import { writeResultSchema } from '../schemas.js';
-import { clientOptionsOf, idempotencyErrors } from './writes.js';
+import { toClientOptions, idempotencyErrors } from './writes.js';
 
 const getParameters = { key: parameter.key, ...parameter.readParameters };
 const putParameters = {
@@ -26,7 +26,7 @@ const putParameters = {
 
 const conditionFailed = { description: 'The condition does not hold. Nothing was changed.' };
 
-function routesAt(path: string, suffix: string, description: string): Route[] {
+function keyRoutesAt(path: string, suffix: string, description: string): Route[] {
   return [
     route({
       method: 'GET',
@@ -75,22 +75,22 @@ function routesAt(path: string, suffix: string, description: string): Route[] {
         412: conditionFailed,
         ...idempotencyErrors,
       },
-      handle: (context) => deleteKey(context, context.parameters.key, guardOf(context.request.headers)),
+      handle: (context) => deleteKey(context, context.parameters.key, parseGuard(context.request.headers)),
     }),
   ];
 }
 
 export const keyRoutes: readonly Route[] = [
-  ...routesAt('/v1/kv', '', 'The query parameter can hold any key, unlike the path. Prefer it in programs.'),
-  ...routesAt('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
+  ...keyRoutesAt('/v1/kv', '', 'The query parameter can hold any key, unlike the path. Prefer it in programs.'),
+  ...keyRoutesAt('/v1/kv/{key}', 'ByPath', 'The key may contain slashes, but no empty, "." or ".." segment.'),
 ];
 
 async function get(context: Context<parameter.ParametersOf<typeof getParameters>>): Promise<Reply> {
   const { backend, call, parameters, request } = context;
   const { key, minRevision } = parameters;
-  const match = tagsOf('If-Match', headerOf(request.headers, 'if-match'));
-  const noneMatch = tagsOf('If-None-Match', headerOf(request.headers, 'if-none-match'));
-  const consistency = parameter.consistencyOf(parameters);
+  const match = parseEntityTags('If-Match', readHeader(request.headers, 'if-match'));
+  const noneMatch = parseEntityTags('If-None-Match', readHeader(request.headers, 'if-none-match'));
+  const consistency = parameter.parseConsistency(parameters);
   const query = { kind: 'get', key, consistency, revision: parameters.revision, minRevision } as const;
   const { record, revision } = await backend.query(query, call);
   if (record === undefined) {
@@ -126,15 +126,15 @@ function put(context: Context<parameter.ParametersOf<typeof putParameters>>): Pr
   const { headers } = context.request;
   if (leaseId !== undefined && ttlMs !== undefined)
     throw invalid('lease and ttlMs exclude each other; give one of them');
-  const condition = conditionOf(headers);
+  const condition = parseCondition(headers);
   let operation: PutOperation = { kind: 'put', key, value: context.bytes };
   if (condition !== undefined) operation = { ...operation, condition };
   if (leaseId !== undefined) operation = { ...operation, leaseId };
-  return write(context, operation, guardOf(headers), ttlMs);
+  return write(context, operation, parseGuard(headers), ttlMs);
 }
 
 export function deleteKey(context: Context, key: ByteString, guard: Guard | undefined): Promise<Reply> {
-  const condition = conditionOf(context.request.headers);
+  const condition = parseCondition(context.request.headers);
   if (condition === undefined) return write(context, { kind: 'delete', key }, guard);
   if (condition.revision === 0)
     throw invalid('If-Match on a delete must be a revision of at least 1, not "0"');
@@ -149,7 +149,7 @@ async function write(
   guard: Guard | undefined,
   ttlMs?: number,
 ): Promise<Reply> {
-  const idempotencyKey = idempotencyKeyOf(context.request.headers);
+  const idempotencyKey = parseIdempotencyKey(context.request.headers);
   if (idempotencyKey !== undefined)
     return writeIdempotently(context, operation, guard, ttlMs, idempotencyKey);
   if (operation.kind === 'put' && ttlMs !== undefined) return putWithTtl(context, operation, guard, ttlMs);
@@ -171,7 +171,7 @@ async function putWithTtl(
 ): Promise<Reply> {
   const { backend, call } = context;
   const { key, value, condition } = operation;
-  const options = { ...clientOptionsOf(context, guard), ttlMs, ifRevision: condition?.revision };
+  const options = { ...toClientOptions(context, guard), ttlMs, ifRevision: condition?.revision };
   try {
     const { revision } = await backend.withClient(call.principal, (client) =>
       client.put(fromByteString(key), value, options),

@@ -10,10 +10,10 @@ import { lazyImport } from '../../lazy-import.js';
 import { taskStates } from '../../../kit/task/layout.js';
 import type * as Kit from '../kit-admin.js';
 import { integer, key } from '../parameters.js';
-import { HttpError, invalid, problemOf } from '../problem.js';
-import { jsonReply, textOf, type Reply } from '../reply.js';
+import { HttpError, invalid, toProblem } from '../problem.js';
+import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { count, named } from '../schemas.js';
+import { count, component } from '../schemas.js';
 
 const importKit = lazyImport(() => import('../kit-admin.js'));
 
@@ -25,7 +25,7 @@ const limit = integer(1, 1_000)
 const state = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
 const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
-const error = named(
+const errorSchema = component(
   'KitError',
   z.object({
     ...errorFields,
@@ -37,7 +37,7 @@ const error = named(
   }),
 );
 
-const follower = named(
+const followerSchema = component(
   'Follower',
   z.object({
     name: z.string(),
@@ -51,7 +51,7 @@ const follower = named(
         id: z.string(),
         type: z.string(),
         position: z.string(),
-        error,
+        error: errorSchema,
         attempts: count,
         sinceMs: count,
       })
@@ -59,7 +59,7 @@ const follower = named(
   }),
 );
 
-const task = named(
+const taskSchema = component(
   'Task',
   z.object({
     id: z.string(),
@@ -71,14 +71,14 @@ const task = named(
     endedMs: count.optional(),
     worker: z.string().optional(),
     decision: z.enum(['confirm', 'undo']).optional(),
-    error: error.optional(),
+    error: errorSchema.optional(),
     failedStep: z.string().optional().describe('The step in which the error occurred.'),
     code: count.optional().describe('The version of the handler that runs it.'),
   }),
 );
 
-const step = z.object({ kind: z.string(), step: count.optional(), name: z.string().optional() });
-const value = named(
+const stepSchema = z.object({ kind: z.string(), step: count.optional(), name: z.string().optional() });
+const value = component(
   'TaskValue',
   z.object({
     format: z.enum(['json', 'msgpack', 'text', 'base64']).describe('msgpack is converted to JSON.'),
@@ -94,22 +94,22 @@ const stepReport = z.object({
   state: z.enum(['begun', 'done', 'confirmed', 'undone']),
   result: value.optional(),
 });
-const taskDetails = named(
+const taskDetails = component(
   'TaskDetails',
   z.object({
-    task,
+    task: taskSchema,
     input: value.optional(),
     result: value.optional(),
     eventType: z.string().optional().describe('The type of the event, for a task of log.on.'),
-    steps: z.array(step).describe("A saga's journal. It is empty for a dead letter."),
+    steps: z.array(stepSchema).describe("A saga's journal. It is empty for a dead letter."),
     stepReports: z
       .array(stepReport)
       .describe('The state of each step, with the first 1,000 characters of its result.'),
   }),
 );
 const next = z.string().optional().describe('The value of after with which to continue. Absent at the end.');
-const deadLetterPage = named('DeadLetterPage', z.object({ tasks: z.array(task), next }));
-const deadLetterChanges = named(
+const deadLetterPage = component('DeadLetterPage', z.object({ tasks: z.array(taskSchema), next }));
+const deadLetterChanges = component(
   'DeadLetterChanges',
   z.object({
     changed: count,
@@ -118,11 +118,11 @@ const deadLetterChanges = named(
     next,
   }),
 );
-const taskList = named(
+const taskList = component(
   'TaskList',
-  z.object({ counts: z.record(z.string(), count), tasks: z.array(task), more: z.boolean() }),
+  z.object({ counts: z.record(z.string(), count), tasks: z.array(taskSchema), more: z.boolean() }),
 );
-const instance = named(
+const instanceSchema = component(
   'ServiceInstance',
   z.object({
     service: z.string(),
@@ -132,11 +132,11 @@ const instance = named(
     ttlMs: count,
   }),
 );
-const instanceList = named('ServiceList', z.object({ instances: z.array(instance), more: z.boolean() }));
-const done = { description: 'The change was made.', schema: named('KitChange', z.object({})) };
+const instanceList = component('ServiceList', z.object({ instances: z.array(instanceSchema), more: z.boolean() }));
+const doneResponse = { description: 'The change was made.', schema: component('KitChange', z.object({})) };
 
 const name = z.string().min(1, 'must not be empty');
-const skipRequest = named(
+const skipRequest = component(
   'SkipRequest',
   z.strictObject({ prefix: name, follower: name, skip: name.describe('The id of the blocking event.') }),
 );
@@ -144,11 +144,11 @@ const steps = z
   .enum(['keep', 'repeat'])
   .optional()
   .describe('For retry: what to do with a finished step that follows an undone one. Required only then.');
-const taskRequest = named(
+const taskRequest = component(
   'TaskRequest',
   z.strictObject({ prefix: name, id: name, action: z.enum(['retry', 'cancel', 'discard']), steps }),
 );
-const deadLetterRequest = named(
+const deadLetterRequest = component(
   'DeadLetterRequest',
   z.strictObject({
     prefix: name,
@@ -171,7 +171,7 @@ export const kitRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The followers.',
-        schema: named('FollowerList', z.object({ followers: z.array(follower) })),
+        schema: component('FollowerList', z.object({ followers: z.array(followerSchema) })),
       },
     },
     handle: (context) => withKit(context, (kit, kv) => kit.followers(kv, text(context.parameters.prefix))),
@@ -184,7 +184,7 @@ export const kitRoutes: readonly Route[] = [
     parameters: {},
     body: { bytesMax, schema: skipRequest },
     responses: {
-      200: done,
+      200: doneResponse,
       409: { description: 'The log consumer is not blocked by the event with this id.' },
     },
     handle: (context) => withKit(context, (kit, kv) => kit.skip(kv, context.json)),
@@ -236,7 +236,7 @@ export const kitRoutes: readonly Route[] = [
     parameters: {},
     body: { bytesMax, schema: taskRequest },
     responses: {
-      200: done,
+      200: doneResponse,
       409: {
         description: 'The task does not exist, its state does not allow this, or the request needs steps.',
       },
@@ -280,7 +280,7 @@ export const kitRoutes: readonly Route[] = [
 ];
 
 function text(bytes: ByteString): string {
-  const decoded = textOf(bytes);
+  const decoded = decodeUtf8(bytes);
   if (decoded === undefined) throw invalid('prefixes and ids must be UTF-8, as all names in the kit are');
   return decoded;
 }
@@ -298,7 +298,7 @@ async function withKit(
     if (cause.code === 'CONFLICT') throw new HttpError(409, cause.code, cause.message);
     // Report the outcome as unknown: a change takes several calls, and a transaction may have been committed
     // before the call that failed.
-    if (request.method === 'POST' && problemOf(cause).retryable)
+    if (request.method === 'POST' && toProblem(cause).retryable)
       throw new KvorumError(cause.code, cause.message, { outcome: 'unknown', cause });
     throw cause;
   }

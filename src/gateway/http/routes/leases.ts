@@ -5,13 +5,13 @@ import { KvorumError } from '../../../base/errors.js';
 import type { Guard, KeepLeasesOperation, LeaseId, RevokeLeaseOperation } from '../../../kv/commands.js';
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Command } from '../../backend.js';
-import { guardOf } from '../headers.js';
-import { anyNotation } from '../json-body.js';
+import { parseGuard } from '../headers.js';
+import { allowAnyNotation } from '../json-body.js';
 import { callParameters, integer, key, leaseId, ttlMs } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { count, keyFields, named, writeResultSchema } from '../schemas.js';
-import { clientOptionsOf } from './writes.js';
+import { count, keyFields, component, writeResultSchema } from '../schemas.js';
+import { toClientOptions } from './writes.js';
 
 const pageSize = 1_000;
 const bytesMax = 1_048_576;
@@ -25,21 +25,21 @@ const reportFields = {
   remainingMs: count,
   keys: count.describe('The number of keys that are attached to the lease.'),
 };
-const lease = named('Lease', z.object({ id: leaseId, ttlMs: count.optional() }));
-const leaseList = named(
+const leaseSchema = component('Lease', z.object({ id: leaseId, ttlMs: count.optional() }));
+const leaseList = component(
   'LeaseList',
-  z.object({ leases: z.array(named('LeaseReport', z.object(reportFields))), more: z.boolean() }),
+  z.object({ leases: z.array(component('LeaseReport', z.object(reportFields))), more: z.boolean() }),
 );
-const leaseDetails = named(
+const leaseDetails = component(
   'LeaseDetails',
-  z.object({ ...reportFields, attached: z.array(named('Key', z.object(keyFields))), more: z.boolean() }),
+  z.object({ ...reportFields, attached: z.array(component('Key', z.object(keyFields))), more: z.boolean() }),
 );
 
-function reportOf({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
+function leaseToJson({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
   return { id, ttlMs: ttl, remainingMs, keys };
 }
 
-function commandOf(
+function buildCommand(
   operation: KeepLeasesOperation | RevokeLeaseOperation,
   guard: Guard | undefined,
 ): Extract<Command, { kind: 'write' }> {
@@ -47,7 +47,7 @@ function commandOf(
 }
 
 /** `undefined` if the lease cannot be read, which must not fail a renewal that was applied. */
-async function ttlOf({ backend, call }: Context, id: LeaseId): Promise<number | undefined> {
+async function readTtl({ backend, call }: Context, id: LeaseId): Promise<number | undefined> {
   const page = await backend.query({ kind: 'leases', after: id - 1, limit: 1 }, call).catch(() => undefined);
   return page?.leases.find((one) => one.leaseId === id)?.ttlMs;
 }
@@ -60,11 +60,11 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Grant a lease',
     parameters: callParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: named('GrantLease', z.strictObject({ ttlMs: anyNotation(ttlMs) })) },
-    responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: lease } },
+    body: { bytesMax, schema: component('GrantLease', z.strictObject({ ttlMs: allowAnyNotation(ttlMs) })) },
+    responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: leaseSchema } },
     async handle(context) {
       const { backend, call, request, json } = context;
-      const options = { ...clientOptionsOf(context, guardOf(request.headers)), ttlMs: json.ttlMs };
+      const options = { ...toClientOptions(context, parseGuard(request.headers)), ttlMs: json.ttlMs };
       const id = await backend.withClient(call.principal, (client) => client.grantLease(options));
       return jsonReply({ id, ttlMs: json.ttlMs });
     },
@@ -87,7 +87,7 @@ export const leaseRoutes: readonly Route[] = [
         limit: parameters.limit ?? pageSize,
       } as const;
       const { leases, more } = await backend.query(query, call);
-      return jsonReply({ leases: leases.map(reportOf), more });
+      return jsonReply({ leases: leases.map(leaseToJson), more });
     },
   }),
   route({
@@ -105,7 +105,7 @@ export const leaseRoutes: readonly Route[] = [
       const page = { after: parameters.after ?? '', limit: parameters.limit ?? pageSize };
       const found = await backend.query({ kind: 'leaseKeys', leaseId: parameters.id, ...page }, call);
       const attached = found.keys.map((one) => keyToJson(one.key));
-      return jsonReply({ ...reportOf(found), attached, more: found.more });
+      return jsonReply({ ...leaseToJson(found), attached, more: found.more });
     },
   }),
   route({
@@ -117,7 +117,7 @@ export const leaseRoutes: readonly Route[] = [
     headers: ['Kvorum-Guard'],
     responses: { 200: { description: 'The lease was revoked.', schema: writeResultSchema }, 404: notFound },
     async handle({ backend, call, request, parameters }) {
-      const command = commandOf({ kind: 'revokeLease', leaseId: parameters.id }, guardOf(request.headers));
+      const command = buildCommand({ kind: 'revokeLease', leaseId: parameters.id }, parseGuard(request.headers));
       const { count: deleted, revision } = await backend.execute(command, call);
       return jsonReply({ deleted, revision }, revision);
     },
@@ -129,14 +129,14 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Restart the TTL of a lease',
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: named('KeepLease', z.strictObject({})) },
-    responses: { 200: { description: 'The lease was renewed.', schema: lease }, 404: notFound },
+    body: { bytesMax, schema: component('KeepLease', z.strictObject({})) },
+    responses: { 200: { description: 'The lease was renewed.', schema: leaseSchema }, 404: notFound },
     async handle(context) {
       const { backend, call, request, parameters } = context;
       const { id } = parameters;
-      const command = commandOf({ kind: 'keepLeases', leaseIds: [id] }, guardOf(request.headers));
+      const command = buildCommand({ kind: 'keepLeases', leaseIds: [id] }, parseGuard(request.headers));
       const { count: renewed, revision } = await backend.execute(command, call);
-      if (renewed > 0) return jsonReply({ id, ttlMs: await ttlOf(context, id) }, revision);
+      if (renewed > 0) return jsonReply({ id, ttlMs: await readTtl(context, id) }, revision);
       const message = `lease ${id} not found (expired, revoked, never granted, or owned by another user)`;
       throw new KvorumError('LEASE_NOT_FOUND', message);
     },

@@ -4,13 +4,13 @@
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry } from '../../../client/index.js';
-import { conflicts, contendersOf, permitsOf, type Contender, type Mode } from '../../../client/internal.js';
+import { conflicts, parseContenders, permitsOf, type Contender, type Mode } from '../../../client/internal.js';
 import type { LeaseId } from '../../../kv/commands.js';
 import { callParameters, integer, key } from '../parameters.js';
 import { invalid } from '../problem.js';
-import { jsonReply, textOf, type Json } from '../reply.js';
+import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, named } from '../schemas.js';
+import { count, component } from '../schemas.js';
 
 const leasesMax = 200;
 const keysPerLeaseMax = 1_000;
@@ -26,7 +26,7 @@ const requestBudget: Readonly<ReadBudget> = { keys: 10_000, bytes: 8 * 1_048_576
 /** Each lock may read this much, even after earlier locks have used up the request's budget. */
 const lockBudgetMin: Readonly<ReadBudget> = { keys: 100, bytes: 16_384 };
 
-const contender = named(
+const contenderSchema = component(
   'LockContender',
   z.object({
     key: z.string(),
@@ -37,18 +37,18 @@ const contender = named(
   }),
 );
 
-const lockQueue = named(
+const lockQueue = component(
   'LockQueue',
   z.object({
     name: z.string(),
-    contenders: z.array(contender),
+    contenders: z.array(contenderSchema),
     isTooLarge: z
       .boolean()
       .describe('If true, too much data is stored below the name, and the contenders are not listed.'),
   }),
 );
 
-const lockList = named(
+const lockList = component(
   'LockList',
   z.object({
     locks: z.array(lockQueue),
@@ -75,7 +75,7 @@ export const lockListRoute = route({
     const { name, after } = context.parameters;
     const budget = { ...requestBudget };
     if (name !== undefined) {
-      const text = textOf(name);
+      const text = decodeUtf8(name);
       if (text === undefined) throw invalid('name must be UTF-8, as the name of every lock is');
       if (after !== undefined) throw invalid('name and after exclude each other; give one of them');
       return jsonReply({ locks: await readLock(context, text, budget), next: null });
@@ -102,7 +102,7 @@ async function findNames(
     const keys = await backend.query(query, call).then((page) => page.keys, skipUnavailable);
     const suffix = `/${leaseId.toString(16)}`;
     for (const one of keys) {
-      const name = one.key.endsWith(suffix) ? textOf(one.key.slice(0, -suffix.length)) : undefined;
+      const name = one.key.endsWith(suffix) ? decodeUtf8(one.key.slice(0, -suffix.length)) : undefined;
       if (name !== undefined) names.add(name);
     }
     if (names.size >= locksMax) return { names, next: leaseId };
@@ -123,7 +123,7 @@ async function readLock(context: Context, name: string, budget: ReadBudget): Pro
   if (contenders === undefined) return [{ name, contenders: [], isTooLarge: true }];
   const earlier = new Map<Mode, number>();
   const described = contenders.map((one) => {
-    const mode = modeOf(one);
+    const mode = parseLockMode(one);
     let blockers = 0;
     for (const [other, times] of earlier) if (conflicts(mode, other)) blockers += times;
     earlier.set(mode, (earlier.get(mode) ?? 0) + 1);
@@ -150,12 +150,12 @@ function readContenders(
       if (budget.keys < 0 || budget.bytes < 0) return undefined;
       entries.push(entry);
     }
-    return contendersOf(prefix, entries);
+    return parseContenders(prefix, entries);
   });
 }
 
 /** The key of a candidate in an election, or of a lock of etcd's clients, can hold any value. */
-function modeOf({ entry }: Contender): Mode {
+function parseLockMode({ entry }: Contender): Mode {
   const text = entry.value.length > 32 ? '' : Buffer.from(entry.value).toString();
   return /^(shared|places \d+)$/.test(text) ? (text as Mode) : 'exclusive';
 }

@@ -5,21 +5,21 @@
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import {
-  conflicting,
+  findConflicting,
   formatKey,
-  keyOf,
-  lockNameOf,
+  checkKey,
+  checkLockName,
   nextKey,
   readWaitQueue,
   type WaitQueueState,
 } from '../../../client/internal.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
-import { anyNotation } from '../json-body.js';
+import { allowAnyNotation } from '../json-body.js';
 import { callParameters, integer, key as keyParameter, leaseId, waitMsMax } from '../parameters.js';
-import { HttpError, invalid, problemOf } from '../problem.js';
-import { jsonReply, textOf, type Reply } from '../reply.js';
+import { HttpError, invalid, toProblem } from '../problem.js';
+import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { count, named, writeResultSchema } from '../schemas.js';
+import { count, component, writeResultSchema } from '../schemas.js';
 import { awaitChanges, changesAfter } from '../watch-queue.js';
 import { deleteKey } from './keys.js';
 import { idempotencyErrors } from './writes.js';
@@ -29,12 +29,12 @@ const mode = 'exclusive';
 /** How often a call without a wait tries again while other keys appear under the lock's name. */
 const attemptsMax = 8;
 
-const lockRequest = named(
+const lockRequest = component(
   'LockRequest',
   z.strictObject({
     name: z.string(),
-    lease: anyNotation(leaseId).describe('The holder. The lock is released when this lease ends.'),
-    waitMs: anyNotation(integer(0, waitMsMax))
+    lease: allowAnyNotation(leaseId).describe('The holder. The lock is released when this lease ends.'),
+    waitMs: allowAnyNotation(integer(0, waitMsMax))
       .optional()
       .describe('Default 30,000. With 0, the caller never joins a queue.'),
   }),
@@ -54,12 +54,12 @@ export const lockRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The lock is held.',
-        schema: named('Lock', z.object({ key: z.string(), token: count })),
+        schema: component('Lock', z.object({ key: z.string(), token: count })),
       },
       202: {
         description:
           'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
-        schema: named('QueuedLock', z.object({ key: z.string() })),
+        schema: component('QueuedLock', z.object({ key: z.string() })),
       },
       404: { description: 'The lease does not exist.' },
       409: { description: 'waitMs is 0 and the lock is not free.' },
@@ -84,7 +84,7 @@ export const lockRoutes: readonly Route[] = [
     },
     handle(context) {
       const { key, token } = context.parameters;
-      if (textOf(key) === undefined) throw invalid(`key must be the key of a lock, not "${formatKey(key)}"`);
+      if (decodeUtf8(key) === undefined) throw invalid(`key must be the key of a lock, not "${formatKey(key)}"`);
       return deleteKey(context, key, { key, createRevision: token });
     },
   }),
@@ -92,13 +92,13 @@ export const lockRoutes: readonly Route[] = [
 
 async function acquire(context: LockContext): Promise<Reply> {
   const { name, lease, waitMs = defaultWaitMs } = context.json;
-  const key = `${lockNameOf(name)}/${lease.toString(16)}`;
+  const key = `${checkLockName(name)}/${lease.toString(16)}`;
   const untilMs = context.backend.env.clock.nowMs() + waitMs;
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const queue = await readQueue(context);
     const { contenders } = queue;
     // This throws if the name is that of a semaphore.
-    conflicting(name, mode, contenders);
+    findConflicting(name, mode, contenders);
     if (contenders.some((contender) => contender.key === key)) {
       // Check the lease's owner explicitly, because this path makes no write that would reject another user's
       // lease.
@@ -108,7 +108,7 @@ async function acquire(context: LockContext): Promise<Reply> {
     const isFree = contenders.length === 0;
     if (!isFree && waitMs === 0) break;
     const mustBeFirst = isFree && (waitMs === 0 || attempt === 0);
-    const token = await enter(context, key, mustBeFirst ? queue.revision : undefined);
+    const token = await enqueueContender(context, key, mustBeFirst ? queue.revision : undefined);
     if (token === undefined) continue;
     return mustBeFirst ? jsonReply({ key, token }, token) : awaitLock(context, key, untilMs, undefined);
   }
@@ -128,7 +128,7 @@ function readQueue({ backend, call, json }: LockContext): Promise<WaitQueueState
  * Writes the caller's key and returns its token, unless the key exists. With `emptyAt`, a revision at which the
  * queue was empty, it does so only if no key has appeared under the name since.
  */
-async function enter(
+async function enqueueContender(
   context: LockContext,
   key: string,
   emptyAt: Revision | undefined,
@@ -177,7 +177,7 @@ async function awaitLock(
     }
   } catch (error) {
     // The caller is queued, so an error with the outcome `none` would be wrong. Its next request tries again.
-    if (!KvorumError.is(error) || !(problemOf(error).retryable || error.code === 'COMPACTED')) throw error;
+    if (!KvorumError.is(error) || !(toProblem(error).retryable || error.code === 'COMPACTED')) throw error;
   }
   // The fencing token is withheld until the lock is held. A guarded write checks only that the key exists, so
   // a waiter could otherwise pass the guard.
@@ -185,7 +185,7 @@ async function awaitLock(
 }
 
 function spanOfKey(key: string): KeySpan {
-  const start = keyOf(key);
+  const start = checkKey(key);
   return { start, end: nextKey(start) };
 }
 

@@ -3,23 +3,23 @@
 import { z } from 'zod';
 import type { Entropy } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
-import { addressOf } from '../../../base/http.js';
-import { tokenIdOf } from '../../../certificates/tokens.js';
+import { clientAddress } from '../../../base/http.js';
+import { parseTokenId } from '../../../certificates/tokens.js';
 import { asUnauthenticated } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
-import { invalid, problemOf, problemReply } from '../problem.js';
+import { invalid, toProblem, problemReply } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, named } from '../schemas.js';
+import { count, component } from '../schemas.js';
 
 /** Enough for the longest password with every byte escaped. */
 const bytesMax = 8_192;
 /** About twice the time in which an idle leader checks the logins that one address can queue. */
 const retryAfterSecondsMax = 8;
 
-const credentials = named('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
+const credentialsSchema = component('Credentials', z.strictObject({ user: z.string(), password: z.string() }));
 const tokenId = z.string().describe('Identifies the token. It is not secret.');
-const login = named(
+const loginSchema = component(
   'Login',
   z.object({
     token: z.string().describe('The secret, for the header Authorization: Bearer.'),
@@ -32,7 +32,7 @@ const login = named(
 /** The delay is random, or the clients of a burst would all retry at the same time and delay other requests. */
 function retryLater(error: KvorumError, entropy: Entropy): Reply {
   const [random = 0] = entropy.bytes(1);
-  return problemReply(problemOf(error), { 'retry-after': String(1 + (random % retryAfterSecondsMax)) });
+  return problemReply(toProblem(error), { 'retry-after': String(1 + (random % retryAfterSecondsMax)) });
 }
 
 export const loginRoutes: readonly Route[] = [
@@ -43,15 +43,15 @@ export const loginRoutes: readonly Route[] = [
     summary: 'Exchange a password for a token that is valid for one hour',
     parameters: {},
     isLogin: true,
-    body: { bytesMax, schema: credentials },
+    body: { bytesMax, schema: credentialsSchema },
     responses: {
-      200: { description: 'The token.', schema: login },
+      200: { description: 'The token.', schema: loginSchema },
       401: { description: 'The user name or the password is wrong.' },
     },
     async handle({ backend, request, json: { user, password } }) {
       try {
-        const { token, expiresMs } = await backend.login(user, password, addressOf(request.remote));
-        return jsonReply({ token, id: tokenIdOf(token), user, expiresMs });
+        const { token, expiresMs } = await backend.login(user, password, clientAddress(request.remote));
+        return jsonReply({ token, id: parseTokenId(token), user, expiresMs });
       } catch (error) {
         return KvorumError.is(error, 'OVERLOADED')
           ? retryLater(error, backend.env.entropy)
@@ -66,7 +66,7 @@ export const loginRoutes: readonly Route[] = [
     summary: 'End the login whose token the request carries',
     parameters: callParameters,
     responses: {
-      200: { description: 'The token was revoked.', schema: named('Logout', z.object({ id: tokenId })) },
+      200: { description: 'The token was revoked.', schema: component('Logout', z.object({ id: tokenId })) },
     },
     async handle({ backend, call: { principal, timeoutMs } }) {
       const id = principal.tokenId;

@@ -1,18 +1,18 @@
 // The reads of several records: a page of a range, a count, and the history of a key.
 
 import { z } from 'zod';
-import { restAfter } from '../../../client/internal.js';
+import { remainingRange } from '../../../client/internal.js';
 import { decodeCursor, encodeCursor } from '../cursor.js';
-import { consistencyOf, flag, integer, key, readParameters, spanOf, spanParameters } from '../parameters.js';
+import { parseConsistency, flag, integer, key, readParameters, parseSpan, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, recordToJson } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, entrySchema, named } from '../schemas.js';
+import { count, entrySchema, component } from '../schemas.js';
 
 const defaultLimit = 100;
-const compacted = { description: 'The revision was compacted.' };
+const compactedResponse = { description: 'The revision was compacted.' };
 
-const rangePage = named(
+const rangePage = component(
   'RangePage',
   z.object({
     revision: count,
@@ -38,17 +38,17 @@ const rangeRoute = route({
       .describe('The field `next` of the previous page. Pass the same other parameters as before.'),
     ...readParameters,
   },
-  responses: { 200: { description: 'The page.', schema: rangePage }, 410: compacted },
+  responses: { 200: { description: 'The page.', schema: rangePage }, 410: compactedResponse },
   async handle({ backend, call, parameters }) {
     const { limit = defaultLimit, reverse = false, keysOnly = false } = parameters;
     const cursor = parameters.cursor === undefined ? undefined : decodeCursor(parameters.cursor);
     const revision = cursor?.revision ?? parameters.revision;
     if (revision !== (parameters.revision ?? revision))
       throw invalid(`the cursor is of revision ${revision}, not ${parameters.revision}; leave out revision`);
-    const whole = spanOf(parameters);
-    const span = cursor === undefined ? whole : restAfter(whole, cursor.key, reverse);
+    const whole = parseSpan(parameters);
+    const span = cursor === undefined ? whole : remainingRange(whole, cursor.key, reverse);
     if (span === undefined) return jsonReply({ revision, entries: [], next: null }, revision);
-    const consistency = consistencyOf(parameters);
+    const consistency = parseConsistency(parameters);
     // With weaker consistency, this node may be behind the one that served the previous page.
     const isWeak = consistency !== undefined && consistency.kind !== 'linearizable';
     const minRevision = Math.max(parameters.minRevision ?? 0, isWeak ? (cursor?.revision ?? 0) : 0);
@@ -77,26 +77,26 @@ const countRoute = route({
   summary: 'Count the keys of a range',
   parameters: { ...spanParameters, ...readParameters },
   responses: {
-    200: { description: 'The count.', schema: named('Count', z.object({ count })) },
-    410: compacted,
+    200: { description: 'The count.', schema: component('Count', z.object({ count })) },
+    410: compactedResponse,
   },
   async handle({ backend, call, parameters }) {
     const { revision, minRevision } = parameters;
-    const point = { consistency: consistencyOf(parameters), revision, minRevision };
-    const counted = await backend.query({ kind: 'count', ...spanOf(parameters), ...point }, call);
+    const point = { consistency: parseConsistency(parameters), revision, minRevision };
+    const counted = await backend.query({ kind: 'count', ...parseSpan(parameters), ...point }, call);
     return jsonReply({ count: counted.count }, counted.revision);
   },
 });
 
-const change = named(
+const changeSchema = component(
   'Change',
   z.object({ revision: count, deleted: z.boolean(), entry: entrySchema.nullable() }),
 );
 
-const history = named(
+const historySchema = component(
   'History',
   z.object({
-    changes: z.array(change),
+    changes: z.array(changeSchema),
     more: z.boolean().describe('If true, continue with revision set to one below that of the last change.'),
   }),
 );
@@ -113,10 +113,10 @@ const historyRoute = route({
       .describe('The maximum number of changes in the response. Default 100.'),
     ...readParameters,
   },
-  responses: { 200: { description: 'The changes.', schema: history }, 410: compacted },
+  responses: { 200: { description: 'The changes.', schema: historySchema }, 410: compactedResponse },
   async handle({ backend, call, parameters }) {
     const { limit = defaultLimit, revision, minRevision } = parameters;
-    const point = { consistency: consistencyOf(parameters), revision, minRevision };
+    const point = { consistency: parseConsistency(parameters), revision, minRevision };
     const page = await backend.query({ kind: 'history', key: parameters.key, limit, ...point }, call);
     const changes = page.changes.map((record) => ({
       revision: record.modRevision,

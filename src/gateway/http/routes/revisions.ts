@@ -4,9 +4,9 @@ import { z } from 'zod';
 import { callParameters, integer } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route } from '../route.js';
-import { count, named } from '../schemas.js';
+import { count, component } from '../schemas.js';
 
-const revisions = named(
+const revisionsSchema = component(
   'Revisions',
   z.object({
     current: count,
@@ -22,7 +22,7 @@ export const revisionsRoute = route({
   summary: 'Show the range of readable revisions, and the revision at a time',
   parameters: { timeMs: integer(0).optional().describe('A time in Unix milliseconds.'), ...callParameters },
   responses: {
-    200: { description: 'The revisions.', schema: revisions },
+    200: { description: 'The revisions.', schema: revisionsSchema },
     410: { description: 'The history at that time was compacted.' },
   },
   async handle({ backend, call, parameters: { timeMs } }) {

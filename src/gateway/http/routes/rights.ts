@@ -2,37 +2,37 @@
 
 import { z } from 'zod';
 import { asBuffer, fromByteString, type ByteString } from '../../../base/bytes.js';
-import { ownRequestsOf } from '../../../kv/access/intervals.js';
+import { idempotencyRecordSpan } from '../../../kv/access/intervals.js';
 import type { UserPermissions } from '../../../kv/access/permissions.js';
 import type { KeySpan } from '../../../kv/commands.js';
-import { userOf } from '../authenticate.js';
+import { displayName } from '../authenticate.js';
 import { callParameters, key, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
-import { jsonReply, textOf, type Json } from '../reply.js';
+import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { named } from '../schemas.js';
+import { component } from '../schemas.js';
 
 const spansMax = 1_000;
 
-const bound = z.string().optional();
-const span = named(
+const boundSchema = z.string().optional();
+const spanSchema = component(
   'ReadableSpan',
-  z.object({ start: bound, startBase64: bound, end: bound, endBase64: bound }),
+  z.object({ start: boundSchema, startBase64: boundSchema, end: boundSchema, endBase64: boundSchema }),
 );
 
-const self = named(
+const selfSchema = component(
   'AccessSelf',
   z.object({
     isEnabled: z.boolean().describe('Whether access control is on.'),
     user: z.string(),
     roles: z.array(z.string()),
     readable: z
-      .array(span)
+      .array(spanSchema)
       .describe('The first 1,000 ranges that the caller may read. The last may have no end.'),
   }),
 );
 
-const explanation = named(
+const explanationSchema = component(
   'AccessExplanation',
   z.object({ isAllowed: z.boolean(), reason: z.string(), roles: z.array(z.string()) }),
 );
@@ -45,7 +45,7 @@ export const rightsRoutes: readonly Route[] = [
     summary: "Show the caller's roles and the keys that it may read",
     description: 'The node responds from its own copy of the access table, also without a quorum.',
     parameters: {},
-    responses: { 200: { description: 'The roles and ranges.', schema: self } },
+    responses: { 200: { description: 'The roles and ranges.', schema: selfSchema } },
     handle({ backend, call: { principal } }) {
       const isEnabled = backend.isAccessEnabled() === true;
       const permissions = backend.permissionsOf(principal);
@@ -54,7 +54,7 @@ export const rightsRoutes: readonly Route[] = [
         ({ start, end }) => ({ ...boundToJson('start', start), ...boundToJson('end', end) }),
       );
       const roles = permissions?.user.roles ?? [];
-      return Promise.resolve(jsonReply({ isEnabled, user: userOf(principal), roles, readable }));
+      return Promise.resolve(jsonReply({ isEnabled, user: displayName(principal), roles, readable }));
     },
   }),
   route({
@@ -70,7 +70,7 @@ export const rightsRoutes: readonly Route[] = [
       ...spanParameters,
       ...callParameters,
     },
-    responses: { 200: { description: 'The decision and its reason.', schema: explanation } },
+    responses: { 200: { description: 'The decision and its reason.', schema: explanationSchema } },
     async handle({ backend, call: { principal, timeoutMs }, parameters }) {
       const { right, user } = parameters;
       const keys = (['key', 'prefix', 'start', 'end'] as const).flatMap((name) => {
@@ -90,7 +90,7 @@ export const rightsRoutes: readonly Route[] = [
 /** Leaves out the user's idempotency records, which need no grant. */
 function grantedSpans(permissions: UserPermissions | undefined): KeySpan[] {
   if (permissions === undefined) return [];
-  const records = ownRequestsOf(permissions.user.name);
+  const records = idempotencyRecordSpan(permissions.user.name);
   return permissions.read
     .spans()
     .filter(({ start, end }) => start !== records.start || end !== records.end)
@@ -99,7 +99,7 @@ function grantedSpans(permissions: UserPermissions | undefined): KeySpan[] {
 
 function boundToJson(name: string, bytes: ByteString | undefined): Json {
   if (bytes === undefined) return {};
-  const text = textOf(bytes);
+  const text = decodeUtf8(bytes);
   if (text !== undefined) return { [name]: text };
   return { [`${name}Base64`]: asBuffer(fromByteString(bytes)).toString('base64') };
 }

@@ -1,25 +1,25 @@
 // The routes under `/v1/access/tokens`: list, create and revoke access tokens.
 
 import { z } from 'zod';
-import { anyNotation } from '../json-body.js';
+import { allowAnyNotation } from '../json-body.js';
 import { callParameters, integer } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, named } from '../schemas.js';
+import { count, component } from '../schemas.js';
 
 const id = z.string().describe('Identifies the token. It is not secret.');
 const expiresMs = count.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
 
-const token = named(
+const tokenSchema = component(
   'Token',
   z.object({ id, user: z.string(), note: z.string(), isLogin: z.boolean(), createdMs: count, expiresMs }),
 );
 
-const tokenRequest = named(
+const tokenRequest = component(
   'TokenRequest',
   z.strictObject({
     user: z.string(),
-    ttlMs: anyNotation(integer(1_000)).optional().describe('Default: the token does not expire.'),
+    ttlMs: allowAnyNotation(integer(1_000)).optional().describe('Default: the token does not expire.'),
     note: z.string().optional(),
   }),
 );
@@ -32,7 +32,7 @@ export const tokenRoutes: readonly Route[] = [
     summary: 'List all tokens, without their secrets',
     parameters: callParameters,
     responses: {
-      200: { description: 'The tokens.', schema: named('TokenList', z.object({ tokens: z.array(token) })) },
+      200: { description: 'The tokens.', schema: component('TokenList', z.object({ tokens: z.array(tokenSchema) })) },
     },
     async handle({ backend, call: { principal, timeoutMs } }) {
       return jsonReply({
@@ -50,7 +50,7 @@ export const tokenRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The token. Its secret cannot be read again.',
-        schema: named('NewToken', z.object({ token: z.string(), id, user: z.string(), expiresMs })),
+        schema: component('NewToken', z.object({ token: z.string(), id, user: z.string(), expiresMs })),
       },
     },
     async handle({ backend, call: { principal, timeoutMs }, json: { user, ...options } }) {
@@ -68,7 +68,7 @@ export const tokenRoutes: readonly Route[] = [
     summary: 'Revoke a token, and close the connections that use it',
     parameters: { id, ...callParameters },
     responses: {
-      200: { description: 'The token was revoked.', schema: named('RevokedToken', z.object({ id })) },
+      200: { description: 'The token was revoked.', schema: component('RevokedToken', z.object({ id })) },
     },
     async handle({ backend, call: { principal, timeoutMs }, parameters }) {
       await backend.withClient(principal, ({ access }) => access.revokeToken(parameters.id, { timeoutMs }));

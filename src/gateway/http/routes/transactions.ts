@@ -3,18 +3,18 @@
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import type { Transaction } from '../../../client/index.js';
-import { outcomeToJson, transactionOf } from '../../../client/internal.js';
-import { guardOf, idempotencyKeyOf } from '../headers.js';
+import { outcomeToJson, toTransactionOperation } from '../../../client/internal.js';
+import { parseGuard, parseIdempotencyKey } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import { callParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, entrySchema, named } from '../schemas.js';
+import { count, entrySchema, component } from '../schemas.js';
 import { transactionDocument } from '../transaction-document.js';
-import { clientOptionsOf, idempotencyErrors } from './writes.js';
+import { toClientOptions, idempotencyErrors } from './writes.js';
 
-const stepResult: z.ZodType = named(
+const stepResult: z.ZodType = component(
   'StepResult',
   z.object({
     entry: entrySchema.nullable().optional(),
@@ -23,17 +23,17 @@ const stepResult: z.ZodType = named(
     more: z.boolean().optional(),
     deleted: count.optional(),
     get transaction() {
-      return outcome.optional();
+      return outcomeSchema.optional();
     },
   }),
 );
 
-const outcome = named(
+const outcomeSchema = component(
   'TransactionOutcome',
   z.object({ succeeded: z.boolean(), results: z.array(stepResult) }),
 );
 
-const result = named(
+const resultSchema = component(
   'TransactionResult',
   z.object({
     revision: count,
@@ -57,7 +57,7 @@ export const transactionRoute = route({
   headers: ['Kvorum-Guard', 'Idempotency-Key'],
   body: { bytesMax: 4 * 1_048_576, schema: transactionDocument },
   responses: {
-    200: { description: 'One of the branches ran.', schema: result },
+    200: { description: 'One of the branches ran.', schema: resultSchema },
     404: { description: 'A lease does not exist.' },
     ...idempotencyErrors,
   },
@@ -68,18 +68,18 @@ async function run(context: Context<unknown, Transaction>): Promise<Reply> {
   const { backend, call, request, bytes, json: transaction } = context;
   if (bytes.length === 0)
     throw invalid('the body is empty; send a transaction with compare, success and failure');
-  const guard = guardOf(request.headers);
-  const idempotencyKey = idempotencyKeyOf(request.headers);
+  const guard = parseGuard(request.headers);
+  const idempotencyKey = parseIdempotencyKey(request.headers);
   if (idempotencyKey !== undefined) {
     // Validate it alone first, so that errors name the caller's steps and not those of the wrapper.
-    transactionOf(transaction);
+    toTransactionOperation(transaction);
     const done = await writeOnce(context, { idempotencyKey, identity: ['txn'], transaction, guard });
     const { revision, succeeded, results } = done;
     const json = results === undefined ? { succeeded } : outcomeToJson({ succeeded, results });
     return markIfReplayed(jsonReply({ revision, ...json }, revision), done);
   }
   try {
-    const options = clientOptionsOf(context, guard);
+    const options = toClientOptions(context, guard);
     const done = await backend.withClient(call.principal, (client) => client.txn(transaction, options));
     return jsonReply({ revision: done.revision, ...outcomeToJson(done) }, done.revision);
   } catch (error) {

@@ -9,7 +9,7 @@ import { callParameters, integer, key, type ParametersOf } from '../parameters.j
 import { invalid } from '../problem.js';
 import { jsonReply, keyToJson, recordToJson, type Json } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, keyFields, named } from '../schemas.js';
+import { count, keyFields, component } from '../schemas.js';
 
 const previewBytes = 120;
 /** After reading this many bytes of values, a request reads only keys. */
@@ -29,7 +29,7 @@ const parameters = {
 
 type TreeContext = Context<ParametersOf<typeof parameters>>;
 
-const child = named(
+const childSchema = component(
   'TreeChild',
   z.object({
     ...keyFields,
@@ -57,7 +57,7 @@ export const treeRoute = route({
   responses: {
     200: {
       description: 'The children, in key order.',
-      schema: named('TreeLevel', z.object({ revision: count, children: z.array(child), more: z.boolean() })),
+      schema: component('TreeLevel', z.object({ revision: count, children: z.array(childSchema), more: z.boolean() })),
     },
     410: { description: 'The revision was compacted.' },
   },
@@ -81,7 +81,7 @@ async function readChildren(
   const [end] = [prefixEnd(prefix), given.end].sort();
   const children: Json[] = [];
   let { revision } = given;
-  let start = firstKeyOf(given);
+  let start = firstKeyToRead(given);
   let [batch, valueBytes] = [batchMin, 0];
   while (start !== undefined && (end === undefined || start < end) && children.length < wanted) {
     const keysOnly = valueBytes > valueBytesMax;
@@ -104,7 +104,7 @@ async function readChildren(
     for (const record of page.records) {
       valueBytes += record.value.length;
       if (start === undefined || record.key < start) continue;
-      const directory = directoryOf(record.key, prefix);
+      const directory = childDirectory(record.key, prefix);
       children.push(
         directory === undefined ? leafToJson(record, keysOnly) : keyToJson(directory, { isDirectory: true }),
       );
@@ -116,7 +116,7 @@ async function readChildren(
   return { children, revision: revision ?? (await backend.readIndex(call)) };
 }
 
-function firstKeyOf({ prefix = '', start = '', after }: TreeContext['parameters']): ByteString | undefined {
+function firstKeyToRead({ prefix = '', start = '', after }: TreeContext['parameters']): ByteString | undefined {
   if (after !== undefined && !after.startsWith(prefix))
     throw invalid('after must start with prefix; give the last child of the previous page');
   const first = after === undefined ? prefix : keyAfterChild(after, prefix);
@@ -124,13 +124,13 @@ function firstKeyOf({ prefix = '', start = '', after }: TreeContext['parameters'
 }
 
 /** The child directory that holds the key; `undefined` if the key is itself a child. */
-function directoryOf(name: ByteString, prefix: ByteString): ByteString | undefined {
+function childDirectory(name: ByteString, prefix: ByteString): ByteString | undefined {
   const at = name.indexOf('/', prefix.length);
   return at === -1 ? undefined : name.slice(0, at + 1);
 }
 
 function keyAfterChild(name: ByteString, prefix: ByteString): ByteString | undefined {
-  const directory = directoryOf(name, prefix);
+  const directory = childDirectory(name, prefix);
   return directory === undefined ? nextKey(name) : prefixEnd(directory);
 }
 

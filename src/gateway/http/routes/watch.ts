@@ -3,17 +3,17 @@
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import { EventEncoder } from '../event-stream.js';
-import { lastEventIdOf } from '../headers.js';
-import { flag, integer, key, spanOf, spanParameters } from '../parameters.js';
+import { parseLastEventId } from '../headers.js';
+import { flag, integer, key, parseSpan, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { route } from '../route.js';
-import { count, eventSchema, named } from '../schemas.js';
+import { count, eventSchema, component } from '../schemas.js';
 import { changesAfter, stalledError, WatchQueue, type Delivery } from '../watch-queue.js';
 
 /** How long a new watch waits for the node to confirm the current revision. */
 const startTimeoutMs = 10_000;
 
-named(
+component(
   'WatchBatch',
   z.object({
     revision: count,
@@ -46,11 +46,11 @@ export const watchRoute = route({
     const { current = false, keysOnly = false, previous = false } = parameters;
     if (current && parameters.after !== undefined)
       throw invalid('current and after exclude each other; give one of them');
-    const after = lastEventIdOf(request.headers) ?? parameters.after;
+    const after = parseLastEventId(request.headers) ?? parameters.after;
     const from = after !== undefined ? 'place' : current ? 'current' : 'now';
-    const watch = changesAfter([spanOf(parameters)], after ?? 0);
+    const watch = changesAfter([parseSpan(parameters)], after ?? 0);
     const queue = new WatchQueue(context, { ...watch, from, keysOnly, previous, resync: true });
-    const first = await started(queue);
+    const first = await awaitFirstEvents(queue);
     const headers = {
       'content-type': 'text/event-stream',
       'cache-control': 'no-store',
@@ -67,7 +67,7 @@ export const watchRoute = route({
 });
 
 /** Waits for the first events, so that a watch that cannot start gets an error status, which proxies act on. */
-async function started(queue: WatchQueue): Promise<Delivery[]> {
+async function awaitFirstEvents(queue: WatchQueue): Promise<Delivery[]> {
   for (;;) {
     const deliveries = await queue.next(startTimeoutMs);
     const events = deliveries.flat();

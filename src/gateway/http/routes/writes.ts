@@ -3,8 +3,8 @@
 import { defined } from '../../../base/assert.js';
 import type { WriteOptions } from '../../../client/index.js';
 import type { Guard } from '../../../kv/commands.js';
-import { signalOfBody } from '../parse-queue.js';
-import { textOf } from '../reply.js';
+import { disconnectSignal } from '../parse-queue.js';
+import { decodeUtf8 } from '../reply.js';
 import type { Context } from '../route.js';
 
 export const idempotencyErrors = {
@@ -12,11 +12,11 @@ export const idempotencyErrors = {
 };
 
 /** The options for the same write through the client library. The guard's key must be UTF-8. */
-export function clientOptionsOf({ call, request, bytes }: Context, guard: Guard | undefined): WriteOptions {
-  const options = { timeoutMs: call.timeoutMs, signal: signalOfBody(request, bytes) };
+export function toClientOptions({ call, request, bytes }: Context, guard: Guard | undefined): WriteOptions {
+  const options = { timeoutMs: call.timeoutMs, signal: disconnectSignal(request, bytes) };
   if (guard === undefined) return options;
   return {
     ...options,
-    guard: { key: defined(textOf(guard.key), "a guard's key"), token: guard.createRevision },
+    guard: { key: defined(decodeUtf8(guard.key), "a guard's key"), token: guard.createRevision },
   };
 }

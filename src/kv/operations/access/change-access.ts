@@ -18,12 +18,12 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
     // This operation touches no key.
   },
 
-  apply({ change, tables: { access } }, context, { changes, ifVersion }) {
+  apply({ txn, tables: { access } }, context, { changes, ifVersion }) {
     const { version } = access.state;
-    if (ifVersion !== undefined && ifVersion !== version) return change.result('CONFLICT', version);
+    if (ifVersion !== undefined && ifVersion !== version) return txn.result('CONFLICT', version);
     const reject = (rejection: AccessRejection, position: number): CachedResult => {
       access.rollBack();
-      return change.result('INVALID_ARGUMENT', packRejection(rejection, position));
+      return txn.result('INVALID_ARGUMENT', packRejection(rejection, position));
     };
     const edit = new AccessEdit(access, userNameOf(context.principal), context.wallTimeMs);
     for (const [position, one] of changes.entries()) {
@@ -31,6 +31,6 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
       if (rejection !== undefined) return reject(rejection, position);
     }
     const rejection = edit.finish(context.effects);
-    return rejection === undefined ? change.result('OK', access.state.version) : reject(rejection, 0);
+    return rejection === undefined ? txn.result('OK', access.state.version) : reject(rejection, 0);
   },
 };

@@ -26,7 +26,7 @@ export class AccessEdit {
   private readonly wallTimeMs: number;
   private isEnabled: boolean;
   private changesDefinitions = false;
-  private takesAway = false;
+  private revokesRights = false;
 
   constructor(table: AccessTable, sender: string | undefined, wallTimeMs: number) {
     this.table = table;
@@ -69,14 +69,14 @@ export class AccessEdit {
 
   /** Checks the table as a whole, and commits the changes unless it returns a rejection. */
   finish(effects: Hash64): Verdict {
-    const { table, isEnabled, changesDefinitions, takesAway } = this;
+    const { table, isEnabled, changesDefinitions, revokesRights } = this;
     if (changesDefinitions) {
       if (table.definitionBytes > accessLimits.tableBytesMax) return 'tableFull';
       if (isEnabled && ![...table.users.values()].some(isRoot)) return 'lastRoot';
     }
-    if (changesDefinitions || takesAway) {
+    if (changesDefinitions || revokesRights) {
       const version = table.state.version + (changesDefinitions ? 1 : 0);
-      const accessRevision = table.state.accessRevision + (takesAway ? 1 : 0);
+      const accessRevision = table.state.accessRevision + (revokesRights ? 1 : 0);
       table.put({ kind: 'state', state: { isEnabled, version, accessRevision } });
     }
     table.commit(effects);
@@ -96,7 +96,7 @@ export class AccessEdit {
     for (const other of candidates) if (isExpired(other, nowMs)) table.remove('token', other.id);
     if (token.isLogin) {
       const logins = this.loginsOf(token.user);
-      if (logins.length >= accessLimits.userLoginsMax) this.revoke([logins.reduce(older)]);
+      if (logins.length >= accessLimits.userLoginsMax) this.revoke([logins.reduce(olderToken)]);
     }
     if (table.tokens.size >= accessLimits.tokensMax) return 'tooManyTokens';
     table.put({ kind: 'token', token });
@@ -109,7 +109,7 @@ export class AccessEdit {
     if (!isRoot(this.table.users.get(this.sender ?? ''))) return 'senderNotRoot';
     this.isEnabled = true;
     this.changesDefinitions = true;
-    this.takesAway = true;
+    this.revokesRights = true;
     return undefined;
   }
 
@@ -119,7 +119,7 @@ export class AccessEdit {
     if (before === undefined && table.users.size >= accessLimits.usersMax) return 'tooManyUsers';
     if (roles.some((role) => role !== rootRole && !table.roles.has(role))) return 'unknownRole';
     const kept = new Set(roles);
-    this.takesAway ||= before?.roles.some((role) => !kept.has(role)) === true;
+    this.revokesRights ||= before?.roles.some((role) => !kept.has(role)) === true;
     this.changesDefinitions = true;
     table.put({ kind: 'user', user: { name, roles, limits, passwordHash: before?.passwordHash } });
     return undefined;
@@ -129,7 +129,7 @@ export class AccessEdit {
     if (!this.table.users.has(name)) return 'unknownUser';
     this.table.remove('user', name);
     this.changesDefinitions = true;
-    this.takesAway = true;
+    this.revokesRights = true;
     return this.revoke(this.table.tokensOf(name));
   }
 
@@ -146,7 +146,7 @@ export class AccessEdit {
     const before = table.roles.get(name);
     if (before === undefined && table.roles.size >= accessLimits.rolesMax) return 'tooManyRoles';
     const role = { name, grants, verbs };
-    this.takesAway ||= before !== undefined && !keepsRights(before, role);
+    this.revokesRights ||= before !== undefined && !keepsRights(before, role);
     this.changesDefinitions = true;
     table.put({ kind: 'role', role });
     return undefined;
@@ -158,7 +158,7 @@ export class AccessEdit {
     table.remove('role', name);
     for (const user of [...table.users.values()].filter(({ roles }) => roles.includes(name))) {
       table.put({ kind: 'user', user: { ...user, roles: user.roles.filter((role) => role !== name) } });
-      this.takesAway = true;
+      this.revokesRights = true;
     }
     this.changesDefinitions = true;
     return undefined;
@@ -166,7 +166,7 @@ export class AccessEdit {
 
   private revoke(tokens: readonly Pick<Token, 'id'>[]): undefined {
     for (const { id } of tokens) this.table.remove('token', id);
-    this.takesAway ||= tokens.length > 0;
+    this.revokesRights ||= tokens.length > 0;
     return undefined;
   }
 
@@ -180,7 +180,7 @@ function isRoot(user: User | undefined): boolean {
 }
 
 /** The id breaks ties, so the choice does not depend on the order of the tokens. */
-function older(a: Token, b: Token): Token {
+function olderToken(a: Token, b: Token): Token {
   if (a.createdMs !== b.createdMs) return a.createdMs < b.createdMs ? a : b;
   return a.id < b.id ? a : b;
 }

@@ -6,11 +6,11 @@ import type { LeaderCommandRule } from '../rule.js';
 import { AccessEdit } from './edit.js';
 
 export const login: LeaderCommandRule<LoginCommand> = {
-  apply({ change, tables: { access } }, { effects, wallTimeMs }, { token, passwordHash }) {
-    if (access.users.get(token.user)?.passwordHash !== passwordHash) return change.result('DENIED', 0);
+  apply({ txn, tables: { access } }, { effects, wallTimeMs }, { token, passwordHash }) {
+    if (access.users.get(token.user)?.passwordHash !== passwordHash) return txn.result('DENIED', 0);
     const edit = new AccessEdit(access, token.user, wallTimeMs);
-    if ((edit.addToken(token) ?? edit.finish(effects)) === undefined) return change.result('OK', 0);
+    if ((edit.addToken(token) ?? edit.finish(effects)) === undefined) return txn.result('OK', 0);
     access.rollBack();
-    return change.result('TOO_LARGE', 0);
+    return txn.result('TOO_LARGE', 0);
   },
 };

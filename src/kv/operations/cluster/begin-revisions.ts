@@ -12,8 +12,8 @@ export const beginRevisions: OperationRule<BeginRevisionsOperation> = {
     // No key is read or written.
   },
 
-  apply({ change }) {
-    if (change.revision === 0) change.skipTo(1);
-    return change.result('OK', 0);
+  apply({ txn }) {
+    if (txn.revision === 0) txn.skipTo(1);
+    return txn.result('OK', 0);
   },
 };

@@ -17,21 +17,21 @@ export const compact: OperationRule<CompactOperation> = {
     // Compaction changes no live key.
   },
 
-  apply({ change }, context, { revision, keepsChanges = false }) {
-    if (revision > change.revision) return change.result('CONFLICT', 0);
-    const rises = revision > change.compactedRevision;
-    change.compact(revision, keepsChanges);
-    context.effects.number(change.compactedRevision);
-    if (keepsChanges) context.effects.number(change.prunedRevision);
-    return change.result('OK', keepsChanges && rises ? 1 : 0);
+  apply({ txn }, context, { revision, keepsChanges = false }) {
+    if (revision > txn.revision) return txn.result('CONFLICT', 0);
+    const advances = revision > txn.compactedRevision;
+    txn.compact(revision, keepsChanges);
+    context.effects.number(txn.compactedRevision);
+    if (keepsChanges) context.effects.number(txn.prunedRevision);
+    return txn.result('OK', keepsChanges && advances ? 1 : 0);
   },
 };
 
 export const compactHistory: LeaderCommandRule<CompactHistoryCommand> = {
-  apply({ change, software }, context, { revision }) {
+  apply({ txn, software }, context, { revision }) {
     const keepsChanges = software.commandLevels.etcdOption <= context.formatLevel;
-    change.compact(Math.min(revision, change.revision), keepsChanges);
-    context.effects.number(change.compactedRevision);
-    return change.result('OK', 0);
+    txn.compact(Math.min(revision, txn.revision), keepsChanges);
+    context.effects.number(txn.compactedRevision);
+    return txn.result('OK', 0);
   },
 };

@@ -5,8 +5,8 @@ import type { ExpireTablesCommand } from '../../commands.js';
 import type { LeaderCommandRule } from '../rule.js';
 
 export const expireTables: LeaderCommandRule<ExpireTablesCommand> = {
-  apply({ change, tables }, context) {
+  apply({ txn, tables }, context) {
     for (const table of tables.all) table.expire(context.clusterTimeMs, context.effects);
-    return change.result('OK', 0);
+    return txn.result('OK', 0);
   },
 };

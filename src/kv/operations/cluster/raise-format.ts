@@ -5,11 +5,11 @@ import { checkKnownLevel } from '../../format-level.js';
 import type { LeaderCommandRule } from '../rule.js';
 
 export const raiseFormat: LeaderCommandRule<RaiseFormatCommand> = {
-  apply({ change, software }, context, { level }) {
+  apply({ txn, software }, context, { level }) {
     // Entries of an unsupported level are normally rejected before they are appended.
     checkKnownLevel(level, software, 'the log upgrades to');
     context.formatLevel = Math.max(context.formatLevel, level);
     context.effects.number(context.formatLevel);
-    return change.result('OK', 0);
+    return txn.result('OK', 0);
   },
 };

@@ -15,8 +15,8 @@ export const raiseRevision: OperationRule<RaiseRevisionOperation> = {
     // No key is read or written.
   },
 
-  apply({ change }, _run, { revision }) {
-    if (revision > change.revision) change.skipTo(roundUpToStep(revision));
-    return change.result('OK', 0);
+  apply({ txn }, _run, { revision }) {
+    if (revision > txn.revision) txn.skipTo(roundUpToStep(revision));
+    return txn.result('OK', 0);
   },
 };

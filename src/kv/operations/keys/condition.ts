@@ -5,12 +5,12 @@ import type { Condition } from '../../commands.js';
 import type { Head } from '../../records/schema.js';
 
 /** Returns `head`, a key's latest state, unless it is a tombstone. */
-export function existingOf(head: Head | undefined): Head | undefined {
+export function liveHead(head: Head | undefined): Head | undefined {
   return head === undefined || head.deleted ? undefined : head;
 }
 
 /** `existing` is the key's head, or `undefined` if the key does not exist. */
-export function holds(condition: Condition | undefined, existing: Head | undefined): boolean {
+export function conditionHolds(condition: Condition | undefined, existing: Head | undefined): boolean {
   if (condition === undefined) return true;
   switch (condition.kind) {
     case 'modRevision':

@@ -19,16 +19,16 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
   },
 
   needs({ memtables }, context, operation) {
-    context.load ??= new RangePrefetch(memtables, operation, operation.bulk === true ? bulkLimits : {});
-    return context.load.needs();
+    context.prefetch ??= new RangePrefetch(memtables, operation, operation.bulk === true ? bulkLimits : {});
+    return context.prefetch.needs();
   },
 
-  apply({ change }, context, { bulk }) {
-    assert(context.load instanceof RangePrefetch, 'the keys of a delete range were not loaded');
-    const { found, tooLarge } = context.load;
-    if (tooLarge) return change.result('TOO_LARGE', found.length);
-    const next = bulk === true ? found.slice(change.count, change.count + bulkKeysPerTickMax) : found;
-    for (const { key, head } of next) change.delete(key, head);
-    return change.count < found.length ? undefined : change.result('OK', change.count);
+  apply({ txn }, context, { bulk }) {
+    assert(context.prefetch instanceof RangePrefetch, 'the keys of a delete range were not loaded');
+    const { found, tooLarge } = context.prefetch;
+    if (tooLarge) return txn.result('TOO_LARGE', found.length);
+    const next = bulk === true ? found.slice(txn.count, txn.count + bulkKeysPerTickMax) : found;
+    for (const { key, head } of next) txn.delete(key, head);
+    return txn.count < found.length ? undefined : txn.result('OK', txn.count);
   },
 };

@@ -2,7 +2,7 @@
 
 import type { DeleteOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
-import { existingOf, holds } from './condition.js';
+import { liveHead, conditionHolds } from './condition.js';
 
 export const deleteKey: OperationRule<DeleteOperation> = {
   growsStore: () => false,
@@ -13,10 +13,10 @@ export const deleteKey: OperationRule<DeleteOperation> = {
     visitor.key('write', key);
   },
 
-  apply({ memtables, change }, _run, { key, condition }) {
-    const existing = existingOf(memtables.head(key));
-    if (!holds(condition, existing)) return change.result('CONFLICT', 0);
-    if (existing !== undefined) change.delete(key, existing);
-    return change.result('OK', change.count);
+  apply({ memtables, txn }, _run, { key, condition }) {
+    const existing = liveHead(memtables.head(key));
+    if (!conditionHolds(condition, existing)) return txn.result('CONFLICT', 0);
+    if (existing !== undefined) txn.delete(key, existing);
+    return txn.result('OK', txn.count);
   },
 };

@@ -4,7 +4,7 @@
 // and store.
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
-import type { Candidate, Hold, Memtables } from '../../memtables.js';
+import type { Candidate, FetchHold, Memtables } from '../../memtables.js';
 import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
@@ -13,7 +13,7 @@ import type { Prefetch } from '../prefetch.js';
 const fetchKeysMin = 1_000;
 /** The maximum fetch size, which bounds the time that one merge takes. */
 const fetchKeysMax = kvLimits.commandKeysMax + 1;
-const nothing: KeySpan = { start: '', end: '' };
+const emptySpan: KeySpan = { start: '', end: '' };
 
 export interface RangePrefetchOptions {
   /** Defaults to the key limit of one command. */
@@ -36,7 +36,7 @@ export const bulkLimits = {
 export class RangePrefetch implements Prefetch {
   private readonly memtables: Memtables;
   private readonly span: KeySpan;
-  private readonly hold: Hold;
+  private readonly hold: FetchHold;
   private readonly keysMax: number;
   private readonly bytesMax: number;
   private readonly reverse: boolean;
@@ -63,7 +63,7 @@ export class RangePrefetch implements Prefetch {
     this.hold = memtables.openHold();
     const known = this.deletedAfter === undefined ? memtables.cachedWithin(this.span) : undefined;
     if (known === undefined) return;
-    this.remaining = nothing;
+    this.remaining = emptySpan;
     this.take(this.reverse ? known.toReversed() : known);
   }
 
@@ -101,7 +101,7 @@ export class RangePrefetch implements Prefetch {
     if (this.overLimit) return;
     if (reverse) this.remaining = { start: this.remaining.start, end: covered.start };
     else
-      this.remaining = covered.end === undefined ? nothing : { start: covered.end, end: this.remaining.end };
+      this.remaining = covered.end === undefined ? emptySpan : { start: covered.end, end: this.remaining.end };
     const isComplete = this.needs() === undefined;
     if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.found);
   }

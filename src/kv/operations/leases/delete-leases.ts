@@ -4,8 +4,8 @@
 import { assert } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { Lease } from '../../tables/leases.js';
-import { existingOf } from '../keys/condition.js';
-import type { Prefetch, Needed } from '../prefetch.js';
+import { liveHead } from '../keys/condition.js';
+import type { Prefetch, PendingNeed } from '../prefetch.js';
 import type { Scope } from '../rule.js';
 
 /**
@@ -26,22 +26,22 @@ export class LeaseDeletion implements Prefetch {
   }
 
   /** Deletes the next keys. Returns false if keys remain and the command must yield. */
-  advance({ memtables, change, tables }: Scope): boolean {
+  advance({ memtables, txn, tables }: Scope): boolean {
     for (let i = 0; i < keysPerTickMax; i++) {
       const key = this.keys[this.deleted];
       if (key === undefined) {
         for (const { id } of this.leases) tables.leases.remove(id);
         return true;
       }
-      const existing = existingOf(memtables.head(key));
+      const existing = liveHead(memtables.head(key));
       assert(existing !== undefined, 'the lease table lists a key that is missing from the store');
-      change.delete(key, existing);
+      txn.delete(key, existing);
       this.deleted++;
     }
     return false;
   }
 
-  needs(): Needed | undefined {
+  needs(): PendingNeed | undefined {
     return undefined;
   }
 

@@ -9,13 +9,13 @@ import { LeaseDeletion } from './delete-leases.js';
 
 export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
   apply(scope, context) {
-    const { change, tables } = scope;
-    if (context.load === undefined) {
-      change.begin(context);
-      context.load = new LeaseDeletion(firstOf(tables.leases.due(context.clusterTimeMs)));
+    const { txn, tables } = scope;
+    if (context.prefetch === undefined) {
+      txn.begin(context);
+      context.prefetch = new LeaseDeletion(selectLeasesToExpire(tables.leases.due(context.clusterTimeMs)));
     }
-    assert(context.load instanceof LeaseDeletion, 'another command is in progress');
-    return context.load.advance(scope) ? change.result('OK', change.count) : undefined;
+    assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
+    return context.prefetch.advance(scope) ? txn.result('OK', txn.count) : undefined;
   },
 };
 
@@ -23,7 +23,7 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
  * Selects as many of the expired leases as fit the key limits of one command, but at least one. The next
  * command expires the rest.
  */
-function firstOf(due: readonly Lease[]): readonly Lease[] {
+function selectLeasesToExpire(due: readonly Lease[]): readonly Lease[] {
   const { commandKeysMax, commandBytesMax } = kvLimits;
   let touched = 0;
   let bytes = 0;

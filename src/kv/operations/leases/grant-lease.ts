@@ -1,7 +1,7 @@
 // Grants a lease. The client chooses the id, so it knows the id even if the response is lost.
 
 import { kvLimits, type GrantLeaseOperation } from '../../commands.js';
-import { sharedOwnerOf } from '../../tables/owner.js';
+import { sharedOwner } from '../../tables/owner.js';
 import type { OperationRule } from '../rule.js';
 
 export const grantLease: OperationRule<GrantLeaseOperation> = {
@@ -13,18 +13,18 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     // This operation touches no key.
   },
 
-  apply({ change, tables }, context, { leaseId, ttlMs, shared }) {
+  apply({ txn, tables }, context, { leaseId, ttlMs, shared }) {
     // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
     const ttlMsMax = shared === true ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
-    if (ttlMs > ttlMsMax) return change.result('INVALID_ARGUMENT', 0);
+    if (ttlMs > ttlMsMax) return txn.result('INVALID_ARGUMENT', 0);
     // A shared lease records its grantor only while access control is on.
     const grantor = tables.access.state.isEnabled ? context.principal : undefined;
-    const principal = shared === true ? sharedOwnerOf(grantor) : context.principal;
+    const principal = shared === true ? sharedOwner(grantor) : context.principal;
     const isOverShare =
-      tables.leases.countOf(principal) >= tables.access.shareOf(context.principal, 'leases');
-    if (isOverShare && tables.leases.get(leaseId) === undefined) return change.result('LEASE_LIMIT', 0);
+      tables.leases.countForOwner(principal) >= tables.access.userLimit(context.principal, 'leases');
+    if (isOverShare && tables.leases.get(leaseId) === undefined) return txn.result('LEASE_LIMIT', 0);
     // No other effect of the command includes the lease's owner, so add the owner to the state hash here.
     if (principal !== undefined) context.effects.text(principal);
-    return change.result(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal), 0);
+    return txn.result(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal), 0);
   },
 };

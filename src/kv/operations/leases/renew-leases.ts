@@ -12,10 +12,10 @@ export const keepLeases: OperationRule<KeepLeasesOperation> = {
     // This operation touches no key.
   },
 
-  apply({ change, tables, software }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
+  apply({ txn, tables, software }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
     const hasPages = software.commandLevels.deadlinePages <= formatLevel;
     let renewed = 0;
     for (const id of leaseIds) if (tables.leases.renew(id, clusterTimeMs, principal, hasPages)) renewed++;
-    return change.result('OK', renewed);
+    return txn.result('OK', renewed);
   },
 };

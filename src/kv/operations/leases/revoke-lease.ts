@@ -17,13 +17,13 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   },
 
   apply(scope, context, { leaseId }) {
-    const { change, tables } = scope;
+    const { txn, tables } = scope;
     const lease = tables.leases.get(leaseId);
-    if (lease === undefined) return change.result('LEASE_NOT_FOUND', 0);
+    if (lease === undefined) return txn.result('LEASE_NOT_FOUND', 0);
     // A large lease is deleted over several calls of this function. Only the first checks the permission.
-    if (context.load === undefined && !mayRevoke(tables, lease, context)) return change.result('DENIED', 0);
-    context.load ??= new LeaseDeletion([lease]);
-    assert(context.load instanceof LeaseDeletion, 'another command is in progress');
-    return context.load.advance(scope) ? change.result('OK', change.count) : undefined;
+    if (context.prefetch === undefined && !mayRevoke(tables, lease, context)) return txn.result('DENIED', 0);
+    context.prefetch ??= new LeaseDeletion([lease]);
+    assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
+    return context.prefetch.advance(scope) ? txn.result('OK', txn.count) : undefined;
   },
 };

@@ -12,8 +12,8 @@ export const closeSession: OperationRule<CloseSessionOperation> = {
     // This operation touches no key.
   },
 
-  apply({ change, tables }, context, _operation, session) {
+  apply({ txn, tables }, context, _operation, session) {
     tables.sessions.close(session, context.clusterTimeMs);
-    return change.result('OK', 0);
+    return txn.result('OK', 0);
   },
 };

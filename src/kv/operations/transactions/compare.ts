@@ -11,15 +11,15 @@ export function numberHolds(
   { kind, relation, number }: CompareNumber,
   existing: Pick<Head, CompareNumber['kind']> | undefined,
 ): boolean {
-  return relates(relation, (existing === undefined ? 0 : existing[kind]) - number);
+  return satisfiesRelation(relation, (existing === undefined ? 0 : existing[kind]) - number);
 }
 
 export function valueHolds(compare: CompareValue, value: Uint8Array): boolean {
-  return relates(compare.relation, asBuffer(value).compare(compare.value));
+  return satisfiesRelation(compare.relation, asBuffer(value).compare(compare.value));
 }
 
 /** `order` is negative if the actual value is less than the operand, and 0 if they are equal. */
-function relates(relation: Relation, order: number): boolean {
+function satisfiesRelation(relation: Relation, order: number): boolean {
   switch (relation) {
     case '=':
       return order === 0;

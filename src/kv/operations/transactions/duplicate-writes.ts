@@ -5,8 +5,8 @@
 import { assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';
 import type { KeySpan, TransactionOperation, TransactionStep } from '../../commands.js';
-import { underPrefix } from './sequential-keys.js';
-import { isWithin } from './walk.js';
+import { prefixSpan } from './sequential-keys.js';
+import { isInSpan } from './walk.js';
 
 /**
  * Returns a key that some execution path puts twice, or both puts and deletes, or `undefined` if there is
@@ -44,7 +44,7 @@ class WriteSet {
       case 'mutate':
         return this.put(step.key);
       case 'putStamped':
-        return this.putUnder(step.prefix);
+        return this.findPutUnder(step.prefix);
       case 'delete':
         return this.delete(step.key);
       case 'deleteRange':
@@ -73,7 +73,7 @@ class WriteSet {
   private addAll(...branches: readonly WriteSet[]): ByteString | undefined {
     for (const branch of branches) {
       for (const key of branch.puts.all) if (this.isWritten(key)) return key;
-      for (const prefix of branch.prefixes.all) if (this.isTouchedUnder(prefix)) return prefix;
+      for (const prefix of branch.prefixes.all) if (this.hasWriteUnder(prefix)) return prefix;
       for (const key of branch.deletes.all) if (this.isPut(key)) return key;
       for (const range of branch.ranges) {
         const key = this.putWithin(range);
@@ -106,22 +106,22 @@ class WriteSet {
     return this.putWithin(range);
   }
 
-  private putUnder(prefix: ByteString): ByteString | undefined {
-    if (this.isTouchedUnder(prefix)) return prefix;
+  private findPutUnder(prefix: ByteString): ByteString | undefined {
+    if (this.hasWriteUnder(prefix)) return prefix;
     this.prefixes.add(prefix);
     return undefined;
   }
 
   private isWritten(key: ByteString): boolean {
-    return this.isPut(key) || this.deletes.all.has(key) || this.ranges.some((range) => isWithin(key, range));
+    return this.isPut(key) || this.deletes.all.has(key) || this.ranges.some((range) => isInSpan(key, range));
   }
 
   private isPut(key: ByteString): boolean {
     return this.puts.all.has(key) || this.prefixes.covers(key);
   }
 
-  private isTouchedUnder(prefix: ByteString): boolean {
-    const span = underPrefix(prefix);
+  private hasWriteUnder(prefix: ByteString): boolean {
+    const span = prefixSpan(prefix);
     const key = this.puts.firstWithin(span) ?? this.deletes.firstWithin(span);
     return key !== undefined || this.ranges.some((range) => overlaps(range, span));
   }
@@ -144,7 +144,7 @@ class Keys {
   firstWithin(span: KeySpan): ByteString | undefined {
     this.sorted ??= [...this.all].sort();
     const key = this.sorted[lowerBound(this.sorted, span.start)];
-    return key !== undefined && isWithin(key, span) ? key : undefined;
+    return key !== undefined && isInSpan(key, span) ? key : undefined;
   }
 }
 
@@ -154,22 +154,22 @@ class Prefixes {
 
   add(prefix: ByteString): void {
     if (this.covers(prefix)) return;
-    const { end } = underPrefix(prefix);
+    const { end } = prefixSpan(prefix);
     const from = lowerBound(this.all, prefix);
     const to = end === undefined ? this.all.length : lowerBound(this.all, end);
     this.all.splice(from, to - from, prefix);
   }
 
   covers(key: ByteString): boolean {
-    return this.all.length > 0 && this.around(key).some((prefix) => key.startsWith(prefix));
+    return this.all.length > 0 && this.adjacentPrefixes(key).some((prefix) => key.startsWith(prefix));
   }
 
   firstOverlapping(range: KeySpan): ByteString | undefined {
-    return this.around(range.start).find((prefix) => overlaps(range, underPrefix(prefix)));
+    return this.adjacentPrefixes(range.start).find((prefix) => overlaps(range, prefixSpan(prefix)));
   }
 
   /** The last prefix below the key and the first at or above it. */
-  private around(key: ByteString): ByteString[] {
+  private adjacentPrefixes(key: ByteString): ByteString[] {
     const next = lowerBound(this.all, key);
     return this.all.slice(Math.max(0, next - 1), next + 1);
   }

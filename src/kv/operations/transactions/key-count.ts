@@ -15,12 +15,12 @@ export class KeyCount {
    * The number of key uses, including repeats. It is limited to bound the work, because ranges may cover the
    * same keys many times.
    */
-  private uses = 0;
+  private useCount = 0;
   /**
    * The number of entries that the steps may return. It is limited because the response must fit in one
    * message.
    */
-  private returned = 0;
+  private returnedCount = 0;
 
   constructor(countsDistinctKeys: boolean) {
     this.seen = countsDistinctKeys ? new Set() : undefined;
@@ -33,7 +33,7 @@ export class KeyCount {
   get isOver(): boolean {
     const { commandKeysMax, transactionKeyUsesMax } = kvLimits;
     if (this.distinct > commandKeysMax) return true;
-    return this.seen !== undefined && (this.uses > transactionKeyUsesMax || this.returned > commandKeysMax);
+    return this.seen !== undefined && (this.useCount > transactionKeyUsesMax || this.returnedCount > commandKeysMax);
   }
 
   /**
@@ -41,14 +41,14 @@ export class KeyCount {
    * generated yet, which differs from all other keys.
    */
   use(key: ByteString | undefined): void {
-    this.uses++;
+    this.useCount++;
     if (key !== undefined && this.seen?.has(key) === true) return;
     if (key !== undefined) this.seen?.add(key);
     this.distinct++;
   }
 
   /** Counts a step that returns up to `entries` entries. */
-  returns(entries: number): void {
-    this.returned += entries;
+  addReturned(entries: number): void {
+    this.returnedCount += entries;
   }
 }

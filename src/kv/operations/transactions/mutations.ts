@@ -5,34 +5,34 @@ import { assertNever } from '../../../base/assert.js';
 import { asBuffer, toBytes } from '../../../base/bytes.js';
 import { kvLimits, type MutateStep } from '../../commands.js';
 
-const integer = /^(0|-?[1-9]\d{0,17})$/;
+const integerPattern = /^(0|-?[1-9]\d{0,17})$/;
 /** No valid integer is longer. */
 export const integerBytesMax = 19;
-const limit = 10n ** 18n;
+const integerLimit = 10n ** 18n;
 
 /** Parses an integer. Returns `undefined` if the bytes are not a valid one. */
-export function integerOf(bytes: Uint8Array): bigint | undefined {
+export function parseInteger(bytes: Uint8Array): bigint | undefined {
   if (bytes.length > integerBytesMax) return undefined;
   const text = asBuffer(bytes).toString('latin1');
-  return integer.test(text) ? BigInt(text) : undefined;
+  return integerPattern.test(text) ? BigInt(text) : undefined;
 }
 
 /**
  * Returns the new value, or `undefined` if the value or operand is not an integer or the result would be too
  * long. `value` is `undefined` for a missing key.
  */
-export function mutated({ how, operand }: MutateStep, value: Uint8Array | undefined): Uint8Array | undefined {
+export function applyMutation({ how, operand }: MutateStep, value: Uint8Array | undefined): Uint8Array | undefined {
   if (how === 'append') {
     if ((value?.length ?? 0) + operand.length > kvLimits.valueBytesMax) return undefined;
     return value === undefined ? operand : Buffer.concat([value, operand]);
   }
-  const before = value === undefined ? undefined : integerOf(value);
-  const other = integerOf(operand);
+  const before = value === undefined ? undefined : parseInteger(value);
+  const other = parseInteger(operand);
   if (other === undefined || (value !== undefined && before === undefined)) return undefined;
   switch (how) {
     case 'increment': {
       const sum = (before ?? 0n) + other;
-      return sum < limit && sum > -limit ? toBytes(String(sum)) : undefined;
+      return sum < integerLimit && sum > -integerLimit ? toBytes(String(sum)) : undefined;
     }
     case 'min':
       return toBytes(String(before === undefined || other < before ? other : before));

@@ -23,15 +23,15 @@ import type { Candidate, Memtables } from '../../memtables.js';
 import type { Head } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
-import { existingOf } from '../keys/condition.js';
+import { liveHead } from '../keys/condition.js';
 import { bulkLimits, RangePrefetch, type RangePrefetchOptions } from '../keys/range-prefetch.js';
-import type { Prefetch, Needed } from '../prefetch.js';
+import type { Prefetch, PendingNeed } from '../prefetch.js';
 import { numberHolds, valueHolds } from './compare.js';
 import type { KeyCount } from './key-count.js';
-import { mutated } from './mutations.js';
+import { applyMutation } from './mutations.js';
 import { RecentWrites } from './recent-writes.js';
 import { sequentialKey, sequentialWritesMax } from './sequential-keys.js';
-import { isSpan, isWithin, type PlainStep } from './walk.js';
+import { isSpan, isInSpan, type PlainStep } from './walk.js';
 
 /** One key that is written: its new value, or `undefined` where it is deleted. */
 export interface PlannedWrite {
@@ -86,7 +86,7 @@ export class Plan implements Prefetch {
   private readonly newest: Revision;
   private readonly compacted: Revision;
   private readonly operation: TransactionOperation;
-  private readonly work: Generator<Needed, void, void>;
+  private readonly work: Generator<PendingNeed, void, void>;
   /** The prefetch in progress. It is closed as soon as it completes. */
   private loading: Prefetch | undefined;
   /** The key and value size of each put so far. */
@@ -96,8 +96,8 @@ export class Plan implements Prefetch {
   private isOver = false;
   private readonly count: KeyCount;
   private bytesRead = 0;
-  private tickKeys = 0;
-  private waitsFor: StoreRange | undefined;
+  private keysThisTick = 0;
+  private awaitedRange: StoreRange | undefined;
   private recent: RecentWrites | undefined;
 
   /** `state` is the state before the transaction. */
@@ -144,16 +144,16 @@ export class Plan implements Prefetch {
     return this.writes[this.written++];
   }
 
-  needs(): Needed | undefined {
-    if (this.waitsFor !== undefined) return this.waitsFor;
+  needs(): PendingNeed | undefined {
+    if (this.awaitedRange !== undefined) return this.awaitedRange;
     const { done, value } = this.work.next();
     if (done === true || this.isTooLarge || this.rejected !== undefined) return undefined;
-    if (value !== 'turn') this.waitsFor = value;
+    if (value !== 'nextTick') this.awaitedRange = value;
     return value;
   }
 
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
-    this.waitsFor = undefined;
+    this.awaitedRange = undefined;
     defined(this.loading, 'the prefetch of a transaction').provide(range, records);
   }
 
@@ -162,7 +162,7 @@ export class Plan implements Prefetch {
     this.loading = undefined;
   }
 
-  private *decide(): Generator<Needed, void, void> {
+  private *decide(): Generator<PendingNeed, void, void> {
     yield* this.planTransaction(this.operation);
     this.rejected ??= this.unreadable;
     if (this.sequential.size > 0 && this.bulkKeys > 0)
@@ -170,7 +170,7 @@ export class Plan implements Prefetch {
     if (this.sequential.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
   }
 
-  private *planTransaction(transaction: TransactionOperation): Generator<Needed, void, void> {
+  private *planTransaction(transaction: TransactionOperation): Generator<PendingNeed, void, void> {
     let holds = true;
     for (const compare of transaction.compare) {
       holds = yield* this.evaluate(compare);
@@ -183,19 +183,19 @@ export class Plan implements Prefetch {
         yield* this.planTransaction(step);
       } else {
         yield* this.planStep(step);
-        if (++this.steps % stepsPerTickMax === 0) yield 'turn';
+        if (++this.steps % stepsPerTickMax === 0) yield 'nextTick';
       }
     }
   }
 
-  private *evaluate(compare: Compare): Generator<Needed, boolean, void> {
+  private *evaluate(compare: Compare): Generator<PendingNeed, boolean, void> {
     if (compare.kind === 'unchanged') return yield* this.isUnchanged(compare);
     const { of } = compare;
     if (!isSpan(of)) {
-      const head = existingOf(yield* this.head(of));
+      const head = liveHead(yield* this.head(of));
       if (compare.kind !== 'value') return numberHolds(compare, head);
       if (head === undefined) return false;
-      return valueHolds(compare, yield* this.valueOf({ key: of, head, version: undefined }));
+      return valueHolds(compare, yield* this.loadValue({ key: of, head, version: undefined }));
     }
     const { found } = yield* this.loadAll(of);
     if (found.length === 0) return compare.kind !== 'value' && numberHolds(compare, undefined);
@@ -203,14 +203,14 @@ export class Plan implements Prefetch {
       if (this.isTooLarge) return false;
       const holds =
         compare.kind === 'value'
-          ? valueHolds(compare, yield* this.valueOf(candidate))
+          ? valueHolds(compare, yield* this.loadValue(candidate))
           : numberHolds(compare, candidate.head);
       if (!holds) return false;
     }
     return true;
   }
 
-  private *planStep(step: PlainStep): Generator<Needed, void, void> {
+  private *planStep(step: PlainStep): Generator<PendingNeed, void, void> {
     switch (step.kind) {
       case 'put':
         if (step.keepValue === true || step.keepLease === true) return yield* this.rewrite(step);
@@ -225,7 +225,7 @@ export class Plan implements Prefetch {
       case 'putStamped': {
         const { prefix, value, leaseId = 0 } = step;
         this.count.use(undefined);
-        this.count.returns(1);
+        this.count.addReturned(1);
         this.attach(prefix, step.leaseId);
         this.sequential.set(this.writes.length, { prefix, value, leaseId, stepIndex: this.steps });
         this.writes.push({ key: prefix, value });
@@ -246,8 +246,8 @@ export class Plan implements Prefetch {
         if (step.revision < this.compacted) this.unreadable ??= { code: 'COMPACTED', step: this.steps };
         return;
       case 'get': {
-        const head = existingOf(yield* this.head(step.key));
-        this.count.returns(1);
+        const head = liveHead(yield* this.head(step.key));
+        this.count.addReturned(1);
         this.bytesRead += this.putBytes.get(step.key) ?? step.key.length + (head?.valueBytes ?? 0);
         return;
       }
@@ -269,25 +269,25 @@ export class Plan implements Prefetch {
   }
 
   /** Plans a put that keeps the key's value, its lease or both. */
-  private *rewrite(step: PutOperation): Generator<Needed, void, void> {
+  private *rewrite(step: PutOperation): Generator<PendingNeed, void, void> {
     const { key } = step;
-    const head = existingOf(yield* this.head(key));
+    const head = liveHead(yield* this.head(key));
     if (head === undefined) {
       this.rejected = { code: 'INVALID_ARGUMENT', step: this.steps };
       return;
     }
     this.attach(key, step.leaseId);
     const value =
-      step.keepValue === true ? yield* this.valueOf({ key, head, version: undefined }) : step.value;
+      step.keepValue === true ? yield* this.loadValue({ key, head, version: undefined }) : step.value;
     this.writes.push({ key, value, leaseId: step.keepLease === true ? head.leaseId : (step.leaseId ?? 0) });
     this.putBytes.set(key, key.length + value.length);
   }
 
-  private *mutate(step: MutateStep): Generator<Needed, void, void> {
+  private *mutate(step: MutateStep): Generator<PendingNeed, void, void> {
     const { key } = step;
-    const head = existingOf(yield* this.head(key));
-    const before = head === undefined ? undefined : yield* this.valueOf({ key, head, version: undefined });
-    const value = mutated(step, before);
+    const head = liveHead(yield* this.head(key));
+    const before = head === undefined ? undefined : yield* this.loadValue({ key, head, version: undefined });
+    const value = applyMutation(step, before);
     if (value === undefined) {
       this.rejected = { code: 'INVALID_ARGUMENT', step: this.steps };
       return;
@@ -295,7 +295,7 @@ export class Plan implements Prefetch {
     this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
     this.putBytes.set(key, key.length + value.length);
     // The response includes the new value.
-    this.count.returns(1);
+    this.count.addReturned(1);
     this.bytesRead += key.length + value.length;
   }
 
@@ -303,7 +303,7 @@ export class Plan implements Prefetch {
    * Generates the sequential keys, each of which includes its `sub`, the position of the write within the
    * revision. Deleting a missing key writes nothing, so it takes no position.
    */
-  private *assignSequentialKeys(): Generator<Needed, void, void> {
+  private *assignSequentialKeys(): Generator<PendingNeed, void, void> {
     const writes: PlannedWrite[] = [];
     const deleted = new Set<ByteString>();
     let sub = 0;
@@ -314,7 +314,7 @@ export class Plan implements Prefetch {
         writes.push(write);
         yield* this.lookUp();
         const isNothing =
-          value === undefined && (deleted.has(key) || existingOf(this.memtables.head(key)) === undefined);
+          value === undefined && (deleted.has(key) || liveHead(this.memtables.head(key)) === undefined);
         if (value === undefined) deleted.add(key);
         if (!isNothing) sub++;
         continue;
@@ -322,7 +322,7 @@ export class Plan implements Prefetch {
       const generated = sequentialKey(sequential.prefix, this.newest + 1, sub++);
       yield* this.lookUp();
       // A client has already written this future key explicitly.
-      if (existingOf(this.memtables.head(generated)) !== undefined) {
+      if (liveHead(this.memtables.head(generated)) !== undefined) {
         this.rejected ??= { code: 'INVALID_ARGUMENT', step: sequential.stepIndex };
       }
       writes.push({ key: generated, value: sequential.value, leaseId: sequential.leaseId });
@@ -331,12 +331,12 @@ export class Plan implements Prefetch {
   }
 
   /** A range step sees the stored keys, minus the deletes and plus the puts of earlier steps. */
-  private *planRange(step: RangeStep): Generator<Needed, void, void> {
-    const own = this.writes.filter(({ key }) => isWithin(key, step));
+  private *planRange(step: RangeStep): Generator<PendingNeed, void, void> {
+    const own = this.writes.filter(({ key }) => isInSpan(key, step));
     const deleted = own.filter(({ value }) => value === undefined);
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
     const { found } = yield* this.load(step, { keysMax, reverse: step.reverse });
-    this.count.returns(Math.min(step.limit, found.length + own.length));
+    this.count.addReturned(Math.min(step.limit, found.length + own.length));
     for (const { key, head } of found.slice(0, keysMax)) {
       this.bytesRead += key.length + (step.keysOnly ? 0 : head.valueBytes);
     }
@@ -346,26 +346,26 @@ export class Plan implements Prefetch {
     }
   }
 
-  private *head(key: ByteString): Generator<Needed, Head | undefined, void> {
+  private *head(key: ByteString): Generator<PendingNeed, Head | undefined, void> {
     this.count.use(key);
     yield* this.lookUp();
     return this.memtables.head(key);
   }
 
   /** Called before each store lookup. Yields when the tick's budget is used up. */
-  private *lookUp(): Generator<Needed, void, void> {
-    if (++this.tickKeys <= keysPerTickMax) return;
-    this.tickKeys = 0;
-    yield 'turn';
+  private *lookUp(): Generator<PendingNeed, void, void> {
+    if (++this.keysThisTick <= keysPerTickMax) return;
+    this.keysThisTick = 0;
+    yield 'nextTick';
   }
 
-  private *loadAll(span: KeySpan): Generator<Needed, RangePrefetch, void> {
+  private *loadAll(span: KeySpan): Generator<PendingNeed, RangePrefetch, void> {
     const load = yield* this.load(span, {});
     this.isOver ||= load.tooLarge;
     return load;
   }
 
-  private *loadBulk(span: KeySpan): Generator<Needed, RangePrefetch, void> {
+  private *loadBulk(span: KeySpan): Generator<PendingNeed, RangePrefetch, void> {
     const left = {
       keysMax: bulkLimits.keysMax - this.bulkKeys,
       bytesMax: bulkLimits.bytesMax - this.bulkBytes,
@@ -378,27 +378,27 @@ export class Plan implements Prefetch {
     return load;
   }
 
-  private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<Needed, RangePrefetch, void> {
+  private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<PendingNeed, RangePrefetch, void> {
     const load = new RangePrefetch(this.memtables, span, plan);
     yield* this.fetch(load);
     for (const { key } of load.found) this.count.use(key);
     return load;
   }
 
-  private *fetch(load: Prefetch): Generator<Needed, void, void> {
+  private *fetch(load: Prefetch): Generator<PendingNeed, void, void> {
     this.loading = load;
     for (let needed = load.needs(); needed !== undefined; needed = load.needs()) yield needed;
     this.close();
   }
 
-  private *valueOf({ key, head, version }: Candidate): Generator<Needed, Uint8Array, void> {
+  private *loadValue({ key, head, version }: Candidate): Generator<PendingNeed, Uint8Array, void> {
     this.bytesRead += head.valueBytes;
     yield* this.lookUp();
     return (version ?? this.memtables.version(key, head.modRevision, head.sub)).value;
   }
 
   /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
-  private *isUnchanged({ of, since }: CompareUnchanged): Generator<Needed, boolean, void> {
+  private *isUnchanged({ of, since }: CompareUnchanged): Generator<PendingNeed, boolean, void> {
     // Deletions before the compacted revision are unknown, so fail and let the client read again.
     if (since < this.compacted) return false;
     const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compacted };
@@ -406,20 +406,20 @@ export class Plan implements Prefetch {
     yield* this.fetch(load);
     if (!load.tooLarge) return !load.found.some(({ head }) => head.modRevision > since);
     if (this.recent === undefined) {
-      const since = Math.max(oldestSince(this.operation), this.compacted);
+      const since = Math.max(oldestSinceRevision(this.operation), this.compacted);
       this.recent = new RecentWrites(this.memtables, since, this.newest);
       yield* this.fetch(this.recent);
     }
-    const { isTooMany, writes } = this.recent;
-    return !isTooMany && !writes.some(({ key, revision }) => revision > since && isWithin(key, of));
+    const { exceedsLimits, writes } = this.recent;
+    return !exceedsLimits && !writes.some(({ key, revision }) => revision > since && isInSpan(key, of));
   }
 }
 
-function oldestSince({ compare, success, failure }: TransactionOperation): Revision {
+function oldestSinceRevision({ compare, success, failure }: TransactionOperation): Revision {
   let oldest = Infinity;
   for (const one of compare) if (one.kind === 'unchanged') oldest = Math.min(oldest, one.since);
   for (const step of [...success, ...failure]) {
-    if (step.kind === 'transaction') oldest = Math.min(oldest, oldestSince(step));
+    if (step.kind === 'transaction') oldest = Math.min(oldest, oldestSinceRevision(step));
   }
   return oldest;
 }

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits, type Revision } from '../../commands.js';
 import type { Memtables } from '../../memtables.js';
-import { historyPage, positionOf, subMax, type HistoryPosition } from '../../records/schema.js';
+import { historyPage, parseHistoryKey, subMax, type HistoryPosition } from '../../records/schema.js';
 import { decodeVersion } from '../../records/version-record.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
@@ -31,18 +31,18 @@ export class RecentWrites implements Prefetch {
     this.isAtEnd = this.through <= since;
     for (const { key, modRevision, valueBytes } of memtables.versionsAfter(since)) {
       this.add(key, modRevision, valueBytes);
-      if (this.isTooMany) return;
+      if (this.exceedsLimits) return;
     }
   }
 
   /** Whether the writes exceed the limit on their number or their value bytes. */
-  get isTooMany(): boolean {
+  get exceedsLimits(): boolean {
     const { transactionSinceMax, commandBytesMax } = kvLimits;
     return this.writes.length > transactionSinceMax || this.valueBytes > commandBytesMax;
   }
 
   needs(): StoreRange | undefined {
-    if (this.isAtEnd || this.isTooMany) return undefined;
+    if (this.isAtEnd || this.exceedsLimits) return undefined;
     return historyPage(this.position, this.through);
   }
 
@@ -50,7 +50,7 @@ export class RecentWrites implements Prefetch {
   provide(_range: StoreRange, records: readonly StoreRecord[]): void {
     this.isAtEnd = records.length === 0;
     for (const { key: storeKey, value } of records) {
-      this.position = positionOf(storeKey) ?? this.position;
+      this.position = parseHistoryKey(storeKey) ?? this.position;
       const { revision, sub } = this.position;
       const version = decodeVersion(value, undefined, revision, sub);
       this.add(version.key, revision, version.valueBytes);

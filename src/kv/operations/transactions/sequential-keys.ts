@@ -17,6 +17,6 @@ export function sequentialKey(prefix: ByteString, revision: Revision, sub: numbe
 /**
  * The span of all keys with a prefix. An explicit write anywhere in it could collide with a sequential key.
  */
-export function underPrefix(prefix: ByteString): KeySpan {
+export function prefixSpan(prefix: ByteString): KeySpan {
   return { start: prefix, end: prefixEnd(prefix) };
 }

@@ -3,8 +3,8 @@
 
 import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
-import { existingOf } from '../keys/condition.js';
-import { attachmentsOf } from '../lease-access.js';
+import { liveHead } from '../keys/condition.js';
+import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { KeyCount } from './key-count.js';
 import { Plan } from './plan.js';
@@ -23,33 +23,33 @@ export const transaction: OperationRule<TransactionOperation> = {
 
   touches: visitTransaction,
 
-  needs({ memtables, change, tables, software }, context, operation) {
+  needs({ memtables, txn, tables, software }, context, operation) {
     const isDistinct = software.commandLevels.distinctKeys <= context.formatLevel;
-    context.load ??= new Plan(
+    context.prefetch ??= new Plan(
       memtables,
-      attachmentsOf(tables),
-      change,
+      createAttachCheck(tables),
+      txn,
       operation,
       context.principal,
       new KeyCount(isDistinct),
     );
-    return context.load.needs();
+    return context.prefetch.needs();
   },
 
-  apply({ memtables, change }, context) {
-    const plan = context.load;
+  apply({ memtables, txn }, context) {
+    const plan = context.prefetch;
     assert(plan instanceof Plan, 'a transaction was executed before its branches were planned');
-    if (plan.isTooLarge) return change.result('TOO_LARGE', plan.keys);
+    if (plan.isTooLarge) return txn.result('TOO_LARGE', plan.keys);
     const { rejection } = plan;
-    if (rejection !== undefined) return change.result(rejection.code, rejection.step, plan.path);
+    if (rejection !== undefined) return txn.result(rejection.code, rejection.step, plan.path);
     for (let i = 0; i < writesPerTickMax; i++) {
       const write = plan.nextWrite();
-      if (write === undefined) return change.result('OK', change.count, plan.path);
+      if (write === undefined) return txn.result('OK', txn.count, plan.path);
       const { key, value, leaseId = 0 } = write;
       const previous = memtables.head(key);
-      const existing = existingOf(previous);
-      if (value !== undefined) change.put(key, value, previous, leaseId);
-      else if (existing !== undefined) change.delete(key, existing);
+      const existing = liveHead(previous);
+      if (value !== undefined) txn.put(key, value, previous, leaseId);
+      else if (existing !== undefined) txn.delete(key, existing);
     }
     return undefined;
   },

@@ -4,7 +4,7 @@ import { assertNever } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import type { KeySpan, TransactionOperation, TransactionStep } from '../../commands.js';
 import type { TouchVisitor } from '../rule.js';
-import { underPrefix } from './sequential-keys.js';
+import { prefixSpan } from './sequential-keys.js';
 
 /** A step that is not a nested transaction. */
 export type PlainStep = Exclude<TransactionStep, TransactionOperation>;
@@ -20,7 +20,7 @@ export function isSpan(of: ByteString | KeySpan): of is KeySpan {
   return typeof of !== 'string';
 }
 
-export function isWithin(key: ByteString, { start, end }: KeySpan): boolean {
+export function isInSpan(key: ByteString, { start, end }: KeySpan): boolean {
   return key >= start && (end === undefined || key < end);
 }
 
@@ -33,7 +33,7 @@ export function* allSteps({ success, failure }: TransactionOperation): Generator
 }
 
 /** The steps that were executed, in order. `path` comes from the transaction's result. */
-export function stepsOn(operation: TransactionOperation, path: ByteString): PlainStep[] {
+export function executedSteps(operation: TransactionOperation, path: ByteString): PlainStep[] {
   const steps: PlainStep[] = [];
   let reached = 0;
   const follow = ({ success, failure }: TransactionOperation): void => {
@@ -66,7 +66,7 @@ function visitStep(step: TransactionStep, visitor: TouchVisitor): void {
       visitor.key('write', step.key);
       return;
     case 'putStamped': {
-      const { start, end } = underPrefix(step.prefix);
+      const { start, end } = prefixSpan(step.prefix);
       visitor.range('write', start, end);
       return;
     }

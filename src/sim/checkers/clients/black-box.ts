@@ -38,13 +38,13 @@ function asHistory(
     if (mayBeStale(operation)) return [];
     switch (call.kind) {
       case 'put':
-        return [...writeOf(operation, call, values), ...writeOfTwin(operation, call)];
+        return [...toHistoryWrite(operation, call, values), ...twinWrite(operation, call)];
       case 'delete':
-        return writeOf(operation, call, values);
+        return toHistoryWrite(operation, call, values);
       case 'get':
-        return readsOf(operation, [call.key]);
+        return toHistoryReads(operation, [call.key]);
       case 'range':
-        return rangeOf(operation, call, keys);
+        return toHistoryRange(operation, call, keys);
       case 'transaction':
         // The keys of these transactions are written by no other operation, and have their own checkers.
         return [];
@@ -57,7 +57,7 @@ function asHistory(
 type WriteCall = Extract<OperationCall, { kind: 'put' | 'delete' }>;
 type RangeCall = Extract<OperationCall, { kind: 'range' }>;
 
-function writeOf(
+function toHistoryWrite(
   operation: OperationRecord,
   call: WriteCall,
   values: ReadonlyMap<string, string>,
@@ -66,7 +66,7 @@ function writeOf(
   const hadNoEffect = result?.kind === 'failed' ? result.outcome === 'none' : false;
   // A conflict does not report the value that was found.
   if (hadNoEffect || (result?.kind === 'written' && result.code === 'CONFLICT')) return [];
-  const times = timesOf(operation, call.key);
+  const times = historyTimes(operation, call.key);
   const out = { st: result?.kind === 'written' ? 'ok' : 'unknown' } as const;
   const v = call.kind === 'put' ? call.value : null;
   if (call.condition === undefined) {
@@ -83,28 +83,28 @@ function writeOf(
  * A put may write a second key, its twin, in the same transaction. The twin is checked as a separate
  * register.
  */
-function writeOfTwin(
+function twinWrite(
   operation: OperationRecord,
   call: Extract<OperationCall, { kind: 'put' }>,
 ): HistoryOperation[] {
   if (call.twin === undefined) return [];
   const { twin, value } = call;
-  return writeOf(operation, { kind: 'put', key: twin, value, condition: undefined }, new Map());
+  return toHistoryWrite(operation, { kind: 'put', key: twin, value, condition: undefined }, new Map());
 }
 
 /** A requested key without a record was absent. */
-function readsOf(operation: OperationRecord, keys: readonly string[]): HistoryOperation[] {
+function toHistoryReads(operation: OperationRecord, keys: readonly string[]): HistoryOperation[] {
   const { result } = operation;
   if (result?.kind !== 'read') return [];
   const found = new Map(result.records.map(({ key, value }) => [key, value]));
   return keys.map((key) => ({
-    ...timesOf(operation, key),
+    ...historyTimes(operation, key),
     op: 'get',
     out: { st: 'ok', v: found.get(key) ?? null },
   }));
 }
 
-function rangeOf(
+function toHistoryRange(
   operation: OperationRecord,
   call: RangeCall,
   known: ReadonlySet<string>,
@@ -117,10 +117,10 @@ function rangeOf(
   const requested = [...new Set([...known, ...found])].filter(
     (key) => key >= call.start && (end === undefined || key <= end),
   );
-  return readsOf(operation, requested);
+  return toHistoryReads(operation, requested);
 }
 
-function timesOf(
+function historyTimes(
   operation: OperationRecord,
   key: string,
 ): Pick<HistoryOperation, 'c' | 'k' | 'call' | 'ret'> {

@@ -12,7 +12,7 @@ export interface KnownVersion {
   /** The version number; `undefined` if no response reported it. */
   readonly version: number | undefined;
   /** The operation that reported `version`. */
-  readonly numberedBy: HistoryOperation;
+  readonly versionReporter: HistoryOperation;
   /** The operation that reported this revision. */
   readonly source: HistoryOperation;
   /** True if `source` wrote this version, false if it only read it. */
@@ -27,9 +27,9 @@ export interface KeyEvidence {
   /** Pairs of conflicting reports of the same revision. */
   readonly contradictions: readonly (readonly [KnownVersion, KnownVersion])[];
   /** Writes with an unknown revision or an unknown outcome. */
-  readonly unplaced: readonly HistoryOperation[];
+  readonly unorderedWrites: readonly HistoryOperation[];
   /** The earliest call time among those writes, by written value (null for a deletion). */
-  readonly unplacedSince: ReadonlyMap<string | null, number>;
+  readonly unorderedSince: ReadonlyMap<string | null, number>;
 }
 
 export function evidenceByKey(operations: readonly HistoryOperation[]): KeyEvidence[] {
@@ -48,30 +48,30 @@ export function evidenceByKey(operations: readonly HistoryOperation[]): KeyEvide
     }
   }
   const keys = [...byKey].filter(([key]) => !inTransactions.has(key));
-  return keys.map(([key, ofKey]) => evidenceOf(key, ofKey));
+  return keys.map(([key, ofKey]) => collectEvidence(key, ofKey));
 }
 
-function evidenceOf(key: string, operations: readonly HistoryOperation[]): KeyEvidence {
+function collectEvidence(key: string, operations: readonly HistoryOperation[]): KeyEvidence {
   const versions = new Map<number, KnownVersion>();
   const contradictions: [KnownVersion, KnownVersion][] = [];
-  const unplaced: HistoryOperation[] = [];
+  const unorderedWrites: HistoryOperation[] = [];
   for (const operation of operations) {
     const reported = reportedVersion(operation);
     if (reported === undefined) {
-      if (mayHaveWritten(operation)) unplaced.push(operation);
+      if (mayHaveWritten(operation)) unorderedWrites.push(operation);
       continue;
     }
     const known = versions.get(reported.revision);
     if (known !== undefined && conflicts(known, reported)) contradictions.push([reported, known]);
     versions.set(reported.revision, known === undefined ? reported : merge(known, reported));
   }
-  const unplacedSince = new Map<string | null, number>();
-  for (const write of unplaced) {
+  const unorderedSince = new Map<string | null, number>();
+  for (const write of unorderedWrites) {
     const value = valueWritten(write);
-    unplacedSince.set(value, Math.min(unplacedSince.get(value) ?? Infinity, write.call));
+    unorderedSince.set(value, Math.min(unorderedSince.get(value) ?? Infinity, write.call));
   }
   const ascending = [...versions.values()].sort((a, b) => a.revision - b.revision);
-  return { key, operations, versions: ascending, contradictions, unplaced, unplacedSince };
+  return { key, operations, versions: ascending, contradictions, unorderedWrites, unorderedSince };
 }
 
 /**
@@ -79,8 +79,8 @@ function evidenceOf(key: string, operations: readonly HistoryOperation[]): KeyEv
  * version number. A second writer has already been recorded as a contradiction.
  */
 function merge(known: KnownVersion, reported: KnownVersion): KnownVersion {
-  const { version, numberedBy } = known.version === undefined ? reported : known;
-  return { ...(reported.isOwn && !known.isOwn ? reported : known), version, numberedBy };
+  const { version, versionReporter } = known.version === undefined ? reported : known;
+  return { ...(reported.isOwn && !known.isOwn ? reported : known), version, versionReporter };
 }
 
 /** The version that the operation wrote or read, if its response reports one. */
@@ -93,14 +93,14 @@ export function reportedVersion(source: HistoryOperation): KnownVersion | undefi
       revision: rev,
       value,
       version: value === null ? undefined : ver,
-      numberedBy: source,
+      versionReporter: source,
       source,
       isOwn: true,
     };
   }
   const found = valueRead(source);
   if (found === undefined || found === null || mod === undefined) return undefined;
-  return { revision: mod, value: found, version: ver, numberedBy: source, source, isOwn: false };
+  return { revision: mod, value: found, version: ver, versionReporter: source, source, isOwn: false };
 }
 
 /** The value that the operation read: null if the key was absent, `undefined` if not reported. */

@@ -5,7 +5,7 @@ import { findEarlyLosses, findStaleWrites, type FencedWrite } from './locks.js';
 import type { VersionFact } from './timeline.js';
 import { Timeline } from './timeline.js';
 import type { Violations } from '../violations.js';
-import { leaseKeys, type Holding } from '../../workloads/leaseholder.js';
+import { leaseKeys, type LockTenure } from '../../workloads/leaseholder.js';
 
 /**
  * `facts` is the complete history of the store, by ascending revision. `appliedUs` is when each revision was
@@ -13,7 +13,7 @@ import { leaseKeys, type Holding } from '../../workloads/leaseholder.js';
  * legal. They show that the run reached the situation that fencing guards protect against.
  */
 export function checkLeases(
-  holdings: readonly Holding[],
+  holdings: readonly LockTenure[],
   facts: readonly VersionFact[],
   appliedUs: ReadonlyMap<number, number>,
   violations: Violations,

@@ -10,8 +10,8 @@ import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
 import { searchLinearization } from '../search/linearization-search.js';
-import { type FixedKey, fixedKeys, isMultiKeyDelete } from './multi-key-deletes.js';
-import { absent, nothing, prune, type Register, registerOf } from './register-model.js';
+import { type KeyWithFixedDelete, fixedKeys, isMultiKeyDelete } from './multi-key-deletes.js';
+import { absent, noValue, prune, type Register, buildRegister } from './register-model.js';
 import { SearchBudget, type SearchLimits } from '../search/search-budget.js';
 import { smallestViolation } from '../search/smallest-violation.js';
 
@@ -76,11 +76,11 @@ function checkMultiKeyDelete(
   limits: SearchLimits,
 ): LinearizabilityResult {
   const key = deletion.k;
-  const refuted: FixedKey[] = [];
+  const refuted: KeyWithFixedDelete[] = [];
   for (const keys of fixedKeys(deletion, ofKeys)) {
     const wrong = keys.find(({ operations }) => {
       budget.forgetConfigurations();
-      return searchUnlessObvious(registerOf(operations), budget).kind !== 'linearizable';
+      return searchUnlessObvious(buildRegister(operations), budget).kind !== 'linearizable';
     });
     if (wrong === undefined) return { result: 'linearizable' };
     if (budget.exhausted !== undefined) return { result: 'undecided', key, reason: budget.exhausted };
@@ -108,12 +108,12 @@ function checkKey(
     const reason = 'a transaction touches it, and transactions cannot be checked key by key';
     return { result: 'undecided', key, reason };
   }
-  const contradiction = operations.find(isContradiction);
-  if (contradiction !== undefined) {
-    const explanation = `cas by ${contradiction.c} failed although the key had the expected value`;
-    return { result: 'violation', key, smallest: [contradiction], explanation };
+  const divergence = operations.find(isContradiction);
+  if (divergence !== undefined) {
+    const explanation = `cas by ${divergence.c} failed although the key had the expected value`;
+    return { result: 'violation', key, smallest: [divergence], explanation };
   }
-  const register = registerOf(operations);
+  const register = buildRegister(operations);
   budget.forgetConfigurations();
   const found = searchUnlessObvious(register, budget);
   if (found.kind === 'linearizable') return { result: 'linearizable' };
@@ -124,7 +124,7 @@ function checkKey(
   return { result: 'violation', key, smallest, explanation: explainViolation(evidence, register.operations) };
 }
 
-type Found =
+type KeyVerdict =
   | { readonly kind: 'linearizable' }
   | {
       readonly kind: 'violation';
@@ -137,13 +137,13 @@ type Found =
  * Runs the search, unless an operation read a value that was never written. The search would find that case
  * only after trying every earlier order.
  */
-function searchUnlessObvious(register: Register, budget: SearchBudget): Found {
-  const written = new Set(register.operations.map(({ writes }) => writes)).add(absent).add(nothing);
+function searchUnlessObvious(register: Register, budget: SearchBudget): KeyVerdict {
+  const written = new Set(register.operations.map(({ writes }) => writes)).add(absent).add(noValue);
   const neverWritten = register.operations.find(
-    ({ needs, isOptional }) => !isOptional && !written.has(needs),
+    ({ expectedValue, isOptional }) => !isOptional && !written.has(expectedValue),
   );
   if (neverWritten !== undefined) {
-    const operation = { ...neverWritten, writes: nothing };
+    const operation = { ...neverWritten, writes: noValue };
     return { kind: 'violation', register: { ...register, operations: [operation] }, until: operation.ret };
   }
   const result = searchLinearization(prune(register), budget);

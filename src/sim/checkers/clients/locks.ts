@@ -2,7 +2,7 @@
 // exact facts from the store's history, and a chaos run calls them with what its clients observed.
 
 /** One acquisition of a lock. Both times are on the same clock. */
-export interface Tenure {
+export interface LockTenure {
   /** The holder was entitled to rely on the lock until this time. */
   readonly validUntilNs: number;
   /** The earliest time at which the cluster is known to have taken the lock away. `Infinity` if it never did. */
@@ -10,7 +10,7 @@ export interface Tenure {
 }
 
 /** Mutual exclusion: returns the tenures that ended while the holder could still rely on the lock. */
-export function findEarlyLosses<T extends Tenure>(
+export function findEarlyLosses<T extends LockTenure>(
   tenures: readonly T[],
 ): (T & { readonly earlyMs: number })[] {
   return tenures

@@ -13,7 +13,7 @@ type ByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
 type Instant = number | 'never';
 
 /** One key's operations, with the delete fixed at one instant. */
-export interface FixedKey {
+export interface KeyWithFixedDelete {
   readonly key: string;
   readonly operations: readonly HistoryOperation[];
 }
@@ -23,7 +23,7 @@ export function isMultiKeyDelete({ op, keys, out }: HistoryOperation): boolean {
 }
 
 /** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
-export function* fixedKeys(deletion: HistoryOperation, byKey: ByKey): Generator<FixedKey[]> {
+export function* fixedKeys(deletion: HistoryOperation, byKey: ByKey): Generator<KeyWithFixedDelete[]> {
   const { keys = [] } = deletion;
   for (const instant of candidateInstants(deletion, byKey)) {
     yield keys.map((key) => ({ key, operations: withDeleteAt(byKey.get(key) ?? [], deletion, instant) }));

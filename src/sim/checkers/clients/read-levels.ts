@@ -25,7 +25,7 @@ export function checkReadLevels(
       violations.add('ownWrites', client, both);
     });
   }
-  const placed = succeeded.map((operation) => toTimed(operation, ageMsOf(operation, clockFrozenMs)));
+  const placed = succeeded.map((operation) => toTimed(operation, allowedStalenessMs(operation, clockFrozenMs)));
   checkRealTimeOrder(placed, (stale, before) => {
     const both = `${describeOperation(stale)} exceeds its staleness bound: it misses ${describeOperation(before)}`;
     violations.add('staleness', stale.client, both);
@@ -33,7 +33,7 @@ export function checkReadLevels(
 }
 
 /** The allowed staleness, with a margin for slow clocks; `undefined` unless the read is bounded. */
-function ageMsOf({ call }: OperationRecord, clockFrozenMs: number): number | undefined {
+function allowedStalenessMs({ call }: OperationRecord, clockFrozenMs: number): number | undefined {
   const level = 'consistency' in call ? call.consistency : undefined;
   return level?.kind === 'bounded' ? level.maxStalenessMs * 1.01 + clockFrozenMs : undefined;
 }
@@ -50,6 +50,6 @@ function toTimed(operation: OperationRecord, ageMs: number | undefined): TimedOp
     returned: returnedUs,
     revision: result !== undefined && 'revision' in result ? result.revision : 0,
     isWrite: tookEffect(operation),
-    isJudged: ageMs !== undefined,
+    isChecked: ageMs !== undefined,
   };
 }

@@ -12,7 +12,7 @@ export interface TimedOperation<T> {
   /** The operation created the revision. */
   readonly isWrite: boolean;
   /** If false, the operation serves only as evidence and may itself be stale. */
-  readonly isJudged?: boolean;
+  readonly isChecked?: boolean;
 }
 
 /** Calls `onStale` for each operation that is stale relative to one that returned before it was called. */
@@ -24,7 +24,7 @@ export function checkRealTimeOrder<T>(
   const byCall = [...timed].sort((a, b) => a.called - b.called);
   let next = 0;
   let newest: TimedOperation<T> | undefined;
-  for (const { operation, called, revision, isWrite, isJudged: isChecked = true } of byCall) {
+  for (const { operation, called, revision, isWrite, isChecked = true } of byCall) {
     for (;;) {
       const candidate = byReturn[next];
       if (candidate === undefined || candidate.returned >= called) break;

@@ -10,13 +10,13 @@ import type { HistoryOperation } from '../../history/file.js';
 /** Value number of an absent key. */
 export const absent = 0;
 /** Used instead of a value number when an operation reads nothing or writes nothing. */
-export const nothing = -1;
+export const noValue = -1;
 
 export interface RegisterOperation {
   readonly source: HistoryOperation;
-  /** The value it read, or `nothing`. */
-  readonly needs: number;
-  /** The value it wrote, or `nothing`. */
+  /** The value it read, or `noValue`. */
+  readonly expectedValue: number;
+  /** The value it wrote, or `noValue`. */
   readonly writes: number;
   readonly call: number;
   /** Infinity for one that may take effect at any time. */
@@ -34,7 +34,7 @@ export interface Register {
 
 /** Interchangeable optional operations: only the number that took effect matters. */
 export interface OptionalClass {
-  readonly needs: number;
+  readonly expectedValue: number;
   readonly writes: number;
   /** Ascending. */
   readonly calls: readonly number[];
@@ -45,14 +45,14 @@ export interface PrunedRegister {
   readonly definite: readonly RegisterOperation[];
   readonly optional: readonly OptionalClass[];
   /** The highest value number. It stands for every value that is never read. */
-  readonly blank: number;
+  readonly unreadValue: number;
 }
 
 /**
  * Builds the register of one key, omitting failed operations and reads without a response. A cas whose
  * comparison failed counts as a read, and so does a delete that found nothing.
  */
-export function registerOf(operations: readonly HistoryOperation[]): Register {
+export function buildRegister(operations: readonly HistoryOperation[]): Register {
   const numbers = new Map<string | null, number>([[null, absent]]);
   const numberOf = (value: string | null | undefined): number => {
     const known = numbers.get(value ?? null);
@@ -68,19 +68,19 @@ export function registerOf(operations: readonly HistoryOperation[]): Register {
     const base = { source, call, ret, isOptional };
     if (out.st === 'fail') {
       if (op === 'cas' && out.v !== undefined) {
-        found.push({ ...base, needs: numberOf(out.v), writes: nothing });
+        found.push({ ...base, expectedValue: numberOf(out.v), writes: noValue });
       }
     } else if (op === 'get') {
-      if (!isOptional) found.push({ ...base, needs: numberOf(out.v), writes: nothing });
+      if (!isOptional) found.push({ ...base, expectedValue: numberOf(out.v), writes: noValue });
     } else if (op === 'put' || op === 'delete') {
       const isRead = op === 'delete' && out.n === 0;
-      const writes = isRead ? nothing : op === 'put' ? numberOf(v) : absent;
-      found.push({ ...base, needs: isRead ? absent : nothing, writes });
+      const writes = isRead ? noValue : op === 'put' ? numberOf(v) : absent;
+      found.push({ ...base, expectedValue: isRead ? absent : noValue, writes });
     } else if (op === 'cas') {
       // A cas that writes the expected value is a read, and is irrelevant if its outcome is unknown.
       const isRead = v === exp;
       if (isRead && isOptional) continue;
-      found.push({ ...base, needs: numberOf(exp), writes: isRead ? nothing : numberOf(v) });
+      found.push({ ...base, expectedValue: numberOf(exp), writes: isRead ? noValue : numberOf(v) });
     }
   }
   found.sort((a, b) => a.call - b.call || (a.ret < b.ret ? -1 : a.ret > b.ret ? 1 : 0));
@@ -93,25 +93,25 @@ class ValueCounts {
   readonly seen: Int32Array;
   readonly seenBefore: Float64Array;
   /** The number of definite and optional operations that require the value. */
-  readonly wanted: Int32Array;
+  readonly readerCounts: Int32Array;
   /** The initial state counts as a writer of `absent`. */
   readonly writers: Int32Array;
 
   constructor(operations: Iterable<RegisterOperation>, valueCount: number) {
     this.seen = new Int32Array(valueCount);
     this.seenBefore = new Float64Array(valueCount).fill(Infinity);
-    this.wanted = new Int32Array(valueCount);
+    this.readerCounts = new Int32Array(valueCount);
     this.writers = new Int32Array(valueCount);
     this.writers[absent] = 1;
-    for (const { needs, writes, ret, isOptional } of operations) {
-      if (needs !== nothing) {
-        add(this.wanted, needs);
+    for (const { expectedValue, writes, ret, isOptional } of operations) {
+      if (expectedValue !== noValue) {
+        add(this.readerCounts, expectedValue);
         if (!isOptional) {
-          add(this.seen, needs);
-          this.seenBefore[needs] = Math.min(this.seenBefore[needs] ?? Infinity, ret);
+          add(this.seen, expectedValue);
+          this.seenBefore[expectedValue] = Math.min(this.seenBefore[expectedValue] ?? Infinity, ret);
         }
       }
-      if (writes !== nothing) add(this.writers, writes);
+      if (writes !== noValue) add(this.writers, writes);
     }
   }
 }
@@ -130,7 +130,7 @@ export function prune({ operations, valueCount }: Register): PrunedRegister {
   let counts = new ValueCounts(operations, valueCount);
   for (;;) {
     const decided = open.filter(({ writes }) => isDecided(counts, writes));
-    const kept = open.filter(({ writes }) => counts.wanted[writes] !== 0 && !isDecided(counts, writes));
+    const kept = open.filter(({ writes }) => counts.readerCounts[writes] !== 0 && !isDecided(counts, writes));
     if (kept.length === open.length) break;
     const happened = decided.map((operation) => ({
       ...operation,
@@ -142,24 +142,24 @@ export function prune({ operations, valueCount }: Register): PrunedRegister {
     counts = new ValueCounts([...definite, ...open], valueCount);
   }
   const visible = definite.map((operation) =>
-    operation.writes !== nothing && counts.wanted[operation.writes] === 0
+    operation.writes !== noValue && counts.readerCounts[operation.writes] === 0
       ? { ...operation, writes: valueCount }
       : operation,
   );
   visible.sort((a, b) => a.call - b.call || a.ret - b.ret);
-  return { definite: visible, optional: classesOf(open), blank: valueCount };
+  return { definite: visible, optional: groupOptionalWrites(open), unreadValue: valueCount };
 }
 
 function isDecided(counts: ValueCounts, value: number): boolean {
   return counts.seen[value] !== 0 && counts.writers[value] === 1;
 }
 
-function classesOf(open: readonly RegisterOperation[]): OptionalClass[] {
-  const classes = new Map<string, { needs: number; writes: number; calls: number[] }>();
-  for (const { needs, writes, call } of open) {
-    const name = `${needs} ${writes}`;
+function groupOptionalWrites(open: readonly RegisterOperation[]): OptionalClass[] {
+  const classes = new Map<string, { expectedValue: number; writes: number; calls: number[] }>();
+  for (const { expectedValue, writes, call } of open) {
+    const name = `${expectedValue} ${writes}`;
     const known = classes.get(name);
-    if (known === undefined) classes.set(name, { needs, writes, calls: [call] });
+    if (known === undefined) classes.set(name, { expectedValue, writes, calls: [call] });
     else known.calls.push(call);
   }
   for (const { calls } of classes.values()) calls.sort((a, b) => a - b);

@@ -51,7 +51,7 @@ export class RevisionSpace {
   }
 
   /** The highest revision returned to any client before `time`; 0 if none. */
-  reachedBefore(time: number): number {
+  highestBefore(time: number): number {
     return this.highest[countBelow(this.returns, time) - 1] ?? 0;
   }
 

@@ -170,7 +170,7 @@ export function checkRevisionsRealTime(operations: readonly OperationRecord[], v
     const { revision } = result;
     const isWrite = tookEffect(operation);
     const times = { called: calledUs, returned: returnedUs ?? 0 };
-    timed.push({ operation, ...times, revision, isWrite, isJudged: !mayBeStale(operation) });
+    timed.push({ operation, ...times, revision, isWrite, isChecked: !mayBeStale(operation) });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     const returned = `${describeOperation(returnedBefore)} returned`;
@@ -270,7 +270,7 @@ function checkAbsentInTime(
 ): void {
   const { call, ret, out } = operation;
   if (valueRead(operation) !== null || out.rev !== undefined || ret === null) return;
-  const [from, to] = [space.reachedBefore(call), space.upperBoundAt(ret)];
+  const [from, to] = [space.highestBefore(call), space.upperBoundAt(ret)];
   const before = countVersions(evidence, from);
   if (before === 0 || mayComeFromUnknownWrite(null, operation, evidence)) return;
   const within = evidence.versions.slice(before - 1, countVersions(evidence, to));
@@ -293,9 +293,9 @@ function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
 function mayComeFromUnknownWrite(
   value: string | null,
   finder: HistoryOperation,
-  { unplacedSince }: KeyEvidence,
+  { unorderedSince }: KeyEvidence,
 ): boolean {
-  return (unplacedSince.get(value) ?? Infinity) <= (finder.ret ?? 0);
+  return (unorderedSince.get(value) ?? Infinity) <= (finder.ret ?? 0);
 }
 
 /** Checks that one key's versions respect real time, including reads that report only a modRevision. */

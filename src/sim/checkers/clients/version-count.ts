@@ -9,12 +9,12 @@ import type { RevisionSpace } from './revision-space.js';
 
 /** Finds duplicated or lost writes that values alone do not reveal. */
 export function checkVersionCount(
-  { versions, unplaced }: KeyEvidence,
+  { versions, unorderedWrites }: KeyEvidence,
   space: RevisionSpace,
   findings: Findings,
 ): void {
-  let spareDeletions = unplaced.filter((write) => valueWritten(write) === null).length;
-  let sparePuts = unplaced.length - spareDeletions;
+  let spareDeletions = unorderedWrites.filter((write) => valueWritten(write) === null).length;
+  let sparePuts = unorderedWrites.length - spareDeletions;
   /** The last numbered version or deletion; `undefined` before the key first exists. */
   let last: KnownVersion | undefined;
   let puts: KnownVersion[] = [];
@@ -45,7 +45,7 @@ function report(
   puts: readonly KnownVersion[],
   findings: Findings,
 ): void {
-  const { version = 0, numberedBy } = known;
+  const { version = 0, versionReporter } = known;
   const before = last?.version ?? 0;
   const isLost = version < before + puts.length;
   const count = puts.length === 1 ? '1 write is' : `${puts.length} writes are`;
@@ -54,6 +54,6 @@ function report(
     ? `the key's version is ${version}, which is too low: ${writes}, and the key was not deleted`
     : `the key's version is ${version}, which is too high: only ${writes}, and no other write can explain the difference`;
   const others = [...(last === undefined ? [] : [last]), ...puts].map((one) => one.source);
-  const evidence = new Set(others.filter((one) => one !== numberedBy));
-  findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, numberedBy, ...evidence);
+  const evidence = new Set(others.filter((one) => one !== versionReporter));
+  findings.add(isLost ? 'acknowledgedWriteLost' : 'appliedTwice', reason, versionReporter, ...evidence);
 }

@@ -6,7 +6,7 @@
 import { assertNever } from '../../../base/assert.js';
 import type { WatchPosition } from '../../../client/options.js';
 import type { OperationRecord, RecordSeen } from '../../history/history.js';
-import type { BatchSeen, EventSeen, WatchSession, WatchNote, WatchRecord } from '../../history/watches.js';
+import type { BatchSeen, EventSeen, WatchSession, WatchObservation, WatchRecord } from '../../history/watches.js';
 import type { InvariantId, Violations } from '../violations.js';
 import { Timeline, type VersionFact } from './timeline.js';
 
@@ -26,7 +26,7 @@ interface Problem {
   readonly message: string;
 }
 
-interface OwnFact extends VersionFact {
+interface SubRevisionFact extends VersionFact {
   /** Its position among the writes of its revision. */
   readonly sub: number;
 }
@@ -38,7 +38,7 @@ class WatchChecker {
   private readonly operations: readonly OperationRecord[];
   private readonly timeline: Timeline;
   /** The writes to the watched keys. */
-  private readonly own: readonly OwnFact[];
+  private readonly own: readonly SubRevisionFact[];
   /** The index of the first undelivered write; `undefined` until the watch's start is known. */
   private next: number | undefined;
   /** Everything through this revision has been delivered. */
@@ -57,9 +57,9 @@ class WatchChecker {
 
   /** Reports only the first problem, because later ones follow from it. */
   check(violations: Violations): void {
-    const { name, prefix, lives } = this.watch;
+    const { name, prefix, sessions } = this.watch;
     let read: number | undefined;
-    for (const [i, session] of lives.entries()) {
+    for (const [i, session] of sessions.entries()) {
       const found = this.begin(session, i === 0, read) ?? this.takeAll(session, (next) => (read = next));
       if (found === undefined) continue;
       violations.add(found.id, name, `the watcher of ${prefix}* (process ${i + 1}): ${found.message}`);
@@ -88,7 +88,7 @@ class WatchChecker {
   private takeAll(session: WatchSession, reads: (next: number | undefined) => void): Problem | undefined {
     let batches = 0;
     reads(this.next);
-    for (const note of session.notes) {
+    for (const note of session.observations) {
       const found = this.take(note, session);
       if (found !== undefined) return found;
       if (note.kind === 'batch') batches++;
@@ -98,7 +98,7 @@ class WatchChecker {
     return undefined;
   }
 
-  private take(note: WatchNote, session: WatchSession): Problem | undefined {
+  private take(note: WatchObservation, session: WatchSession): Problem | undefined {
     switch (note.kind) {
       case 'began':
         // Only a watch from `now` learns its start from this record. For other watches the record repeats the
@@ -178,12 +178,12 @@ class WatchChecker {
         at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`,
       );
     }
-    if (!isSame(entry, expected.deleted ? undefined : expected)) {
-      return problem(`received ${label} as ${shown(entry)}, not ${shown(expected)}`);
+    if (!matchesFact(entry, expected.deleted ? undefined : expected)) {
+      return problem(`received ${label} as ${formatRecord(entry)}, not ${formatRecord(expected)}`);
     }
     const before = this.watch.previous ? this.timeline.at(key, revision - 1) : undefined;
-    if (isSame(previous, before)) return undefined;
-    return problem(`received the previous value of ${label} as ${shown(previous)}, not ${shown(before)}`);
+    if (matchesFact(previous, before)) return undefined;
+    return problem(`received the previous value of ${label} as ${formatRecord(previous)}, not ${formatRecord(before)}`);
   }
 
   private takeEntries(
@@ -226,9 +226,9 @@ class WatchChecker {
       .filter(({ key }) => key.startsWith(this.watch.prefix));
     for (let at = 0; at < Math.max(records.length, expected.length); at++) {
       const [record, fact] = [records[at], expected[at]];
-      if (record?.key === fact?.key && isSame(record, fact)) continue;
+      if (record?.key === fact?.key && matchesFact(record, fact)) continue;
       const position = `entry ${at + 1} at revision ${revision}`;
-      return resync(`${position} is ${shown(record)}, not ${shown(fact)}`);
+      return resync(`${position} is ${formatRecord(record)}, not ${formatRecord(fact)}`);
     }
     return undefined;
   }
@@ -241,7 +241,7 @@ class WatchChecker {
   }
 }
 
-function isSame(record: RecordSeen | undefined, fact: VersionFact | undefined): boolean {
+function matchesFact(record: RecordSeen | undefined, fact: VersionFact | undefined): boolean {
   if (record === undefined || fact === undefined) return record === fact;
   return (
     record.modRevision === fact.revision &&
@@ -256,7 +256,7 @@ function describe(fact: VersionFact | undefined): string {
   return `${fact.deleted ? 'the deletion at ' : ''}revision ${fact.revision}, key ${fact.key}`;
 }
 
-function shown(entry: RecordSeen | VersionFact | undefined): string {
+function formatRecord(entry: RecordSeen | VersionFact | undefined): string {
   if (entry === undefined || ('deleted' in entry && entry.deleted)) return 'nothing';
   const { key, value, createRevision, version } = entry;
   const revision = 'revision' in entry ? entry.revision : entry.modRevision;

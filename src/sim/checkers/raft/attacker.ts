@@ -11,7 +11,7 @@ import type { PeerBootstrap, PeerFrame } from '../../../wire/peers/frames.js';
 import type { Violations } from '../violations.js';
 
 /** The Raft inputs that originate from peers. */
-const fromPeers: readonly Input['kind'][] = ['message', 'peerDown', 'peerUp', 'peerReset', 'snapshotEnded'];
+const peerInputKinds: readonly Input['kind'][] = ['message', 'peerDown', 'peerUp', 'peerReset', 'snapshotEnded'];
 
 export class AttackerChecker {
   private readonly violations: Violations;
@@ -34,11 +34,11 @@ export class AttackerChecker {
     this.isMember = isMember;
   }
 
-  eventBegins(): void {
+  onEventStart(): void {
     this.receiver = undefined;
   }
 
-  heard(from: string, by: NodeId): void {
+  onReceived(from: string, by: NodeId): void {
     if (from === this.attacker) this.receiver = by;
   }
 
@@ -50,16 +50,16 @@ export class AttackerChecker {
   }
 
   /** Called after each Raft step. */
-  stepped(nodeId: NodeId, input: Input): void {
-    if (this.receiver !== nodeId || !fromPeers.includes(input.kind)) return;
+  onRaftStep(nodeId: NodeId, input: Input): void {
+    if (this.receiver !== nodeId || !peerInputKinds.includes(input.kind)) return;
     const what = input.kind === 'message' ? `a ${input.message.kind}` : input.kind;
     this.add(nodeId, `Raft received ${what} as a result`);
   }
 
   /** Records the secrets in a bootstrap frame, which the attacker must never receive. */
-  recordSecrets({ formation, secret }: PeerBootstrap): void {
+  recordSecrets({ bootstrap, secret }: PeerBootstrap): void {
     if (this.secrets.size > 0) return;
-    const { clusterId, members } = decodeBootstrap(formation);
+    const { clusterId, members } = decodeBootstrap(bootstrap);
     this.secrets.set(toHex(secret), 'the secret of the cluster');
     this.secrets.set(clusterId, "the cluster's id");
     for (const { nodeId, instanceId } of members)

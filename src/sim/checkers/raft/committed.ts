@@ -86,7 +86,7 @@ export class CommittedChecker implements RaftChecker {
   }
 
   /** Records the state after a Raft step. */
-  stepped(nodeId: NodeId, { role, commitIndex, configuration }: RaftView): void {
+  onRaftStep(nodeId: NodeId, { role, commitIndex, configuration }: RaftView): void {
     const before = this.steps.get(nodeId);
     if (before === undefined) return;
     if (role === 'leader' && commitIndex > before.commitIndex)

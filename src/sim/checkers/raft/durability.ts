@@ -73,7 +73,7 @@ function checkFinal({ operations }: KeyEvidence, final: FinalState, findings: Fi
   const finalWrites = writes.filter((write) => valueWritten(write) === final.value);
   for (const write of writes) {
     if (write.out.st !== 'ok') continue;
-    const reason = lossOf(write, finalWrites, final);
+    const reason = describeLoss(write, finalWrites, final);
     if (reason !== undefined) findings.add('acknowledgedWriteLost', reason, write);
   }
 }
@@ -92,7 +92,7 @@ function mayHaveChanged({ op, v, exp, out }: HistoryOperation): boolean {
 /**
  * Describes how the write was lost; `undefined` if it is in the final state or could have been overwritten.
  */
-function lossOf(
+function describeLoss(
   write: HistoryOperation,
   finalWrites: readonly HistoryOperation[],
   final: FinalState,

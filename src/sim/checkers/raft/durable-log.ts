@@ -41,7 +41,7 @@ export class DurableLogChecker {
     this.disks.set(nodeId, { raft, baseIndex, terms, inFlight: [] });
   }
 
-  stepped(nodeId: NodeId, input: Input, output: Output): void {
+  onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
     const disk = this.disks.get(nodeId);
     if (disk === undefined) return;
     const { persist, truncateSuffix, entries } = output;

@@ -32,7 +32,7 @@ export class DurableVoteChecker {
     this.votes.set(nodeId, { saved: { term, votedFor }, unsaved: [] });
   }
 
-  stepped(nodeId: NodeId, input: Input, output: Output): void {
+  onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
     const votes = this.votes.get(nodeId);
     if (votes === undefined) return;
     if (input.kind === 'persisted') {

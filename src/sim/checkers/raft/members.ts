@@ -11,7 +11,7 @@ import { decodeMembers, type ClusterMembers, type MemberRole } from '../../../wi
 import type { Violations } from '../violations.js';
 import type { Observation, RaftChecker } from './node-view.js';
 
-interface MembersAt {
+interface IndexedMembers {
   readonly index: LogIndex;
   readonly payload: Uint8Array;
 }
@@ -21,7 +21,7 @@ export class MembersChecker implements RaftChecker {
   /** Every configuration entry seen in any log, by index and term. */
   private readonly appended = new Map<string, Uint8Array>();
   /** The committed configuration entries, ascending. */
-  private readonly committed: MembersAt[] = [];
+  private readonly committed: IndexedMembers[] = [];
   private committedThrough: LogIndex = 0;
   /** The latest committed membership; `undefined` if it has not changed since bootstrap. */
   newest: ClusterMembers | undefined;
@@ -52,7 +52,7 @@ export class MembersChecker implements RaftChecker {
     for (let index = Math.max(2, now.appendedFrom); index <= now.lastIndex; index++) {
       const entry = now.raft.entry(index);
       if (entry?.kind !== 'configuration') continue;
-      this.appended.set(nameOf(index, entry.term), entry.payload);
+      this.appended.set(formatEntryId(index, entry.term), entry.payload);
       if (now.role !== 'leader' || entry.term !== now.currentTerm) continue;
       this.checkPromotions(now.nodeId, index, decodeMembers(entry.payload));
       // A leader must commit an entry of its own term before it changes the membership. Otherwise two leaders
@@ -96,14 +96,14 @@ export class MembersChecker implements RaftChecker {
       );
     }
     if (configurationIndex <= Math.max(1, baseIndex)) return;
-    if (this.appended.has(nameOf(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
+    if (this.appended.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
     this.add(nodeId, `uses the configuration of entry ${configurationIndex}, which its log does not have`);
   }
 
   /** Called when the first node shows the entry as committed. */
   private commit({ nodeId, log }: Observation, index: LogIndex): void {
     this.committedThrough = index;
-    const payload = this.appended.get(nameOf(index, log.termAt(index) ?? 0));
+    const payload = this.appended.get(formatEntryId(index, log.termAt(index) ?? 0));
     if (payload === undefined) return;
     const next = decodeMembers(payload);
     if (this.newest !== undefined && !isLegalSuccessor(this.newest, next)) {
@@ -136,7 +136,7 @@ export class MembersChecker implements RaftChecker {
     const { appliedIndex, configuration } = stateMachine;
     // Search from the end, because most nodes have applied the latest configuration.
     let position = this.committed.length - 1;
-    while (position >= 0 && (this.committed[position] as MembersAt).index > appliedIndex) position--;
+    while (position >= 0 && (this.committed[position] as IndexedMembers).index > appliedIndex) position--;
     const expected = this.committed[position];
     const isSame =
       configuration?.index === expected?.index &&
@@ -156,20 +156,20 @@ export class MembersChecker implements RaftChecker {
 
 const noBytes = new Uint8Array(0);
 
-function nameOf(index: LogIndex, term: Term): string {
+function formatEntryId(index: LogIndex, term: Term): string {
   return `${index}/${term}`;
 }
 
 /** Whether `next` is a legal successor: voters are added or removed only through a joint configuration. */
 function isLegalSuccessor(before: ClusterMembers, next: ClusterMembers): boolean {
-  const deciding = idsOf(before, 'voter', 'joining');
-  const isJoint = idsOf(before, 'joining', 'leaving') !== '';
+  const deciding = formatMemberIds(before, 'voter', 'joining');
+  const isJoint = formatMemberIds(before, 'joining', 'leaving') !== '';
   // The entry that leaves a joint configuration must not start another change.
-  if (isJoint && idsOf(next, 'joining', 'leaving') !== '') return false;
-  return idsOf(next, 'voter', 'leaving') === deciding;
+  if (isJoint && formatMemberIds(next, 'joining', 'leaving') !== '') return false;
+  return formatMemberIds(next, 'voter', 'leaving') === deciding;
 }
 
-function idsOf({ members }: ClusterMembers, ...roles: readonly MemberRole[]): string {
+function formatMemberIds({ members }: ClusterMembers, ...roles: readonly MemberRole[]): string {
   const ids = members.filter(({ role }) => roles.includes(role)).map(({ nodeId }) => nodeId);
   return ids.sort().join();
 }

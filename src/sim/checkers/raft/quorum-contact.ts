@@ -48,7 +48,7 @@ export class QuorumContactChecker {
   }
 
   /** `raft` is the state after the step. */
-  stepped(nodeId: NodeId, input: Input, raft: RaftView): void {
+  onRaftStep(nodeId: NodeId, input: Input, raft: RaftView): void {
     if (raft.role !== 'leader') {
       this.leaderships.delete(nodeId);
       return;

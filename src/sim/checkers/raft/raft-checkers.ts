@@ -27,7 +27,7 @@ import { ReadIndexChecker } from './read-index.js';
 import type { Violations } from '../violations.js';
 import { VoteCountChecker } from './vote-count.js';
 
-interface Watched {
+interface WatchedNode {
   readonly incarnation: number;
   readonly log: LogMirror;
   last: Observation | undefined;
@@ -56,7 +56,7 @@ export class RaftCheckers {
   private readonly readIndexes: ReadIndexChecker;
   private readonly quorumContacts: QuorumContactChecker;
   private readonly checkers: readonly RaftChecker[];
-  private readonly watched = new Map<NodeId, Watched>();
+  private readonly watched = new Map<NodeId, WatchedNode>();
   private readonly repairsBegun = new Map<NodeId, number>();
 
   constructor(violations: Violations, limits: CheckedLimits) {
@@ -153,7 +153,7 @@ export class RaftCheckers {
     this.repairsBegun.set(nodeId, (this.repairsBegun.get(nodeId) ?? 0) + 1);
   }
 
-  /** Records the initial state of a new replica. Its steps are then reported through `stepped`. */
+  /** Records the initial state of a new replica. Its steps are then reported through `onRaftStep`. */
   replicaStarted(nodeId: NodeId, raft: RaftView): void {
     this.durableVotes.replicaStarted(nodeId, raft.currentTerm, raft.votedFor);
     this.durableLogs.replicaStarted(nodeId, raft);
@@ -164,13 +164,13 @@ export class RaftCheckers {
   }
 
   /** Checks one Raft step; `raft` is the state after it. */
-  stepped(nodeId: NodeId, input: Input, output: Output, raft: RaftView): void {
-    this.durableVotes.stepped(nodeId, input, output);
-    this.durableLogs.stepped(nodeId, input, output);
-    this.voteCounts.stepped(nodeId, input);
-    this.committed.stepped(nodeId, raft);
-    this.quorumContacts.stepped(nodeId, input, raft);
-    this.readIndexes.stepped(nodeId, input, output);
+  onRaftStep(nodeId: NodeId, input: Input, output: Output, raft: RaftView): void {
+    this.durableVotes.onRaftStep(nodeId, input, output);
+    this.durableLogs.onRaftStep(nodeId, input, output);
+    this.voteCounts.onRaftStep(nodeId, input);
+    this.committed.onRaftStep(nodeId, raft);
+    this.quorumContacts.onRaftStep(nodeId, input, raft);
+    this.readIndexes.onRaftStep(nodeId, input, output);
   }
 
   /**
@@ -182,11 +182,11 @@ export class RaftCheckers {
     this.committed.forget(nodeId);
   }
 
-  private watch(nodeId: NodeId, incarnation: number, { baseIndex, baseTerm }: RaftView): Watched {
+  private watch(nodeId: NodeId, incarnation: number, { baseIndex, baseTerm }: RaftView): WatchedNode {
     const known = this.watched.get(nodeId);
     if (known?.incarnation === incarnation) return known;
     const baseHash = baseIndex === 0 ? 0 : this.logs.hashOf(baseIndex, baseTerm);
-    const fresh: Watched = {
+    const fresh: WatchedNode = {
       incarnation,
       log: new LogMirror(baseIndex, baseTerm, baseHash),
       last: undefined,
@@ -199,7 +199,7 @@ export class RaftCheckers {
   }
 }
 
-function isUnchanged(watched: Watched, raft: RaftView, stateMachine: StateMachineView | undefined): boolean {
+function isUnchanged(watched: WatchedNode, raft: RaftView, stateMachine: StateMachineView | undefined): boolean {
   const last = watched.last as Observation;
   return (
     last.role === raft.role &&

@@ -27,7 +27,7 @@ export class ReadIndexChecker {
     this.pending.set(nodeId, new Map());
   }
 
-  stepped(nodeId: NodeId, input: Input, output: Output): void {
+  onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
     const pending = this.pending.get(nodeId);
     if (pending === undefined) return;
     if (input.kind === 'readIndex') pending.set(input.requestId, this.committedIndex());

@@ -8,21 +8,21 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { recordKindOf } from '../../../kv/record-kinds.js';
-import { clearCompactedLinks, unknownMilestones } from '../../../kv/records/skip-list.js';
+import { clearCompactedLinks, unknownHeadLinks } from '../../../kv/records/skip-list.js';
 import {
   appliedKey,
   decodeApplied,
   encodeLive,
   encodeTombstone,
   liveKey,
-  positionOf,
+  parseHistoryKey,
   tombstoneKey,
   type Version,
 } from '../../../kv/records/schema.js';
 import { ContentHash, hashHex, hashRecord } from '../../../kv/state-hash.js';
 import type { StoreRecord } from '../../../kv/store.js';
 import { hashTableRecord } from '../../../kv/tables/table.js';
-import { decodeVersion, newestOf } from '../../../kv/records/version-record.js';
+import { decodeVersion, withHeadLinks } from '../../../kv/records/version-record.js';
 import type { Violations } from '../violations.js';
 import { retainedRecords } from './retained-records.js';
 
@@ -40,7 +40,7 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
   const firstAt = new Map<number, Replica>();
   for (const { name, records } of replicas) {
     const replica = { name, records: comparableRecords(records) };
-    const problem = problemOf(replica);
+    const problem = findReplicaProblem(replica);
     if (problem !== undefined) violations.add('replicaEquality', replica.name, problem);
     const index = appliedIndexOf(replica);
     const first = firstAt.get(index);
@@ -55,7 +55,7 @@ export function checkReplicas(replicas: readonly Replica[], violations: Violatio
   }
 }
 
-/** The records to compare. Falls back to all records if decoding fails, which `problemOf` reports. */
+/** The records to compare. Falls back to all records if decoding fails, which `findReplicaProblem` reports. */
 function comparableRecords(records: readonly StoreRecord[]): readonly StoreRecord[] {
   try {
     return retainedRecords(records);
@@ -69,7 +69,7 @@ function appliedIndexOf({ records }: Replica): number {
   try {
     return record === undefined ? 0 : decodeApplied(record.value).appliedIndex;
   } catch {
-    // `problemOf` has already reported this.
+    // `findReplicaProblem` has already reported this.
     return -1;
   }
 }
@@ -84,7 +84,7 @@ function firstDifference(a: readonly StoreRecord[], b: readonly StoreRecord[]): 
   return undefined;
 }
 
-function problemOf({ records }: Replica): string | undefined {
+function findReplicaProblem({ records }: Replica): string | undefined {
   try {
     return findInconsistency(records);
   } catch (error) {
@@ -107,9 +107,9 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
     byKey.set(key, value);
     const kind = recordKindOf(key);
     if (kind === undefined) return `the record ${JSON.stringify(key)} has an unknown kind`;
-    if (kind.inSnapshot === 'follows') heads++;
+    if (kind.inSnapshot === 'derived') heads++;
     if (kind.inSnapshot === 'table') tables.add(...hashTableRecord(key, value));
-    const position = positionOf(key);
+    const position = parseHistoryKey(key);
     if (position === undefined) continue;
     const version = decodeVersion(value, undefined, position.revision, position.sub);
     const before = newest.get(version.key);
@@ -120,9 +120,9 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
     if (!isNext && !(before === undefined && mayMiss)) {
       return `revision ${position.revision} of a key links to revision ${version.previousRevision}, which is not the key's previous version`;
     }
-    const milestones = before?.milestones ?? unknownMilestones(version.historyLength - 1);
-    const head = newestOf(version, milestones);
-    newest.set(version.key, { ...head, milestones: clearCompactedLinks(head.milestones, compacted) });
+    const headLinks = before?.headLinks ?? unknownHeadLinks(version.historyLength - 1);
+    const head = withHeadLinks(version, headLinks);
+    newest.set(version.key, { ...head, headLinks: clearCompactedLinks(head.headLinks, compacted) });
     lastRevision = Math.max(lastRevision, position.revision);
   }
   if (applied === undefined)

@@ -11,7 +11,7 @@ import {
   encodeLive,
   encodeTombstone,
   livePrefix,
-  positionOf,
+  parseHistoryKey,
   tombstonePrefix,
 } from '../../../kv/records/schema.js';
 import { recordKindOf } from '../../../kv/record-kinds.js';
@@ -25,7 +25,7 @@ export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] 
   if (compacted === 0) return records.filter((record) => !isLocal(record));
   const current = new Map<ByteString, ByteString>();
   for (const { key: storeKey, value } of records) {
-    const position = positionOf(storeKey);
+    const position = parseHistoryKey(storeKey);
     if (position === undefined || position.revision > compacted) continue;
     const { key, deleted } = decodeVersion(value, undefined, position.revision, position.sub);
     if (deleted) current.delete(key);
@@ -35,17 +35,17 @@ export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] 
   return records.flatMap((record): StoreRecord[] => {
     const { key, value } = record;
     if (isLocal(record)) return [];
-    const position = positionOf(key);
+    const position = parseHistoryKey(key);
     if (position !== undefined) return position.revision > compacted || isCurrent.has(key) ? [record] : [];
     if (key.startsWith(livePrefix)) {
       const head = decodeLive(value, key);
-      const milestones = clearCompactedLinks(head.milestones, compacted);
-      return [{ key, value: encodeLive({ ...head, milestones }) }];
+      const headLinks = clearCompactedLinks(head.headLinks, compacted);
+      return [{ key, value: encodeLive({ ...head, headLinks }) }];
     }
     if (!key.startsWith(tombstonePrefix)) return [record];
     const head = decodeTombstone(value, key);
-    const milestones = clearCompactedLinks(head.milestones, compacted);
-    return head.modRevision <= compacted ? [] : [{ key, value: encodeTombstone({ ...head, milestones }) }];
+    const headLinks = clearCompactedLinks(head.headLinks, compacted);
+    return head.modRevision <= compacted ? [] : [{ key, value: encodeTombstone({ ...head, headLinks }) }];
   });
 }
 

@@ -26,7 +26,7 @@ export class VoteCountChecker implements RaftChecker {
     this.granted.set(nodeId, { term: 0, voters: new Set() });
   }
 
-  stepped(nodeId: NodeId, input: Input): void {
+  onRaftStep(nodeId: NodeId, input: Input): void {
     if (input.kind !== 'message' || input.message.kind !== 'requestVoteResult') return;
     const { voteGranted, term, from } = input.message;
     const granted = this.granted.get(nodeId);

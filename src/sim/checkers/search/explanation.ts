@@ -2,7 +2,7 @@
 // specific explanations; other counterexamples are small enough to check by hand.
 
 import { quote } from '../../history/file.js';
-import { absent, nothing, type RegisterOperation } from '../clients/register-model.js';
+import { absent, noValue, type RegisterOperation } from '../clients/register-model.js';
 import type { Evidence } from './smallest-violation.js';
 
 /** `evidence` is a non-linearizable subset of the register's operations, sorted by call time. */
@@ -10,8 +10,8 @@ export function explainViolation(
   evidence: readonly Evidence[],
   operations: readonly RegisterOperation[],
 ): string {
-  const readers = evidence.filter(({ needs }) => needs !== nothing);
-  const writers = evidence.filter(({ writes }) => writes !== nothing);
+  const readers = evidence.filter(({ expectedValue }) => expectedValue !== noValue);
+  const writers = evidence.filter(({ writes }) => writes !== noValue);
   return (
     explainNeverWritten(readers, operations) ??
     explainTwoSwaps(readers) ??
@@ -27,8 +27,8 @@ function explainNeverWritten(
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
-    if (reader.needs === absent) continue;
-    if (writersOf(reader.needs, operations).some(({ call }) => call <= reader.ret)) continue;
+    if (reader.expectedValue === absent) continue;
+    if (writersOf(reader.expectedValue, operations).some(({ call }) => call <= reader.ret)) continue;
     return `${describeRead(reader)}, but no write of that value had started before it returned`;
   }
   return undefined;
@@ -38,7 +38,7 @@ function explainNeverWritten(
 function explainTwoSwaps(readers: readonly Evidence[]): string | undefined {
   const [first, second] = readers;
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
-  const bothReplace = first.writes !== nothing && second.writes !== nothing && first.needs === second.needs;
+  const bothReplace = first.writes !== noValue && second.writes !== noValue && first.expectedValue === second.expectedValue;
   if (!bothReplace) return undefined;
   const once =
     'but the earlier operation had replaced that value, and no write can have restored it in between';
@@ -52,13 +52,13 @@ function explainStaleRead(
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
-    const own = writersOf(reader.needs, operations).filter(({ call }) => call <= reader.ret);
+    const own = writersOf(reader.expectedValue, operations).filter(({ call }) => call <= reader.ret);
     for (const overwrite of writers) {
       const isBetween =
-        overwrite.writes !== reader.needs && isAfter(reader, overwrite) && !overwrite.isOptional;
+        overwrite.writes !== reader.expectedValue && isAfter(reader, overwrite) && !overwrite.isOptional;
       if (!isBetween || !own.every((writer) => isAfter(overwrite, writer))) continue;
       const before =
-        own.length === 0 ? 'no delete had started by then' : `${listOf(own)} had returned before`;
+        own.length === 0 ? 'no delete had started by then' : `${describeNewest(own)} had returned before`;
       return `${describeRead(reader)}, but ${describeWrite(overwrite)} had been acknowledged before it was called, and ${before} that write was called: the value it read had been overwritten`;
     }
   }
@@ -68,14 +68,14 @@ function explainStaleRead(
 /** One read saw the newer value, and a later read saw the older one. */
 function explainBackInTime(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const later of readers) {
-    const own = writersOf(later.needs, writers).filter(({ call }) => call <= later.ret);
+    const own = writersOf(later.expectedValue, writers).filter(({ call }) => call <= later.ret);
     for (const earlier of readers) {
-      if (earlier.needs === later.needs || !isAfter(later, earlier)) continue;
-      const newer = writersOf(earlier.needs, writers);
+      if (earlier.expectedValue === later.expectedValue || !isAfter(later, earlier)) continue;
+      const newer = writersOf(earlier.expectedValue, writers);
       const isOlder = newer.length > 0 && newer.every((write) => own.every((old) => isAfter(write, old)));
       if (!isOlder) continue;
-      const before = own.length === 0 ? 'which was true only before' : `written by ${listOf(own)} before`;
-      return `${describeRead(later)}, ${before} ${listOf(newer)}, but ${describeRead(earlier)}, and that read returned before the other started: the later read is stale`;
+      const before = own.length === 0 ? 'which was true only before' : `written by ${describeNewest(own)} before`;
+      return `${describeRead(later)}, ${before} ${describeNewest(newer)}, but ${describeRead(earlier)}, and that read returned before the other started: the later read is stale`;
     }
   }
   return undefined;
@@ -84,10 +84,10 @@ function explainBackInTime(readers: readonly Evidence[], writers: readonly Evide
 /** Reads saw A, then B, then A again, although A was written only once. */
 function explainSeenAgain(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const again of readers) {
-    if (writersOf(again.needs, writers).length + (again.needs === absent ? 1 : 0) > 1) continue;
+    if (writersOf(again.expectedValue, writers).length + (again.expectedValue === absent ? 1 : 0) > 1) continue;
     for (const between of readers) {
-      if (between.needs === again.needs || !isAfter(again, between)) continue;
-      const first = readers.find(({ needs, ...at }) => needs === again.needs && isAfter(between, at));
+      if (between.expectedValue === again.expectedValue || !isAfter(again, between)) continue;
+      const first = readers.find(({ expectedValue, ...at }) => expectedValue === again.expectedValue && isAfter(between, at));
       if (first === undefined) continue;
       return `${describeRead(first)}, then ${describeRead(between)}, then ${describeRead(again)}, each called after the previous one had returned; but no write can have restored the first value`;
     }
@@ -104,7 +104,7 @@ function writersOf(value: number, operations: readonly RegisterOperation[]): Reg
 }
 
 /** Lists the two newest operations, which are the most relevant. */
-function listOf(operations: readonly RegisterOperation[]): string {
+function describeNewest(operations: readonly RegisterOperation[]): string {
   const parts = operations.slice(-2).map(describeWrite);
   if (operations.length > 2) parts.push(`${operations.length - 2} more`);
   return parts.join(' and ');

@@ -10,7 +10,7 @@
 // The search is bounded by steps and configurations, never by time alone. Source: J. M. Wing, C. Gong,
 // "Testing and Verifying Concurrent Objects" (1993); G. Lowe, "Testing for Linearizability" (2017).
 
-import { absent, nothing, type OptionalClass, type PrunedRegister } from '../clients/register-model.js';
+import { absent, noValue, type OptionalClass, type PrunedRegister } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 import { VisitedConfigurations } from './visited-configurations.js';
 
@@ -36,7 +36,7 @@ export function searchLinearization(register: PrunedRegister, budget: SearchBudg
 }
 
 /** How often an optional operation may take effect. */
-type Optionals = 'once' | 'repeatable';
+type OptionalMode = 'once' | 'repeatable';
 
 /**
  * Calls and returns form one linked list in time order. At equal times calls come first, so the operations
@@ -47,7 +47,7 @@ type Optionals = 'once' | 'repeatable';
 class Search {
   private readonly register: PrunedRegister;
   private readonly budget: SearchBudget;
-  private readonly optionals: Optionals;
+  private readonly optionals: OptionalMode;
   private readonly count: number;
   private readonly needs: Int32Array;
   private readonly writes: Int32Array;
@@ -68,7 +68,7 @@ class Search {
   private readonly used: number[];
   private repeats = 0;
   /** Operations lifted, in order. */
-  private readonly trail: number[] = [];
+  private readonly linearized: number[] = [];
   private value = absent;
   /** The highest index, in call order, of a lifted operation; -1 if none. */
   private highest = -1;
@@ -79,27 +79,27 @@ class Search {
   private furthestValue = absent;
   private furthestReturn = 0;
 
-  constructor(register: PrunedRegister, budget: SearchBudget, optionals: Optionals) {
-    const { definite, optional, blank } = register;
+  constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalMode) {
+    const { definite, optional, unreadValue } = register;
     this.register = register;
     this.budget = budget;
     this.optionals = optionals;
     this.count = definite.length;
-    this.needs = Int32Array.from(definite, ({ needs }) => needs);
+    this.needs = Int32Array.from(definite, ({ expectedValue }) => expectedValue);
     this.writes = Int32Array.from(definite, ({ writes }) => writes);
-    this.needed = new Int32Array(blank + 1);
-    this.writers = new Int32Array(blank + 1);
-    for (const { needs, writes } of definite) {
-      if (needs !== nothing) bump(this.needed, needs, 1);
-      if (writes !== nothing) bump(this.writers, writes, 1);
+    this.needed = new Int32Array(unreadValue + 1);
+    this.writers = new Int32Array(unreadValue + 1);
+    for (const { expectedValue, writes } of definite) {
+      if (expectedValue !== noValue) addToCount(this.needed, expectedValue, 1);
+      if (writes !== noValue) addToCount(this.writers, writes, 1);
     }
-    this.neededByOptional = new Uint8Array(blank + 1);
-    for (const { needs, writes, calls } of optional) {
-      bump(this.writers, writes, calls.length);
-      if (needs !== nothing) this.neededByOptional[needs] = 1;
+    this.neededByOptional = new Uint8Array(unreadValue + 1);
+    for (const { expectedValue, writes, calls } of optional) {
+      addToCount(this.writers, writes, calls.length);
+      if (expectedValue !== noValue) this.neededByOptional[expectedValue] = 1;
     }
     this.used = optional.map(() => 0);
-    this.visited = new VisitedConfigurations(budget, Math.max(this.count, blank) >= 0xffff);
+    this.visited = new VisitedConfigurations(budget, Math.max(this.count, unreadValue) >= 0xffff);
     this.next = new Int32Array(2 * this.count + 1);
     this.previous = new Int32Array(2 * this.count + 1);
     this.linkByTime();
@@ -122,7 +122,7 @@ class Search {
 
   private linkByTime(): void {
     const { definite } = this.register;
-    const returns = Array.from(definite.keys()).sort((a, b) => this.returnOf(a) - this.returnOf(b) || a - b);
+    const returns = Array.from(definite.keys()).sort((a, b) => this.returnNode(a) - this.returnNode(b) || a - b);
     let last = 0;
     let nextReturn = 0;
     const link = (node: number): void => {
@@ -133,7 +133,7 @@ class Search {
     const linkReturnsBefore = (time: number): void => {
       for (; nextReturn < returns.length; nextReturn++) {
         const operation = returns[nextReturn] ?? 0;
-        if (this.returnOf(operation) >= time) return;
+        if (this.returnNode(operation) >= time) return;
         link(operation + 1 + this.count);
       }
     };
@@ -146,7 +146,7 @@ class Search {
     this.previous[0] = last;
   }
 
-  private returnOf(operation: number): number {
+  private returnNode(operation: number): number {
     return this.register.definite[operation]?.ret ?? Infinity;
   }
 
@@ -157,9 +157,9 @@ class Search {
    */
   private arrive(): boolean {
     const frame = this.topFrame();
-    const liftedBefore = this.trail.length;
-    this.liftWhere(this.value, nothing, -1);
-    frame.isUnseen = frame.optionalClass >= 0 && this.trail.length === liftedBefore;
+    const liftedBefore = this.linearized.length;
+    this.linearizeWhere(this.value, noValue, -1);
+    frame.isUnseen = frame.optionalClass >= 0 && this.linearized.length === liftedBefore;
     frame.highest = this.highest;
     frame.cursor = this.nodeAfter(0);
     const pending: number[] = [];
@@ -167,10 +167,10 @@ class Search {
     for (; node !== 0 && node <= this.count; node = this.nodeAfter(node)) {
       if (node <= this.highest) pending.push(node);
     }
-    if (this.trail.length > this.furthest) {
-      this.furthest = this.trail.length;
+    if (this.linearized.length > this.furthest) {
+      this.furthest = this.linearized.length;
       this.furthestValue = this.value;
-      this.furthestReturn = this.returnOf(node - 1 - this.count);
+      this.furthestReturn = this.returnNode(node - 1 - this.count);
     }
     const used = this.optionals === 'once' ? this.used : [];
     this.budget.step(used.length);
@@ -180,7 +180,7 @@ class Search {
   /** The search was blocked either by the next return, or by a later read of the current value. */
   private stuckUntil(): number {
     if (this.furthestValue === absent) return this.furthestReturn;
-    const readers = this.register.definite.filter(({ needs }) => needs === this.furthestValue);
+    const readers = this.register.definite.filter(({ expectedValue }) => expectedValue === this.furthestValue);
     return readers.reduce((latest, { ret }) => Math.max(latest, ret), this.furthestReturn);
   }
 
@@ -191,7 +191,7 @@ class Search {
     for (; node !== 0 && node <= this.count; node = this.nodeAfter(node)) {
       const operation = node - 1;
       const needs = this.needs[operation] ?? 0;
-      if (frame.isUnseen && needs === nothing) continue;
+      if (frame.isUnseen && needs === noValue) continue;
       if (!this.canChoose(needs, this.writes[operation] ?? 0, 1)) continue;
       frame.cursor = this.nodeAfter(node);
       this.choose(operation);
@@ -203,12 +203,12 @@ class Search {
     while (frame.choice < optional.length) {
       this.budget.step();
       const i = frame.choice++;
-      const { needs, writes, calls } = optional[i] as OptionalClass;
-      const isThere = (calls[this.used[i] ?? 0] ?? Infinity) <= this.returnOf(first);
-      const mayRepeat = this.optionals === 'repeatable' && (calls[0] ?? Infinity) <= this.returnOf(first);
+      const { expectedValue, writes, calls } = optional[i] as OptionalClass;
+      const isThere = (calls[this.used[i] ?? 0] ?? Infinity) <= this.returnNode(first);
+      const mayRepeat = this.optionals === 'repeatable' && (calls[0] ?? Infinity) <= this.returnNode(first);
       if (!(isThere || mayRepeat) || !this.isUseful(writes)) continue;
-      if ((frame.isUnseen && needs === nothing) || !this.canChoose(needs, writes, 0)) continue;
-      this.chooseOptional(i, needs, writes, !isThere);
+      if ((frame.isUnseen && expectedValue === noValue) || !this.canChoose(expectedValue, writes, 0)) continue;
+      this.chooseOptional(i, expectedValue, writes, !isThere);
       return true;
     }
     return false;
@@ -225,45 +225,45 @@ class Search {
    * operation in the linked list, because such an operation is itself counted in `needed`.
    */
   private canChoose(needs: number, writes: number, own: 0 | 1): boolean {
-    if (needs !== nothing && needs !== this.value) return false;
-    if (writes === nothing) return false;
+    if (needs !== noValue && needs !== this.value) return false;
+    if (writes === noValue) return false;
     if (writes === this.value) return true;
-    const others = (this.needed[this.value] ?? 0) - (needs === nothing ? 0 : own);
+    const others = (this.needed[this.value] ?? 0) - (needs === noValue ? 0 : own);
     return others === 0 || (this.writers[this.value] ?? 0) > 0;
   }
 
   private choose(operation: number): void {
-    const trailLength = this.trail.length;
-    if (this.needs[operation] === nothing) this.liftBlanks(operation);
-    this.lift(operation);
+    const linearizedCount = this.linearized.length;
+    if (this.needs[operation] === noValue) this.linearizeUnreadWrites(operation);
+    this.linearize(operation);
     this.value = this.writes[operation] ?? 0;
-    this.pushFrame(trailLength, -1, false);
+    this.pushFrame(linearizedCount, -1, false);
   }
 
   private chooseOptional(i: number, needs: number, writes: number, isRepeat: boolean): void {
-    const trailLength = this.trail.length;
-    if (needs === nothing) this.liftBlanks(-1);
+    const linearizedCount = this.linearized.length;
+    if (needs === noValue) this.linearizeUnreadWrites(-1);
     this.value = writes;
-    this.pushFrame(trailLength, i, isRepeat);
+    this.pushFrame(linearizedCount, i, isRepeat);
     this.countOptional(i, 1);
   }
 
   private countOptional(i: number, by: 1 | -1): void {
     if (this.topFrame().isRepeat) this.repeats += by;
-    bump(this.used, i, by);
-    if (this.optionals === 'once') bump(this.writers, this.register.optional[i]?.writes ?? 0, -by);
+    addToCount(this.used, i, by);
+    if (this.optionals === 'once') addToCount(this.writers, this.register.optional[i]?.writes ?? 0, -by);
   }
 
   /**
    * Linearizes never-read writes right before the next blind write. Any valid order can move them here,
    * because nothing reads between them and the write that follows.
    */
-  private liftBlanks(except: number): void {
-    this.liftWhere(nothing, this.register.blank, except);
+  private linearizeUnreadWrites(except: number): void {
+    this.linearizeWhere(noValue, this.register.unreadValue, except);
   }
 
   /** Lifts every candidate with exactly these `needs` and `writes`, including those that this unblocks. */
-  private liftWhere(needs: number, writes: number, except: number): void {
+  private linearizeWhere(needs: number, writes: number, except: number): void {
     let before = 0;
     for (;;) {
       const node = this.nodeAfter(before);
@@ -271,17 +271,17 @@ class Search {
       const operation = node - 1;
       const isOne = this.needs[operation] === needs && this.writes[operation] === writes;
       // A lifted node's links are stale, so continue from its predecessor.
-      if (isOne && operation !== except) this.lift(operation);
+      if (isOne && operation !== except) this.linearize(operation);
       else before = node;
     }
   }
 
-  private pushFrame(trailLength: number, optionalClass: number, isRepeat: boolean): void {
+  private pushFrame(linearizedCount: number, optionalClass: number, isRepeat: boolean): void {
     const { value, highest } = this;
     this.frames.push({
       value,
       highest,
-      trailLength,
+      linearizedCount,
       optionalClass,
       isRepeat,
       isUnseen: false,
@@ -292,8 +292,8 @@ class Search {
 
   /** Undoes the top frame. */
   private backtrack(): void {
-    const { trailLength, optionalClass } = this.topFrame();
-    while (this.trail.length > trailLength) this.putBack(this.trail.pop() ?? 0);
+    const { linearizedCount, optionalClass } = this.topFrame();
+    while (this.linearized.length > linearizedCount) this.undoLinearize(this.linearized.pop() ?? 0);
     if (optionalClass >= 0) this.countOptional(optionalClass, -1);
     this.frames.pop();
     const { value, highest } = this.topFrame();
@@ -310,25 +310,25 @@ class Search {
     return this.next[node] ?? 0;
   }
 
-  private lift(operation: number): void {
+  private linearize(operation: number): void {
     this.unlink(operation + 1);
     this.unlink(operation + 1 + this.count);
-    this.trail.push(operation);
-    this.countOut(operation, -1);
+    this.linearized.push(operation);
+    this.adjustCounts(operation, -1);
     if (operation > this.highest) this.highest = operation;
   }
 
-  private putBack(operation: number): void {
-    this.countOut(operation, 1);
+  private undoLinearize(operation: number): void {
+    this.adjustCounts(operation, 1);
     this.relink(operation + 1 + this.count);
     this.relink(operation + 1);
   }
 
-  private countOut(operation: number, by: number): void {
-    const needs = this.needs[operation] ?? nothing;
-    const writes = this.writes[operation] ?? nothing;
-    if (needs !== nothing) bump(this.needed, needs, by);
-    if (writes !== nothing) bump(this.writers, writes, by);
+  private adjustCounts(operation: number, by: number): void {
+    const needs = this.needs[operation] ?? noValue;
+    const writes = this.writes[operation] ?? noValue;
+    if (needs !== noValue) addToCount(this.needed, needs, by);
+    if (writes !== noValue) addToCount(this.writers, writes, by);
   }
 
   private unlink(node: number): void {
@@ -348,7 +348,7 @@ interface Frame {
   readonly value: number;
   highest: number;
   /** The trail's length before the choice that led here. */
-  readonly trailLength: number;
+  readonly linearizedCount: number;
   /** The optional class chosen to get here, or -1. */
   readonly optionalClass: number;
   /** The choice used the class more often than it has operations. */
@@ -365,6 +365,6 @@ interface Frame {
   choice: number;
 }
 
-function bump(counts: Int32Array | number[], value: number, by: number): void {
+function addToCount(counts: Int32Array | number[], value: number, by: number): void {
   counts[value] = (counts[value] ?? 0) + by;
 }

@@ -12,14 +12,14 @@
 // "Simplifying and Isolating Failure-Inducing Input" (2002).
 
 import { searchLinearization } from './linearization-search.js';
-import { nothing, prune, type Register, type RegisterOperation } from '../clients/register-model.js';
+import { noValue, prune, type Register, type RegisterOperation } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 
-/** One operation of the counterexample. `needs` or `writes` is `nothing` if that side was dropped. */
+/** One operation of the counterexample. `expectedValue` or `writes` is `noValue` if that side was dropped. */
 export type Evidence = RegisterOperation;
 
 /** Side 2i is the read of operation i, and side 2i + 1 is its write. */
-type Side = number;
+type OperationHalf = number;
 
 /**
  * Returns a non-linearizable subset of a non-linearizable register, sorted by call time and as small as
@@ -39,16 +39,16 @@ class Reduction {
   private readonly budget: SearchBudget;
   private readonly writersOf = new Map<number, Writers>();
   /** The smallest set of sides proven non-linearizable so far, ascending. */
-  private kept: readonly Side[];
+  private kept: readonly OperationHalf[];
 
   constructor({ operations, valueCount }: Register, budget: SearchBudget) {
     this.operations = operations;
     this.valueCount = valueCount;
     this.budget = budget;
-    const sides: Side[] = [];
-    for (const [i, { needs, writes }] of operations.entries()) {
-      if (needs !== nothing) sides.push(2 * i);
-      if (writes === nothing) continue;
+    const sides: OperationHalf[] = [];
+    for (const [i, { expectedValue, writes }] of operations.entries()) {
+      if (expectedValue !== noValue) sides.push(2 * i);
+      if (writes === noValue) continue;
       sides.push(2 * i + 1);
       const writers = this.writersOf.get(writes) ?? new Writers();
       this.writersOf.set(writes, writers);
@@ -71,7 +71,7 @@ class Reduction {
       if (size > 1) size = Math.ceil(size / 2);
       else if (this.kept.length === lengthBefore) break;
     }
-    return evidenceOf(this.operations, this.kept);
+    return collectEvidence(this.operations, this.kept);
   }
 
   /**
@@ -84,7 +84,7 @@ class Reduction {
     const index = later < 0 ? all.length : later;
     for (let length = 16; length < all.length; length *= 4) {
       const around = all.slice(Math.max(0, index - length), index + length);
-      if (this.tryPart(this.withoutOldNeeds(around))) return;
+      if (this.tryPart(this.dropUnsupportedReads(around))) return;
     }
   }
 
@@ -92,7 +92,7 @@ class Reduction {
    * Drops each read that has no preceding write in the subset. Keeping such a read would require keeping
    * every earlier write of its value.
    */
-  private withoutOldNeeds(part: readonly Side[]): Side[] {
+  private dropUnsupportedReads(part: readonly OperationHalf[]): OperationHalf[] {
     const covers = new DefiniteWrites(this.operations, part);
     return part.filter((side) => {
       if (side % 2 === 1) return true;
@@ -101,11 +101,11 @@ class Reduction {
   }
 
   /** Adopts the subset and its required writes if the result is smaller and still not linearizable. */
-  private tryPart(part: readonly Side[]): boolean {
+  private tryPart(part: readonly OperationHalf[]): boolean {
     if (this.budget.exhausted !== undefined) return false;
     const closed = this.close(part);
     if (closed.length >= this.kept.length) return false;
-    const operations = evidenceOf(this.operations, closed);
+    const operations = collectEvidence(this.operations, closed);
     this.budget.forgetConfigurations();
     const pruned = prune({ operations, valueCount: this.valueCount });
     if (searchLinearization(pruned, this.budget).kind !== 'violation') return false;
@@ -114,7 +114,7 @@ class Reduction {
   }
 
   /** Adds every write that one of the subset's reads may have observed. */
-  private close(part: readonly Side[]): Side[] {
+  private close(part: readonly OperationHalf[]): OperationHalf[] {
     const closed = new Set(part);
     const covers = new DefiniteWrites(this.operations, part);
     const lastReturns = new Map<number, number>();
@@ -124,11 +124,11 @@ class Reduction {
     for (const side of part) {
       const found = side % 2 === 0 ? this.operations[side >>> 1] : undefined;
       if (found === undefined) continue;
-      const { needs, call, ret } = found;
-      this.writersOf.get(needs)?.within(covers.latestCallBefore(call), ret, keepWrite);
-      lastReturns.set(needs, Math.max(lastReturns.get(needs) ?? 0, ret));
+      const { expectedValue, call, ret } = found;
+      this.writersOf.get(expectedValue)?.within(covers.latestCallBefore(call), ret, keepWrite);
+      lastReturns.set(expectedValue, Math.max(lastReturns.get(expectedValue) ?? 0, ret));
     }
-    for (const [value, ret] of lastReturns) this.writersOf.get(value)?.openUntil(ret, keepWrite);
+    for (const [value, ret] of lastReturns) this.writersOf.get(value)?.visitOptionalUntil(ret, keepWrite);
     return [...closed].sort((a, b) => a - b);
   }
 }
@@ -156,7 +156,7 @@ class Writers {
   }
 
   /** Visits the optional writes called at or before `end`. */
-  openUntil(end: number, visit: (index: number) => void): void {
+  visitOptionalUntil(end: number, visit: (index: number) => void): void {
     for (let i = countUpTo(this.open, end) - 1; i >= 0; i--) visit(this.openIndexes[i] ?? 0);
   }
 
@@ -187,7 +187,7 @@ class DefiniteWrites {
   /** The running maximum of the call times, in the order of `returns`. */
   private readonly calls: number[] = [];
 
-  constructor(operations: readonly RegisterOperation[], part: readonly Side[]) {
+  constructor(operations: readonly RegisterOperation[], part: readonly OperationHalf[]) {
     const writes = part
       .filter((side) => side % 2 === 1)
       .map((side) => operations[side >>> 1] as RegisterOperation)
@@ -217,7 +217,7 @@ class DefiniteWrites {
   }
 }
 
-function evidenceOf(operations: readonly RegisterOperation[], sides: readonly Side[]): Evidence[] {
+function collectEvidence(operations: readonly RegisterOperation[], sides: readonly OperationHalf[]): Evidence[] {
   const evidence: Evidence[] = [];
   for (const [position, side] of sides.entries()) {
     const operation = operations[side >>> 1] as RegisterOperation;
@@ -226,7 +226,7 @@ function evidenceOf(operations: readonly RegisterOperation[], sides: readonly Si
       // The operation's read side already added an entry.
       evidence[evidence.length - 1] = operation;
     } else {
-      evidence.push({ ...operation, ...(isFound ? { writes: nothing } : { needs: nothing }) });
+      evidence.push({ ...operation, ...(isFound ? { writes: noValue } : { expectedValue: noValue }) });
     }
   }
   return evidence;

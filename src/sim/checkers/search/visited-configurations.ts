@@ -17,7 +17,7 @@ const countsPerStep = 4;
  * The most numbers that are spread into one call. Spread arguments live on the stack, so their number is
  * limited.
  */
-const spreadMax = 10_000;
+const spreadArgumentsMax = 10_000;
 
 /**
  * An exact set of configurations. Each is the value, the last linearized operation, and the earlier calls
@@ -38,7 +38,7 @@ export class VisitedConfigurations {
   /** Returns false if an earlier visit already covers everything reachable from this configuration. */
   add(value: number, highest: number, pending: readonly number[], used: readonly number[]): boolean {
     const numbers = [value, highest + 1, ...pending];
-    const name = numbers.length > spreadMax ? numbers.join() : this.pack(numbers);
+    const name = numbers.length > spreadArgumentsMax ? numbers.join() : this.pack(numbers);
     if (used.length === 0) {
       if (this.names.has(name)) return false;
       this.names.add(name);
@@ -54,7 +54,7 @@ export class VisitedConfigurations {
   }
 
   private pack(numbers: readonly number[]): string {
-    return String.fromCharCode(...(this.isWide ? numbers.flatMap(halves) : numbers));
+    return String.fromCharCode(...(this.isWide ? numbers.flatMap(splitUint32) : numbers));
   }
 }
 
@@ -121,6 +121,6 @@ class UsedCounts {
   }
 }
 
-function halves(value: number): [number, number] {
+function splitUint32(value: number): [number, number] {
   return [value >>> 16, value & 0xffff];
 }

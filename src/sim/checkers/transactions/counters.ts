@@ -27,7 +27,7 @@ interface CounterEvidence {
 
 /** Checks the steps `increment` and `number`. */
 export function checkCounters(operations: readonly HistoryOperation[], findings: Findings): void {
-  for (const { key, calls, returns, readings } of evidenceOf(operations)) {
+  for (const { key, calls, returns, readings } of collectEvidence(operations)) {
     for (const { operation, before, own } of readings) {
       const least = countBelow(returns, operation.call);
       // Times are integers, and an increment called at the return time may have come first.
@@ -47,7 +47,7 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
   }
 }
 
-function evidenceOf(operations: readonly HistoryOperation[]): CounterEvidence[] {
+function collectEvidence(operations: readonly HistoryOperation[]): CounterEvidence[] {
   const counters = new Map<string, CounterEvidence>();
   for (const operation of operations) {
     const { call, ret, out } = operation;

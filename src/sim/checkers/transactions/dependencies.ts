@@ -17,11 +17,11 @@ export interface Dependency {
   readonly from: HistoryOperation;
   readonly to: HistoryOperation;
   /** A phrase that links the two transactions, such as `read the list "x" before "b" was appended by`. */
-  readonly why: string;
+  readonly explanation: string;
 }
 
 /** Cycles are sought with the fewest edge kinds first, which gives the most specific anomaly. */
-const levels: readonly (readonly DependencyKind[])[] = [
+const cycleSearchOrder: readonly (readonly DependencyKind[])[] = [
   ['ww'],
   ['ww', 'wr'],
   ['ww', 'wr', 'rw'],
@@ -46,16 +46,16 @@ export class DependencyGraph {
   }
 
   /** A transaction does not depend on itself. */
-  depend(kind: DependencyKind, from: HistoryOperation, to: HistoryOperation, why: string): void {
+  depend(kind: DependencyKind, from: HistoryOperation, to: HistoryOperation, explanation: string): void {
     if (from === to) return;
     const number = this.add(from);
     this.add(to);
-    this.dependencies[number]?.push({ kind, from, to, why });
+    this.dependencies[number]?.push({ kind, from, to, explanation });
   }
 
   /** Returns a short cycle as consecutive edges, or `undefined` if the graph is acyclic. */
   findCycle(): Dependency[] | undefined {
-    for (const kinds of levels) {
+    for (const kinds of cycleSearchOrder) {
       const cycle = this.shortestCycle(kinds);
       if (cycle !== undefined) return cycle;
     }
@@ -70,7 +70,7 @@ export class DependencyGraph {
     if (kinds.includes('realTime')) this.addTimeNodes(successors);
     const isLeft = successors.map(() => true);
     removeSources(successors, isLeft);
-    removeSources(reversed(successors), isLeft);
+    removeSources(reverseGraph(successors), isLeft);
     let shortest: number[] | undefined;
     let tried = 0;
     for (const start of this.operations.keys()) {
@@ -80,14 +80,14 @@ export class DependencyGraph {
       if (shortest?.length === 2 || ++tried === startNodesMax) break;
     }
     return shortest?.map((from, i, cycle) =>
-      this.dependencyOf(from, cycle[(i + 1) % cycle.length] ?? from, kinds),
+      this.findDependency(from, cycle[(i + 1) % cycle.length] ?? from, kinds),
     );
   }
 
-  private dependencyOf(from: number, to: number, kinds: readonly DependencyKind[]): Dependency {
+  private findDependency(from: number, to: number, kinds: readonly DependencyKind[]): Dependency {
     const [first, second] = [this.operationAt(from), this.operationAt(to)];
     const known = this.dependencies[from]?.find((one) => one.to === second && kinds.includes(one.kind));
-    return known ?? { kind: 'realTime', from: first, to: second, why: 'returned before the call of' };
+    return known ?? { kind: 'realTime', from: first, to: second, explanation: 'returned before the call of' };
   }
 
   private operationAt(number: number): HistoryOperation {
@@ -132,7 +132,7 @@ function removeSources(successors: readonly (readonly number[])[], isLeft: boole
   }
 }
 
-function reversed(successors: readonly (readonly number[])[]): number[][] {
+function reverseGraph(successors: readonly (readonly number[])[]): number[][] {
   const predecessors = successors.map((): number[] => []);
   for (const [from, ofOne] of successors.entries()) for (const to of ofOne) predecessors[to]?.push(from);
   return predecessors;

@@ -23,15 +23,15 @@ interface ListEvidence {
 /** Checks the steps `append` and `list`. */
 export function checkListAppend(operations: readonly HistoryOperation[], findings: Findings): void {
   const graph = new DependencyGraph();
-  for (const evidence of evidenceOf(operations, findings)) {
-    const order = orderOf(evidence, findings);
+  for (const evidence of collectEvidence(operations, findings)) {
+    const order = longestList(evidence, findings);
     if (order !== undefined) addDependencies(graph, evidence, order, findings);
   }
   const cycle = graph.findCycle();
   if (cycle !== undefined) reportCycle(cycle, findings);
 }
 
-function evidenceOf(operations: readonly HistoryOperation[], findings: Findings): ListEvidence[] {
+function collectEvidence(operations: readonly HistoryOperation[], findings: Findings): ListEvidence[] {
   const lists = new Map<string, ListEvidence>();
   for (const operation of operations) {
     const own = new Map<string, string[]>();
@@ -64,7 +64,7 @@ function evidenceOf(operations: readonly HistoryOperation[], findings: Findings)
  * Returns the longest list read, of which every other read must be a prefix; `undefined` if a read is
  * invalid.
  */
-function orderOf({ key, appends, reads }: ListEvidence, findings: Findings): readonly string[] | undefined {
+function longestList({ key, appends, reads }: ListEvidence, findings: Findings): readonly string[] | undefined {
   const before = findings.list.length;
   const byLength = [...reads].sort((a, b) => b.elements.length - a.elements.length);
   const [longest] = byLength;
@@ -125,7 +125,7 @@ function addDependencies(
     const [writer, next] = [writers[elements.length - 1], writers[elements.length]];
     if (writer !== undefined)
       graph.depend('wr', writer, operation, `appended an element to ${name} that was read by`);
-    if (next !== undefined) graph.depend('rw', operation, next, readWithout(key));
+    if (next !== undefined) graph.depend('rw', operation, next, describeMissedAppend(key));
   }
   const last = reads.filter(({ elements }) => elements.length === order.length);
   addUnread(graph, evidence, new Set(order), last, findings);
@@ -147,25 +147,25 @@ function addUnread(
       const reason = `${quote(element)} is not in the list ${quote(key)} that was read later:`;
       findings.add('acknowledgedWriteLost', reason, writer, reader);
     } else {
-      for (const { operation } of last) graph.depend('rw', operation, writer, readWithout(key));
+      for (const { operation } of last) graph.depend('rw', operation, writer, describeMissedAppend(key));
     }
   }
 }
 
-function readWithout(key: string): string {
+function describeMissedAppend(key: string): string {
   return `read ${quote(key)} without the element appended by`;
 }
 
 function reportCycle(cycle: readonly Dependency[], findings: Findings): void {
   const kinds = cycle.map(({ kind }) => kind);
-  const edges = cycle.map(({ why }, i) => `T${i + 1} ${why} T${i + 1 < cycle.length ? i + 2 : 1}`);
+  const edges = cycle.map(({ explanation }, i) => `T${i + 1} ${explanation} T${i + 1 < cycle.length ? i + 2 : 1}`);
   const others = cycle.slice(1).map((_, i) => `T${i + 2}`);
-  const reason = `this transaction (T1) is part of a dependency cycle, ${anomalyOf(kinds)}: ${edges.join(', ')}; ${others.join(', ')}:`;
+  const reason = `this transaction (T1) is part of a dependency cycle, ${anomalyName(kinds)}: ${edges.join(', ')}; ${others.join(', ')}:`;
   findings.add('strictSerializability', reason, ...cycle.map(({ from }) => from));
 }
 
 /** Adya's name for the anomaly, with the suffix `-realTime` if the cycle needs a real-time edge. */
-function anomalyOf(kinds: readonly Dependency['kind'][]): string {
+function anomalyName(kinds: readonly Dependency['kind'][]): string {
   const missed = kinds.filter((kind) => kind === 'rw').length;
   const ofReads = missed === 1 ? 'G-single' : 'G2';
   const name = missed > 0 ? ofReads : kinds.includes('wr') ? 'G1c' : 'G0';

@@ -22,14 +22,14 @@ interface SetEvidence {
 
 /** Checks the steps `add` and `set`. */
 export function checkSets(operations: readonly HistoryOperation[], findings: Findings): void {
-  for (const evidence of evidenceOf(operations, findings)) {
+  for (const evidence of collectEvidence(operations, findings)) {
     const before = findings.list.length;
     for (const read of evidence.reads) checkMembers(read, evidence, findings);
     if (findings.list.length === before) checkOrder(evidence, findings);
   }
 }
 
-function evidenceOf(operations: readonly HistoryOperation[], findings: Findings): SetEvidence[] {
+function collectEvidence(operations: readonly HistoryOperation[], findings: Findings): SetEvidence[] {
   const sets = new Map<string, SetEvidence>();
   for (const operation of operations) {
     const own = new Map<string, string[]>();
@@ -95,7 +95,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
     }
     for (const member of members) if (!sizes.has(member)) sizes.set(member, members.size);
   }
-  const timed = reads.map(({ operation, members }) => timedAt(operation, members.size));
+  const timed = reads.map(({ operation, members }) => toTimedOperation(operation, members.size));
   const sizeOf = new Map<HistoryOperation, number>();
   for (const [member, operation] of adds) {
     const size = sizes.get(member) ?? Infinity;
@@ -109,7 +109,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
     sizeOf.set(operation, size);
     // Order the add between the first read that contains its member and the previous read. The order of
     // several adds in that gap is unknown.
-    if (size < Infinity || operation.out.st === 'ok') timed.push(timedAt(operation, size - 0.5));
+    if (size < Infinity || operation.out.st === 'ok') timed.push(toTimedOperation(operation, size - 0.5));
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     if (sizeOf.get(returnedBefore) === Infinity) {
@@ -122,7 +122,7 @@ function checkOrder({ key, adds, reads }: SetEvidence, findings: Findings): void
   });
 }
 
-function timedAt(operation: HistoryOperation, revision: number): TimedOperation<HistoryOperation> {
+function toTimedOperation(operation: HistoryOperation, revision: number): TimedOperation<HistoryOperation> {
   const { call: called, ret, out } = operation;
   // A transaction with an unknown outcome may take effect after it returned.
   const returned = ret === null || out.st !== 'ok' ? Infinity : ret;

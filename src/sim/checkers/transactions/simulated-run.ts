@@ -5,7 +5,7 @@ import type { Outcome } from '../../../base/errors.js';
 import type { HistoryOperation, HistoryStatus } from '../../history/file.js';
 import type { OperationRecord } from '../../history/history.js';
 import type { HistoryStep } from '../../history/steps.js';
-import { memberKey, readingOf } from '../../workloads/steps.js';
+import { memberKey, toReadStep } from '../../workloads/steps.js';
 import type { VersionFact } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 import { checkTransactions } from './transactions.js';
@@ -41,7 +41,7 @@ function asHistory({ client, call, calledUs, returnedUs, result }: OperationReco
     ret: returnedUs === undefined ? null : Math.round(returnedUs * nsPerUs),
   };
   const toOperation = (st: HistoryStatus, steps: readonly HistoryStep[]): HistoryOperation => {
-    return { c: client, op: 'txn', ...keysOf(steps), steps, ...times, out: { st } };
+    return { c: client, op: 'txn', ...keyFields(steps), steps, ...times, out: { st } };
   };
   if (result?.kind !== 'transacted') {
     return [toOperation(result?.kind === 'failed' ? statuses[result.outcome] : 'unknown', call.steps)];
@@ -59,16 +59,16 @@ function finalRead(history: readonly HistoryOperation[], facts: readonly Version
     const { op, k } = step;
     const isSet = op === 'add' || op === 'set';
     const found = live.filter(({ key }) => (isSet ? key.startsWith(memberKey(k, '')) : key === k));
-    return readingOf(
+    return toReadStep(
       step,
       found.map(({ value }) => value),
     );
   });
   const endNs = history.reduce((latest, { call, ret }) => Math.max(latest, call, ret ?? 0), 0) + 1;
-  return { c: 'the store', op: 'txn', ...keysOf(steps), steps, call: endNs, ret: endNs, out: { st: 'ok' } };
+  return { c: 'the store', op: 'txn', ...keyFields(steps), steps, call: endNs, ret: endNs, out: { st: 'ok' } };
 }
 
-function keysOf(steps: readonly HistoryStep[]): { readonly k: string; readonly keys: readonly string[] } {
+function keyFields(steps: readonly HistoryStep[]): { readonly k: string; readonly keys: readonly string[] } {
   const keys = [...new Set(steps.map(({ k }) => k))];
   return { k: keys.join(','), keys };
 }

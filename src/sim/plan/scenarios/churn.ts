@@ -36,8 +36,8 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
   const founders = plan.machines.slice(0, random.pick([1, 1, 2, 3, 3, 3, 3, 5]));
   const count = random.integer(2, Math.min(4, membersMax - founders.length));
   const spares = Array.from({ length: count }, (_, i): MachinePlan => {
-    const like = plan.machines[i % plan.machines.length] as MachinePlan;
-    return { ...like, name: `s${i + 1}`, clockStartMs: random.integer(0, 1_000_000), startAtMs: 0 };
+    const template = plan.machines[i % plan.machines.length] as MachinePlan;
+    return { ...template, name: `s${i + 1}`, clockStartMs: random.integer(0, 1_000_000), startAtMs: 0 };
   });
   const names = [...founders, ...spares].map(({ name }) => name);
   const targets = { founders: founders.length, names };
@@ -86,15 +86,15 @@ function randomRequests(random: Prng, targets: Targets, safetyMs: number, hasLos
     atMs += random.integer(1, 2 * meanGapMs);
     if (atMs >= safetyMs - lastMs) return faults;
     const drawn =
-      hasLosses && random.chance(0.2) ? loss(random, targets, atMs) : [request(random, targets, atMs)];
+      hasLosses && random.chance(0.2) ? loseMachine(random, targets, atMs) : [randomRequest(random, targets, atMs)];
     faults.push(...drawn);
     if (random.chance(0.2))
       faults.push({ ...(drawn[0] as MemberFault), atMs: atMs + random.integer(0, 200) });
-    if (random.chance(0.2)) faults.push(request(random, targets, atMs));
+    if (random.chance(0.2)) faults.push(randomRequest(random, targets, atMs));
   }
 }
 
-function request(random: Prng, targets: Targets, atMs: number): MemberFault {
+function randomRequest(random: Prng, targets: Targets, atMs: number): MemberFault {
   const randomNode = (): number => random.integer(0, targets.names.length - 1);
   const node = random.chance(0.3) ? leaderPlaceholder.position : randomNode();
   const sample = random.fraction();
@@ -136,7 +136,7 @@ function corruptionFaults(random: Prng, { founders }: Targets, safetyMs: number)
 }
 
 /** Destroys a machine, and replaces it with a node of the same name on the same or another machine. */
-function loss(random: Prng, { founders, names }: Targets, atMs: number): MemberFault[] {
+function loseMachine(random: Prng, { founders, names }: Targets, atMs: number): MemberFault[] {
   const lost = random.integer(0, names.length - 1);
   const node = random.chance(0.5) ? lost : random.integer(founders, names.length - 1);
   const soonMs = atMs + random.integer(100, 1_400);

@@ -31,7 +31,7 @@ export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
     return { kind: 'rollback', atMs: copyMs, node, backAtMs, downMs: random.integer(50, 300), atOnce: true };
   };
   const isMajority = random.chance(0.3);
-  const lateIsAway: Fault = {
+  const cutOffLateNode: Fault = {
     kind: 'cut',
     atMs: copyMs + 1,
     untilMs: backAtMs,
@@ -43,7 +43,7 @@ export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
     faults: [
       ...forceLeader(3, leader, 2_500, 800),
       rollBack(helper),
-      isMajority ? rollBack(late) : lateIsAway,
+      isMajority ? rollBack(late) : cutOffLateNode,
       { kind: 'cut', atMs: backAtMs - 2, untilMs, refuses: true, ways: isolate(names[leader] ?? '', names) },
     ],
     core: { nodes: [...others].sort(), others: [{ node: leader, state: 'sick' }] },
@@ -55,7 +55,7 @@ export function lostHistory(random: Prng, plan: Plan): DivergenceScenario {
 }
 
 /** Twice alters one member's state, so that it matches neither its log nor its peers. */
-export function otherStates(random: Prng, plan: Plan): DivergenceScenario {
+export function alteredStates(random: Prng, plan: Plan): DivergenceScenario {
   const node = random.integer(0, plan.machines.length - 1);
   const faults = [5_000, 12_000].map((atMs): Fault => {
     const when = { atMs: atMs + random.integer(0, 2_000), downMs: random.integer(50, 1_000) };

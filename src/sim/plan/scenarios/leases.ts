@@ -24,7 +24,7 @@ interface Round {
   readonly back: readonly Route[];
 }
 
-const times = {
+const leaseTiming = {
   heartbeatIntervalMs: 50,
   electionTimeoutMsMin: 400,
   electionTimeoutMsMax: 450,
@@ -44,7 +44,7 @@ const forceLeaderMs = 700;
 const isolatedMs = 1_500;
 
 /** Applies the scenario to a plan with at least three machines, keeping its first three and its clients. */
-export function leases(random: Prng, drawn: Plan): Plan {
+export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   const { core, watchers, ...plan } = drawn;
   void [core, watchers];
   const machines = plan.machines.slice(0, 3);
@@ -57,7 +57,7 @@ export function leases(random: Prng, drawn: Plan): Plan {
   const faults: Fault[] = [];
   for (let beginMs = firstRoundMs; beginMs + roundMs <= safetyMs; beginMs += roundMs) {
     const names = machines.map(({ name }) => name);
-    const round = { ...roundOf(random, beginMs + forceLeaderMs + 300, leader, names), writers };
+    const round = { ...generateRound(random, beginMs + forceLeaderMs + 300, leader, names), writers };
     const ofOthers = round.out.map(([, other]) => other);
     faults.push(
       ...forceLeader(3, leader, beginMs, forceLeaderMs),
@@ -75,20 +75,20 @@ export function leases(random: Prng, drawn: Plan): Plan {
     faults: faults.sort((a, b) => a.atMs - b.atMs),
     clients,
     operations: readsAllTheTime(random, clients),
-    knobs: { ...plan.knobs, ...ordinaryReplication, ...times, ...longLog, leaderLease: true },
+    knobs: { ...plan.knobs, ...ordinaryReplication, ...leaseTiming, ...longLog, leaderLease: true },
     peerMode: 'tcp',
     conditions: { latencyUsMin: 50, latencyUsMean: 200, loss: 0, duplication: 0, reordering: 0 },
     disk: { ...plan.disk, syncUsMean: 150 },
   };
 }
 
-function roundOf(
+function generateRound(
   random: Prng,
   fromMs: number,
   leader: number,
   names: readonly string[],
 ): Omit<Round, 'writers'> {
-  const atMs = fromMs + random.integer(0, times.heartbeatIntervalMs);
+  const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
   const turn = random.integer(1, 2);
   const others = [(leader + turn) % 3, (leader + 3 - turn) % 3] as const;
   const out = others.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
@@ -115,7 +115,7 @@ function lateAcknowledgements(random: Prng, round: Round): Fault[] {
   const arrivesMs = atMs + random.integer(200, 350);
   return [
     { kind: 'clog', atMs, untilMs: arrivesMs, ways: back },
-    { kind: 'cut', atMs: atMs + times.heartbeatIntervalMs + 5, untilMs, ways: out },
+    { kind: 'cut', atMs: atMs + leaseTiming.heartbeatIntervalMs + 5, untilMs, ways: out },
     { kind: 'cut', atMs: arrivesMs + 1, untilMs, ways: back },
   ];
 }

@@ -24,7 +24,7 @@ export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], tim
   for (const [node, leader] of pausesByNode.entries()) {
     const contacts = pausesByNode
       .filter((_, other) => other !== node)
-      .map((peer) => contactsOf(leader, peer));
+      .map((peer) => contactTimes(leader, peer));
     for (const [at, { atMs, forMs }] of leader.entries()) {
       const resumedMs = atMs + forMs;
       const lastContactsMs = contacts.map(
@@ -46,12 +46,12 @@ export function countQuorumGaps(pausesByNode: readonly (readonly Pause[])[], tim
 }
 
 /** For each heartbeat round, the bounds of the time at which the leader reads the peer's response. */
-function contactsOf(
+function contactTimes(
   leader: readonly Pause[],
   peer: readonly Pause[],
 ): { earliestMs: number; latestMs: number }[] {
   const readMs = (sentMs: number, messageMs: number): number =>
-    runsAt(leader, runsAt(peer, sentMs + messageMs) + messageMs);
+    nextRunningMs(leader, nextRunningMs(peer, sentMs + messageMs) + messageMs);
   return leader.map(({ atMs, forMs }) => ({
     earliestMs: readMs(atMs + forMs, 0),
     latestMs: readMs(atMs + forMs, messageMsMax),
@@ -59,7 +59,7 @@ function contactsOf(
 }
 
 /** The first time from `fromMs` on at which the process runs. */
-function runsAt(pauses: readonly Pause[], fromMs: number): number {
+function nextRunningMs(pauses: readonly Pause[], fromMs: number): number {
   const pause = pauses.find(({ atMs, forMs }) => atMs <= fromMs && fromMs < atMs + forMs);
   return pause === undefined ? fromMs : pause.atMs + pause.forMs;
 }

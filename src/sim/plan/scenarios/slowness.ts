@@ -6,7 +6,7 @@
 import type { Prng } from '../../../base/prng.js';
 import { defaultRaftConfig } from '../../../raft/config.js';
 import { leaderPlaceholder, type Fault } from '../faults.js';
-import type { Knobs, Plan, PlannedOperation, Steadiness } from '../plan.js';
+import type { Knobs, Plan, PlannedOperation, AvailabilityGoal } from '../plan.js';
 import { ordinaryReplication } from '../timings.js';
 import { countQuorumGaps, type Pause } from './quorum-gaps.js';
 
@@ -27,13 +27,13 @@ export function slowDisks(random: Prng, plan: Plan): SlowScenario {
 }
 
 /** A round trip of half a second, between members and to clients. */
-export function farAway(random: Prng, plan: Plan): SlowScenario {
-  const conditions = { ...calm, latencyUsMin: 250_000, latencyUsMean: 2_000 };
+export function highLatency(random: Prng, plan: Plan): SlowScenario {
+  const conditions = { ...losslessConditions, latencyUsMin: 250_000, latencyUsMean: 2_000 };
   return { ...slowWorld(random, plan, 8_000), conditions };
 }
 
 /** All machines get CPU time only in short bursts, and usually see expired timers before pending messages. */
-export function starved(random: Prng, plan: Plan): SlowScenario {
+export function cpuStarvation(random: Prng, plan: Plan): SlowScenario {
   const fromMs = 8_000;
   const restMsMax = random.pick([200, 400, 700]);
   const pausesByNode = plan.machines.map((_, node) => {
@@ -55,7 +55,7 @@ export function starved(random: Prng, plan: Plan): SlowScenario {
  * The leader is killed under write load, while the other two nodes' disks stall for seconds or their links
  * break. One of them must become leader soon after the faults end.
  */
-export function widowed(random: Prng, plan: Plan): SlowScenario {
+export function leaderKilledWhileStalled(random: Prng, plan: Plan): SlowScenario {
   const atMs = 12_000;
   const machines = plan.machines.slice(0, 3);
   const names = machines.map(({ name }) => name);
@@ -76,18 +76,18 @@ export function widowed(random: Prng, plan: Plan): SlowScenario {
           ways: [random.pick(ways)],
         };
   });
-  const kill = killOf(atMs, safetyMs - atMs - 2_000);
+  const kill = killFault(atMs, safetyMs - atMs - 2_000);
   const silenceMsMax = stallMs + 10_000;
   const steady = { fromMs: atMs - 3_000, electionsMax: 6, silenceMsMax };
   return { ...steadyWorld(random, plan, [kill, ...stalls, ...breaks], steady), machines };
 }
 
-const calm = { loss: 0, duplication: 0, reordering: 0 };
+const losslessConditions = { loss: 0, duplication: 0, reordering: 0 };
 
 /** `silenceMsMax` is the limit without the kill; it is doubled if the leader is killed. */
 function slowWorld(random: Prng, plan: Plan, silenceMsMax: number): SlowScenario {
   const isKilled = random.chance(0.5);
-  const faults = isKilled ? [killOf(killMs, 15_000)] : [];
+  const faults = isKilled ? [killFault(killMs, 15_000)] : [];
   return steadyWorld(random, plan, faults, {
     fromMs: bootstrappedMs,
     electionsMax: isKilled ? 1 : 0,
@@ -95,7 +95,7 @@ function slowWorld(random: Prng, plan: Plan, silenceMsMax: number): SlowScenario
   });
 }
 
-function steadyWorld(random: Prng, plan: Plan, faults: readonly Fault[], steady: Steadiness): SlowScenario {
+function steadyWorld(random: Prng, plan: Plan, faults: readonly Fault[], steady: AvailabilityGoal): SlowScenario {
   const clients = plan.clients.map((client) => ({ ...client, concurrency: 8, timeoutMs: 20_000 }));
   const operations = clients.flatMap((_, client) =>
     Array.from({ length: safetyMs / 500 }, (__, i): PlannedOperation => {
@@ -111,14 +111,14 @@ function steadyWorld(random: Prng, plan: Plan, faults: readonly Fault[], steady:
     operations,
     steady,
     peerMode: 'tcp',
-    conditions: { ...calm, latencyUsMin: 200, latencyUsMean: 500 },
+    conditions: { ...losslessConditions, latencyUsMin: 200, latencyUsMean: 500 },
     disk: { ...plan.disk, syncUsMin: 50, syncUsMean: 1_000 },
     knobs: atProductionTiming(plan.knobs),
     machines: plan.machines.map((machine) => ({ ...machine, eventCostUs: 0, clockReadCostUs: 0 })),
   };
 }
 
-function killOf(atMs: number, downMs: number): Fault {
+function killFault(atMs: number, downMs: number): Fault {
   const fates = { unsynced: 'all', entries: 'all', machine: 'kill' } as const;
   return { kind: 'crash', atMs, node: leaderPlaceholder.position, downMs, afterEffects: 0, ...fates };
 }

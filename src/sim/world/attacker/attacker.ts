@@ -4,7 +4,7 @@
 import type { LinkId, Network, NetworkHandler } from '../../../base/env.js';
 import { decodePeerFrames, encodePeerFrames } from '../../../wire/peers/codec.js';
 import type { PeerFrame } from '../../../wire/peers/frames.js';
-import { streamOf } from '../hash-rng.js';
+import { streamIdFor } from '../hash-rng.js';
 import { VirtualProcess } from '../machine/process.js';
 import type { VirtualNetwork } from '../network/network.js';
 import { forge, reflect, type ForgedIdentity, type Forgery } from './forgeries.js';
@@ -17,8 +17,8 @@ const ordinal = 99;
 /** How long the attacker keeps a link open. */
 const lingerMs = 700;
 
-interface Conversation {
-  readonly disguise: ForgedIdentity;
+interface AttackerConnection {
+  readonly forgedIdentity: ForgedIdentity;
   readonly says: Forgery;
   /** Whether it has already replayed the node's proof. */
   hasReflected: boolean;
@@ -28,8 +28,8 @@ export class Attacker {
   private readonly world: VirtualNetwork;
   private readonly process: VirtualProcess;
   private readonly network: Network;
-  private readonly visits = new Map<string, Conversation>();
-  private readonly conversations = new Map<LinkId, Conversation | undefined>();
+  private readonly dials = new Map<string, AttackerConnection>();
+  private readonly connections = new Map<LinkId, AttackerConnection | undefined>();
   /** By the name of the impersonated node. */
   private readonly impersonations = new Map<string, { readonly address: string; readonly says: Forgery }>();
   private count = 0;
@@ -37,7 +37,7 @@ export class Attacker {
   constructor(world: VirtualNetwork, seed: number) {
     this.world = world;
     const clock = { clockRate: 1, clockStartMs: 0, wallOffsetMs: 0, eventCostUs: 0, clockReadCostUs: 0 };
-    const own = { name: attackerName, ordinal, seed: seed ^ streamOf(attackerName) };
+    const own = { name: attackerName, ordinal, seed: seed ^ streamIdFor(attackerName) };
     this.process = new VirtualProcess(world.scheduler, { ...own, ...clock });
     const handler = this.createHandler();
     this.network = world.attachNode(
@@ -51,7 +51,7 @@ export class Attacker {
   /** Connects to node `to` at `address`, impersonating `from`. */
   visit(from: string, to: string, address: string, says: Forgery): void {
     const visit = `visit ${++this.count}`;
-    this.visits.set(visit, { disguise: this.identityOf(from, to), says, hasReflected: false });
+    this.dials.set(visit, { forgedIdentity: this.forgeIdentity(from, to), says, hasReflected: false });
     this.network.dial(visit, address);
   }
 
@@ -70,65 +70,65 @@ export class Attacker {
   /** Stops all impersonation and closes all links. */
   leave(): void {
     for (const name of [...this.impersonations.keys()]) this.stopImpersonating(name);
-    for (const link of [...this.conversations.keys()]) this.close(link);
+    for (const link of [...this.connections.keys()]) this.close(link);
   }
 
   private createHandler(): NetworkHandler {
     return {
       onPeerDialed: (link, visit) => {
-        const conversation = this.visits.get(visit);
-        this.endVisit(visit);
-        if (conversation === undefined) return;
-        this.begin(link, conversation);
-        this.send(link, forge(conversation.says, conversation.disguise));
+        const connection = this.dials.get(visit);
+        this.endDial(visit);
+        if (connection === undefined) return;
+        this.begin(link, connection);
+        this.send(link, forge(connection.says, connection.forgedIdentity));
       },
-      onPeerUnreachable: (visit) => this.endVisit(visit),
+      onPeerUnreachable: (visit) => this.endDial(visit),
       onPeerAccepted: (link) => this.begin(link, undefined),
       onClientAccepted: (link) => this.network.close(link, ''),
       onClientDrained: () => undefined,
       onMessage: (link, message) => this.receive(link, decodePeerFrames(message)),
-      onClosed: (link) => void this.conversations.delete(link),
+      onClosed: (link) => void this.connections.delete(link),
     };
   }
 
-  private begin(link: LinkId, conversation: Conversation | undefined): void {
-    this.conversations.set(link, conversation);
+  private begin(link: LinkId, connection: AttackerConnection | undefined): void {
+    this.connections.set(link, connection);
     this.process.timers.set(lingerMs, () => this.close(link));
   }
 
   private receive(link: LinkId, frames: readonly PeerFrame[]): void {
-    const conversation = this.conversations.get(link) ?? this.respond(link, frames);
-    if (conversation?.says !== 'reflectedProof' || conversation.hasReflected) return;
-    const reflected = reflect(frames, conversation.disguise);
-    conversation.hasReflected = reflected.length > 0;
+    const connection = this.connections.get(link) ?? this.respond(link, frames);
+    if (connection?.says !== 'reflectedProof' || connection.hasReflected) return;
+    const reflected = reflect(frames, connection.forgedIdentity);
+    connection.hasReflected = reflected.length > 0;
     this.send(link, reflected);
   }
 
   /** Responds to a node that dialed an impersonated address. Its hello names the intended peer. */
-  private respond(link: LinkId, frames: readonly PeerFrame[]): Conversation | undefined {
+  private respond(link: LinkId, frames: readonly PeerFrame[]): AttackerConnection | undefined {
     const hello = frames.find((frame) => frame.kind === 'hello');
     const says = this.impersonations.get(hello?.to ?? '')?.says;
     if (hello === undefined || says === undefined) return undefined;
-    const conversation = { disguise: this.identityOf(hello.to, hello.nodeId), says, hasReflected: false };
-    this.conversations.set(link, conversation);
-    this.send(link, forge(says, conversation.disguise));
-    return conversation;
+    const connection = { forgedIdentity: this.forgeIdentity(hello.to, hello.nodeId), says, hasReflected: false };
+    this.connections.set(link, connection);
+    this.send(link, forge(says, connection.forgedIdentity));
+    return connection;
   }
 
-  private identityOf(from: string, to: string): ForgedIdentity {
-    return { from, to, term: 1_000 + this.count, turn: this.count++ };
+  private forgeIdentity(from: string, to: string): ForgedIdentity {
+    return { from, to, term: 1_000 + this.count, firstFrameIndex: this.count++ };
   }
 
   private send(link: LinkId, messages: readonly (readonly PeerFrame[])[]): void {
     for (const frames of messages) this.network.send(link, encodePeerFrames(frames));
   }
 
-  private endVisit(visit: string): void {
-    this.visits.delete(visit);
+  private endDial(visit: string): void {
+    this.dials.delete(visit);
     this.network.stopDialing(visit);
   }
 
   private close(link: LinkId): void {
-    if (this.conversations.delete(link)) this.network.close(link, '');
+    if (this.connections.delete(link)) this.network.close(link, '');
   }
 }

@@ -39,7 +39,7 @@ export interface ForgedIdentity {
    * Selects which forged frame is sent first. This must vary, because a node ignores everything after a
    * rejected frame.
    */
-  readonly turn: number;
+  readonly firstFrameIndex: number;
 }
 
 /** The messages that the attacker sends without waiting for a response. */
@@ -64,7 +64,7 @@ export function forge(forgery: Forgery, identity: ForgedIdentity): readonly (rea
       return [[{ ...hello, protocolMin: 1, protocolMax: 1, formatLevelMax: 0 }]];
     case 'refusal': {
       const codes = ['otherData', 'noMember', 'FORMAT', 'IDENTITY', 'PROTOCOL'] as const;
-      const code = codes[identity.turn % codes.length] ?? 'IDENTITY';
+      const code = codes[identity.firstFrameIndex % codes.length] ?? 'IDENTITY';
       return [[{ kind: 'refusal', code, message: 'go away, and never come back' }]];
     }
     default:
@@ -74,10 +74,10 @@ export function forge(forgery: Forgery, identity: ForgedIdentity): readonly (rea
 
 /** Continues `reflectedProof` by replaying the node's own proof. */
 export function reflect(
-  heard: readonly PeerFrame[],
+  intercepted: readonly PeerFrame[],
   identity: ForgedIdentity,
 ): readonly (readonly PeerFrame[])[] {
-  const proof = heard.flatMap((frame) => ('proof' in frame && frame.proof) || []).at(0);
+  const proof = intercepted.flatMap((frame) => ('proof' in frame && frame.proof) || []).at(0);
   return proof === undefined ? [] : [[forgedClaim(proof)], forgedFrames(identity)];
 }
 
@@ -95,16 +95,16 @@ function forgedClaim(proof: Uint8Array): PeerFrame {
 }
 
 /** One frame of every kind except `hello`, rotated to vary which comes first. */
-function forgedFrames({ from, to, term, turn }: ForgedIdentity): readonly PeerFrame[] {
+function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): readonly PeerFrame[] {
   const sendingId = 1;
   const index = 1_000_000;
   const hash = 'f'.repeat(16);
   const others: { readonly [K in Exclude<PeerFrame['kind'], 'raft' | 'hello'>]: FrameOf<K> } = {
     refusal: { kind: 'refusal', code: 'FORMAT', message: 'too old' },
-    proof: { kind: 'proof', incarnation: 'e'.repeat(32), ...claimed, proof: fakeProof },
-    formation: {
-      kind: 'formation',
-      formation: fakeProof,
+    proof: { kind: 'proof', incarnation: 'e'.repeat(32), ...claimedState, proof: fakeProof },
+    bootstrap: {
+      kind: 'bootstrap',
+      bootstrap: fakeProof,
       secret: fakeProof,
       formatLevel: 1,
       echoes: [fakeProof],
@@ -127,21 +127,21 @@ function forgedFrames({ from, to, term, turn }: ForgedIdentity): readonly PeerFr
       principal: 'anonymous',
       tokenId: undefined,
       address: undefined,
-      knowsSlots: true,
-      knowsHealth: true,
+      supportsSlots: true,
+      supportsHealth: true,
       message: fakeProof,
     },
     relayResponses: { kind: 'relayResponses', message: fakeProof },
   };
   const messages = forgedMessages(from, to, term).map((message): PeerFrame => ({ kind: 'raft', message }));
   const frames = [...messages, ...Object.values(others)];
-  const first = turn % frames.length;
+  const first = firstFrameIndex % frames.length;
   return [...frames.slice(first), ...frames.slice(0, first)];
 }
 
 type FrameOf<K extends PeerFrame['kind']> = Extract<PeerFrame, { readonly kind: K }>;
 
-const claimed = { formatLevel: formatLevels.max, currentTerm: 2 ** 45, catchingUp: true };
+const claimedState = { formatLevel: formatLevels.max, currentTerm: 2 ** 45, catchingUp: true };
 
 /** One Raft message of each kind, including forged votes, unreadable entries and a conflicting history. */
 function forgedMessages(from: string, to: string, term: number): Message[] {

@@ -5,7 +5,7 @@
 
 import type { LinkId } from '../../../base/env.js';
 import type { ClientNetwork, ClientNetworkHandler } from '../../../client/engine/env.js';
-import { isBySlot, type ClientCommand, type IdSessionHeader } from '../../../kv/commands.js';
+import { usesSlot, type ClientCommand, type IdSessionHeader } from '../../../kv/commands.js';
 import { decodeServerFrames } from '../../../wire/clients/response-codec.js';
 import type { ServerFrame } from '../../../wire/clients/responses.js';
 import { decodeClientFrames, encodeClientFrames } from '../../../wire/clients/request-codec.js';
@@ -22,7 +22,7 @@ const ordinal = 98;
 /** How long it waits for responses. */
 const lingerMs = 2_000;
 
-interface Visit {
+interface HijackAttempt {
   readonly client: string;
   readonly message: Uint8Array;
 }
@@ -34,8 +34,8 @@ export class SessionHijacker {
   /** The clients whose next write it will intercept, each with the address to send the misuse to. */
   private readonly wanted = new Map<string, () => string>();
   /** For each client, the session header of its last write that used the session id. */
-  private readonly idStamps = new Map<string, IdSessionHeader>();
-  private readonly visits = new Map<LinkId, Visit>();
+  private readonly idHeaders = new Map<string, IdSessionHeader>();
+  private readonly dials = new Map<LinkId, HijackAttempt>();
 
   /** `onResponse` receives each response, with the name of the client whose session was used. */
   constructor(
@@ -46,7 +46,7 @@ export class SessionHijacker {
     const handler: ClientNetworkHandler = {
       onOpen: (link) => this.arrive(link),
       onMessage: (link, message) => this.receive(link, message),
-      onClosed: (link) => void this.visits.delete(link),
+      onClosed: (link) => void this.dials.delete(link),
     };
     const { scheduler } = world;
     const { process, env } = clientProcess(scheduler, world, seed, hijackerName, ordinal, () => handler);
@@ -67,26 +67,26 @@ export class SessionHijacker {
       if (frame.kind !== 'write') continue;
       const command = decodeClientCommand(frame.command);
       const { session } = command;
-      if (!isBySlot(session)) this.idStamps.set(client, session);
+      if (!usesSlot(session)) this.idHeaders.set(client, session);
       const addressOf = this.wanted.get(client);
       // Skip the first write: it opens the session, which belongs to the first user to send it.
       if (addressOf === undefined || session.sequence === 1) continue;
       this.wanted.delete(client);
-      const message = misuse(command, isBySlot(session) ? this.idStamps.get(client) : undefined);
-      this.visits.set(this.network.open(addressOf()), { client, message });
+      const message = forgeMessage(command, usesSlot(session) ? this.idHeaders.get(client) : undefined);
+      this.dials.set(this.network.open(addressOf()), { client, message });
     }
   }
 
   private arrive(link: LinkId): void {
-    const visit = this.visits.get(link);
+    const visit = this.dials.get(link);
     if (visit !== undefined) this.network.send(link, visit.message);
     this.process.timers.set(lingerMs, () => {
-      if (this.visits.delete(link)) this.network.close(link, '');
+      if (this.dials.delete(link)) this.network.close(link, '');
     });
   }
 
   private receive(link: LinkId, message: Uint8Array): void {
-    const visit = this.visits.get(link);
+    const visit = this.dials.get(link);
     if (visit === undefined) return;
     for (const frame of decodeServerFrames(message))
       if ('requestId' in frame) this.onResponse(visit.client, frame);
@@ -94,11 +94,11 @@ export class SessionHijacker {
 }
 
 /** Encodes the hijacker's whole message. `byId` is a second session header for the same client. */
-function misuse(heard: ClientCommand, byId: IdSessionHeader | undefined): Uint8Array {
-  const commands = misusesOf(heard);
+function forgeMessage(intercepted: ClientCommand, byId: IdSessionHeader | undefined): Uint8Array {
+  const commands = forgeCommands(intercepted);
   if (byId !== undefined) {
-    const { sequence, acknowledgedThrough } = heard.session;
-    commands.push(...misusesOf({ ...heard, session: { ...byId, sequence, acknowledgedThrough } }));
+    const { sequence, acknowledgedThrough } = intercepted.session;
+    commands.push(...forgeCommands({ ...intercepted, session: { ...byId, sequence, acknowledgedThrough } }));
   }
   const writes = commands.map((command, i) => {
     return { kind: 'write', requestId: i + 1, timeoutMs: lingerMs, command: encodeCommand(command) } as const;
@@ -106,13 +106,13 @@ function misuse(heard: ClientCommand, byId: IdSessionHeader | undefined): Uint8A
   return encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }, ...writes]);
 }
 
-function misusesOf(heard: ClientCommand): ClientCommand[] {
-  const { session } = heard;
+function forgeCommands(intercepted: ClientCommand): ClientCommand[] {
+  const { session } = intercepted;
   const value = Buffer.from(hijackerName);
-  const own: ClientCommand = { ...heard, operation: { kind: 'put', key: hijackerName, value } };
+  const own: ClientCommand = { ...intercepted, operation: { kind: 'put', key: hijackerName, value } };
   const far = session.sequence + 100;
   return [
-    heard,
+    intercepted,
     { ...own, session: { ...session, sequence: session.sequence + 1 } },
     { ...own, session: { ...session, sequence: far, acknowledgedThrough: far - 1 } },
   ];

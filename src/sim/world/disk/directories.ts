@@ -16,7 +16,7 @@ interface Change {
 }
 
 /** Which unsynced directory changes survive a power loss. */
-export type EntryFate = 'none' | 'prefix' | 'subset' | 'all';
+export type SurvivingEntries = 'none' | 'prefix' | 'subset' | 'all';
 
 class Directory {
   readonly current = new Map<string, Node>();
@@ -51,15 +51,15 @@ class Directory {
     return copy;
   }
 
-  losePower(fate: EntryFate, rng: HashRng): void {
-    for (const change of this.surviving(fate, rng)) apply(change, this.durable);
+  losePower(fate: SurvivingEntries, rng: HashRng): void {
+    for (const change of this.survivingChanges(fate, rng)) apply(change, this.durable);
     this.settled += this.pending.length;
     this.pending = [];
     this.current.clear();
     for (const [name, node] of this.durable) this.current.set(name, node);
   }
 
-  private surviving(fate: EntryFate, rng: HashRng): readonly Change[] {
+  private survivingChanges(fate: SurvivingEntries, rng: HashRng): readonly Change[] {
     const { pending } = this;
     switch (fate) {
       case 'all':
@@ -110,7 +110,7 @@ export class VirtualDirectories {
 
   create(path: string): VirtualFile {
     if (this.exists(path)) throw diskError('EEXIST', 'create', path);
-    const { folder: dir, name } = this.parent(path);
+    const { directory: dir, name } = this.parent(path);
     const file = new VirtualFile(this.nextOrdinal++, this.sectors);
     dir.change({ set: [[name, file]], remove: [] });
     return file;
@@ -119,7 +119,7 @@ export class VirtualDirectories {
   makeDirectory(path: string): void {
     if (this.node(path) instanceof Directory) return;
     if (this.exists(path)) throw diskError('EEXIST', 'mkdir', path);
-    const { folder: dir, name } = this.parent(path);
+    const { directory: dir, name } = this.parent(path);
     dir.change({ set: [[name, new Directory()]], remove: [] });
   }
 
@@ -128,17 +128,17 @@ export class VirtualDirectories {
     if (node === undefined) throw diskError('ENOENT', 'rename', from);
     const source = this.parent(from);
     const target = this.parent(to);
-    if (source.folder === target.folder) {
-      source.folder.change({ set: [[target.name, node]], remove: [source.name] });
+    if (source.directory === target.directory) {
+      source.directory.change({ set: [[target.name, node]], remove: [source.name] });
       return;
     }
-    target.folder.change({ set: [[target.name, node]], remove: [] });
-    source.folder.change({ set: [], remove: [source.name] });
+    target.directory.change({ set: [[target.name, node]], remove: [] });
+    source.directory.change({ set: [], remove: [source.name] });
   }
 
   remove(path: string): void {
     if (!this.exists(path)) throw diskError('ENOENT', 'unlink', path);
-    const { folder: dir, name } = this.parent(path);
+    const { directory: dir, name } = this.parent(path);
     dir.change({ set: [], remove: [name] });
   }
 
@@ -152,7 +152,7 @@ export class VirtualDirectories {
     this.dir(directory).syncUpTo(mark);
   }
 
-  losePower(fate: EntryFate, rng: HashRng): void {
+  losePower(fate: SurvivingEntries, rng: HashRng): void {
     const visit = (dir: Directory): void => {
       dir.losePower(fate, rng);
       for (const node of dir.current.values()) if (node instanceof Directory) visit(node);
@@ -188,11 +188,11 @@ export class VirtualDirectories {
     return node;
   }
 
-  private parent(path: string): { folder: Directory; name: string } {
+  private parent(path: string): { directory: Directory; name: string } {
     const names = segments(path);
     const name = names.pop();
     if (name === undefined) throw diskError('EINVAL', 'use as a file', path);
-    return { folder: this.dir(names.join('/')), name };
+    return { directory: this.dir(names.join('/')), name };
   }
 }
 

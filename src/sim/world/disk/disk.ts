@@ -7,8 +7,8 @@ import type { Disk, DiskFile, Done } from '../../../base/env.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
-import { sectorBytes, type UnsyncedFate, type VirtualFile } from './file.js';
-import { diskError, type EntryFate, VirtualDirectories } from './directories.js';
+import { sectorBytes, type SurvivingWrites, type VirtualFile } from './file.js';
+import { diskError, type SurvivingEntries, VirtualDirectories } from './directories.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 export interface DiskTimes {
@@ -26,7 +26,7 @@ export interface DiskTimes {
 /** How a machine goes down. `kill` ends only the process, so the page cache survives. */
 export type DiskCrash =
   | { readonly kind: 'kill' }
-  | { readonly kind: 'power'; readonly unsynced: UnsyncedFate; readonly entries: EntryFate };
+  | { readonly kind: 'power'; readonly unsynced: SurvivingWrites; readonly entries: SurvivingEntries };
 
 interface InFlightWrite {
   readonly file: VirtualFile;
@@ -160,7 +160,7 @@ export class VirtualDisk {
   }
 
   /** Runs `action` in `process` after the latency of this kind of operation. */
-  later(sort: 'read' | 'write' | 'sync', process: VirtualProcess, action: () => void): void {
+  afterLatency(sort: 'read' | 'write' | 'sync', process: VirtualProcess, action: () => void): void {
     const { writeUsMin, writeUsMean, syncUsMin, syncUsMean } = this.times;
     const [min, mean] = sort === 'sync' ? [syncUsMin, syncUsMean] : [writeUsMin, writeUsMean];
     const exponential = -Math.log(1 - this.rng.fraction()) * mean;
@@ -202,12 +202,12 @@ class ProcessDisk implements Disk {
     bytes: number,
     done: (error: Error | undefined, file: DiskFile | undefined) => void,
   ): void {
-    const file = attempt(() => {
+    const file = captureResult(() => {
       const opened = this.openSync(path, { create: true });
       return { opened, inode: this.disk.directories.file(path) as VirtualFile };
     });
-    this.disk.later('sync', this.process, () => {
-      const filled = attempt(() => {
+    this.disk.afterLatency('sync', this.process, () => {
+      const filled = captureResult(() => {
         const { opened, inode } = file();
         this.effect('write', path);
         const zeros = new Uint8Array(bytes);
@@ -249,9 +249,9 @@ class ProcessDisk implements Disk {
   }
 
   syncDirectory(directory: string, done: Done): void {
-    const mark = attempt(() => this.disk.directories.mark(directory));
-    this.disk.later('sync', this.process, () => {
-      const synced = attempt(() => {
+    const mark = captureResult(() => this.disk.directories.mark(directory));
+    this.disk.afterLatency('sync', this.process, () => {
+      const synced = captureResult(() => {
         this.effect('sync', directory);
         this.disk.directories.syncUpTo(directory, mark());
       });
@@ -260,12 +260,12 @@ class ProcessDisk implements Disk {
   }
 
   freeBytes(done: (error: Error | undefined, bytes: number) => void): void {
-    this.disk.later('read', this.process, () => done(undefined, this.disk.freeBytes()));
+    this.disk.afterLatency('read', this.process, () => done(undefined, this.disk.freeBytes()));
   }
 
   private effect(action: string, path: string): void {
     this.disk.onEffect();
-    if (!this.process.effective) throw diskError('EIO', action, path);
+    if (!this.process.hasEffects) throw diskError('EIO', action, path);
   }
 }
 
@@ -296,8 +296,8 @@ class ProcessFile implements DiskFile {
 
   read(offset: number, length: number, done: (error: Error | undefined, bytes: Uint8Array) => void): void {
     this.checkOpen('read');
-    this.disk.later('read', this.process, () => {
-      const read = attempt(() => {
+    this.disk.afterLatency('read', this.process, () => {
+      const read = captureResult(() => {
         this.disk.checkRead(this.path);
         return this.file.read(offset, length);
       });
@@ -308,14 +308,14 @@ class ProcessFile implements DiskFile {
   write(offset: number, parts: readonly Uint8Array[], done: Done): void {
     this.checkOpen('write');
     this.disk.onEffect();
-    if (!this.process.effective) return;
-    const checked = attempt(() => {
+    if (!this.process.hasEffects) return;
+    const checked = captureResult(() => {
       this.disk.checkWrite(this.file, this.path, offset, parts);
       return this.disk.beginWrite(this.file, offset, parts);
     });
-    this.disk.later('write', this.process, () => {
+    this.disk.afterLatency('write', this.process, () => {
       deliver(
-        attempt(() => checked()()),
+        captureResult(() => checked()()),
         done,
       );
     });
@@ -331,11 +331,11 @@ class ProcessFile implements DiskFile {
   sync(done: Done): void {
     this.checkOpen('sync');
     this.disk.onEffect();
-    if (!this.process.effective) return;
+    if (!this.process.hasEffects) return;
     const mark = this.file.mark();
-    this.disk.later('sync', this.process, () => {
+    this.disk.afterLatency('sync', this.process, () => {
       deliver(
-        attempt(() => this.disk.sync(this.file, this.path, mark)),
+        captureResult(() => this.disk.sync(this.file, this.path, mark)),
         done,
       );
     });
@@ -358,12 +358,12 @@ class ProcessFile implements DiskFile {
 
   private effect(action: string): void {
     this.disk.onEffect();
-    if (!this.process.effective) throw diskError('EIO', action, this.path);
+    if (!this.process.hasEffects) throw diskError('EIO', action, this.path);
   }
 }
 
 /** Runs `action` now and returns a function that gives its result, or throws what it threw. */
-function attempt<T>(action: () => T): () => T {
+function captureResult<T>(action: () => T): () => T {
   try {
     const value = action();
     return () => value;

@@ -22,10 +22,10 @@ export interface SectorRules {
 export const defaultSectorRules: SectorRules = { unitBytes: sectorBytes, tearsUnits: false };
 
 /** Data from this many most recent syncs is never corrupted. */
-const newestKept = 3;
+const protectedSyncCount = 3;
 
 /** Which unsynced writes survive a power loss. */
-export type UnsyncedFate = 'none' | 'prefix' | 'subset' | 'all';
+export type SurvivingWrites = 'none' | 'prefix' | 'subset' | 'all';
 
 interface PendingWrite {
   readonly offset: number;
@@ -47,7 +47,7 @@ export class VirtualFile {
   private settled = 0;
   private readonly sectors: SectorRules;
   /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
-  private readonly newestEnds: number[] = [];
+  private readonly recentSyncEnds: number[] = [];
 
   constructor(ordinal: number, sectors: SectorRules = defaultSectorRules) {
     this.ordinal = ordinal;
@@ -61,7 +61,7 @@ export class VirtualFile {
 
   /** Writes into the page cache. The bytes are copied. */
   write(offset: number, bytes: Uint8Array): void {
-    this.current = grown(this.current, offset + bytes.length);
+    this.current = growBuffer(this.current, offset + bytes.length);
     this.current.set(bytes, offset);
     this.size = Math.max(this.size, offset + bytes.length);
     this.pending.push({ offset, bytes: new Uint8Array(bytes) });
@@ -78,8 +78,8 @@ export class VirtualFile {
     this.settled += covered.length;
     for (const { offset, bytes } of covered) this.makeDurable(offset, bytes);
     const last = covered.at(-1);
-    if (last !== undefined) this.newestEnds.unshift(last.offset);
-    this.newestEnds.length = Math.min(this.newestEnds.length, newestKept);
+    if (last !== undefined) this.recentSyncEnds.unshift(last.offset);
+    this.recentSyncEnds.length = Math.min(this.recentSyncEnds.length, protectedSyncCount);
   }
 
   /** A sync failed: the kernel marks the pages clean, so no later sync writes them. */
@@ -97,7 +97,7 @@ export class VirtualFile {
    * Simulates a power loss: `fate` and random choices decide which unsynced writes survive. A file that grew
    * normally extends only to its last surviving sector.
    */
-  losePower(fate: UnsyncedFate, rng: HashRng): void {
+  losePower(fate: SurvivingWrites, rng: HashRng): void {
     switch (fate) {
       case 'none':
         break;
@@ -158,7 +158,7 @@ export class VirtualFile {
 
   /** The length of the prefix that was synced long ago. Only this part may be corrupted. */
   get oldBytes(): number {
-    return this.newestEnds.length < newestKept ? 0 : Math.min(this.durableSize, ...this.newestEnds);
+    return this.recentSyncEnds.length < protectedSyncCount ? 0 : Math.min(this.durableSize, ...this.recentSyncEnds);
   }
 
   /** Fault: flips one bit in both the page cache and the durable data. Call only while the file is closed. */
@@ -189,7 +189,7 @@ export class VirtualFile {
   }
 
   private keepLength(length: number): void {
-    this.durable = grown(this.durable, length);
+    this.durable = growBuffer(this.durable, length);
     this.durableSize = length;
   }
 
@@ -198,7 +198,7 @@ export class VirtualFile {
   }
 
   private makeDurable(offset: number, bytes: Uint8Array): void {
-    this.durable = grown(this.durable, offset + bytes.length);
+    this.durable = growBuffer(this.durable, offset + bytes.length);
     this.durable.set(bytes, offset);
     this.durableSize = Math.max(this.durableSize, offset + bytes.length);
   }
@@ -209,7 +209,7 @@ function sectorFloor(offset: number, length: number, unitBytes: number): number 
   return Math.max(0, Math.floor((offset + length) / unitBytes) * unitBytes - offset);
 }
 
-function grown(buffer: Buffer<ArrayBuffer>, length: number): Buffer<ArrayBuffer> {
+function growBuffer(buffer: Buffer<ArrayBuffer>, length: number): Buffer<ArrayBuffer> {
   if (length <= buffer.length) return buffer;
   const larger = Buffer.alloc(Math.max(length, buffer.length * 2));
   larger.set(buffer);

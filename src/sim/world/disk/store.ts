@@ -11,14 +11,14 @@ import { assert, assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';
 import type { Done } from '../../../base/env.js';
 import {
-  pageWithin,
+  truncatePage,
   type HistoryPrefix,
   type OpenStore,
   type StoreOperation,
   type StoreRange,
   type StoreRecord,
 } from '../../../kv/store.js';
-import { SnapshotGate, SnapshotRule, type Admitted } from '../../../storage/leveldb/snapshot-gate.js';
+import { SnapshotGate, SnapshotRule, type GatedOperation } from '../../../storage/leveldb/snapshot-gate.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import { largestDelayUs } from './disk.js';
@@ -102,8 +102,8 @@ export class VirtualStore {
       },
       fetchMany: (keys, done) => {
         const used = [];
-        if (!keys.every(isOfHistory)) used.push(main);
-        if (keys.some(isOfHistory)) used.push(history);
+        if (!keys.every(isHistoryKey)) used.push(main);
+        if (keys.some(isHistoryKey)) used.push(history);
         this.fetch(process, used, () => {
           const values = isOpen ? keys.map((key) => this.values.get(key)) : [];
           const error = isOpen ? undefined : closedError();
@@ -118,7 +118,7 @@ export class VirtualStore {
       close: (done) => {
         open();
         isOpen = false;
-        this.whenIdle(() => this.later(process, this.times.readUsMean, () => done(undefined)));
+        this.whenIdle(() => this.afterLatency(process, this.times.readUsMean, () => done(undefined)));
       },
     };
   }
@@ -176,10 +176,10 @@ export class VirtualStore {
    * open, and returns a function that delivers the result after the read latency.
    */
   private fetch(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
-    passGates(used, 'read', (release) => {
+    awaitGates(used, 'read', (release) => {
       for (const { rule } of used) rule.snapshotOpened();
       const deliver = read();
-      this.later(process, this.times.readUsMean, () => {
+      this.afterLatency(process, this.times.readUsMean, () => {
         for (const { rule } of used) rule.snapshotClosed();
         release();
         deliver();
@@ -200,15 +200,15 @@ export class VirtualStore {
     done: Done,
   ): void {
     this.onEffect();
-    if (!process.effective) return;
+    if (!process.hasEffects) return;
     assert(this.batch === undefined, 'a second batch was started while one was in flight');
     const batch: InFlightBatch = { operations: [...operations], undo: undefined };
     this.batch = batch;
     const changesHistory = batch.operations.some(
-      ({ type, key }) => isOfHistory(key) && (type === 'delete' || key <= this.historyFrontier),
+      ({ type, key }) => isHistoryKey(key) && (type === 'delete' || key <= this.historyFrontier),
     );
     const used = changesHistory ? [main, history] : [main];
-    passGates(used, 'write', (release) => {
+    awaitGates(used, 'write', (release) => {
       for (const { rule } of used) rule.writeStarted();
       if (this.rng.chance(0.5)) this.apply(batch);
       const finished: Done = (error) => {
@@ -217,7 +217,7 @@ export class VirtualStore {
         done(error);
       };
       const { batchUsMin, batchUsMean } = this.times;
-      this.later(process, batchUsMean, () => this.finish(batch, finished), batchUsMin);
+      this.afterLatency(process, batchUsMean, () => this.finish(batch, finished), batchUsMin);
     });
   }
 
@@ -269,7 +269,7 @@ export class VirtualStore {
 
   private put(key: ByteString, value: Uint8Array | undefined): void {
     const known = this.values.has(key);
-    if (key > this.historyFrontier && isOfHistory(key)) this.historyFrontier = key;
+    if (key > this.historyFrontier && isHistoryKey(key)) this.historyFrontier = key;
     if (value !== undefined) {
       this.values.set(key, value);
       if (!known) this.keys.splice(this.position(key), 0, key);
@@ -280,14 +280,14 @@ export class VirtualStore {
   }
 
   private range(range: StoreRange): readonly StoreRecord[] {
-    return selected(this.keys, this.values, range);
+    return selectRange(this.keys, this.values, range);
   }
 
   private position(key: ByteString): number {
     return lowerBound(this.keys, key);
   }
 
-  private later(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
+  private afterLatency(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
     const delayUs = (minUs - Math.log(1 - this.rng.fraction()) * meanUs) * this.slowness;
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(stuckUs, Math.min(largestDelayUs, delayUs)), 'store', process, action);
@@ -298,7 +298,7 @@ function newDatabase(): VirtualDatabase {
   return { gate: new SnapshotGate(), rule: new SnapshotRule() };
 }
 
-function isOfHistory(key: ByteString): boolean {
+function isHistoryKey(key: ByteString): boolean {
   return key.startsWith(historyPrefix);
 }
 
@@ -306,11 +306,11 @@ function isOfHistory(key: ByteString): boolean {
  * Calls `start` once the gate of every database in `used` has admitted the access. Every caller lists the
  * main database first, so callers cannot deadlock.
  */
-function passGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: Admitted): void {
+function awaitGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: GatedOperation): void {
   const [first, ...others] = used;
   if (first === undefined) return start(() => undefined);
   first.gate[access]((releaseFirst) => {
-    passGates(others, access, (releaseOthers) => {
+    awaitGates(others, access, (releaseOthers) => {
       start(() => {
         releaseOthers();
         releaseFirst();
@@ -324,7 +324,7 @@ function closedError(): Error {
 }
 
 /** The records of a range; `keys` are those of `values`, ascending. */
-function selected(
+function selectRange(
   keys: readonly ByteString[],
   values: ReadonlyMap<ByteString, Uint8Array>,
   { start, end, limit, reverse, bytesMax }: StoreRange,
@@ -336,5 +336,5 @@ function selected(
   const found = keys.slice(from, Math.max(from, to));
   if (reverse) found.reverse();
   const records = found.map((key) => ({ key, value: values.get(key) as Uint8Array }));
-  return pageWithin(records, bytesMax);
+  return truncatePage(records, bytesMax);
 }

@@ -29,9 +29,9 @@ export class VirtualStores {
   /** The stores that the current process is removing. */
   private readonly removing = new Set<string>();
   private readonly removed = new Map<ByteString, RemovedRecord>();
-  private slownessNow = 1;
+  private currentSlowness = 1;
   /** Whether `failNextBatch` was set while no store was open. */
-  private failsNextOpened = false;
+  private failsNextStoreBatch = false;
   /** Called before each mutating operation, so that the simulator can crash a process just before one. */
   onEffect: () => void = () => undefined;
 
@@ -45,17 +45,17 @@ export class VirtualStores {
 
   /** Fault: the next batch of an open store fails; it may have been written or not. */
   set failNextBatch(fails: boolean) {
-    this.failsNextOpened = fails && this.open.size === 0;
+    this.failsNextStoreBatch = fails && this.open.size === 0;
     for (const [name, store] of this.stores) store.failNextBatch = fails && this.open.has(name);
   }
 
   /** Fault: work is slower by this factor, 1 or more. */
   get slowness(): number {
-    return this.slownessNow;
+    return this.currentSlowness;
   }
 
   set slowness(factor: number) {
-    this.slownessNow = factor;
+    this.currentSlowness = factor;
     for (const store of this.stores.values()) store.slowness = factor;
   }
 
@@ -68,7 +68,7 @@ export class VirtualStores {
   attach(process: VirtualProcess): Stores {
     return {
       open: (name, done) => this.openStore(process, name, done),
-      list: (done) => this.later(process, () => done(undefined, this.names())),
+      list: (done) => this.afterLatency(process, () => done(undefined, this.names())),
       remove: (name, done) => this.remove(process, name, done),
     };
   }
@@ -130,11 +130,11 @@ export class VirtualStores {
     done: (error: Error | undefined, store: OpenStore | undefined) => void,
   ): void {
     this.onEffect();
-    if (!process.effective) return;
+    if (!process.hasEffects) return;
     assert(!this.open.has(name), () => `the store ${name} is open already`);
     assert(!this.removing.has(name), () => `the store ${name} is being removed`);
     this.open.add(name);
-    this.later(process, () => {
+    this.afterLatency(process, () => {
       if (this.corruptStores.has(name)) {
         this.open.delete(name);
         const message = `the store ${name} is corrupt (injected fault)`;
@@ -142,8 +142,8 @@ export class VirtualStores {
         return;
       }
       const virtual = this.stores.get(name) ?? this.make(name);
-      if (this.failsNextOpened) virtual.failNextBatch = true;
-      this.failsNextOpened = false;
+      if (this.failsNextStoreBatch) virtual.failNextBatch = true;
+      this.failsNextStoreBatch = false;
       const store = virtual.attach(process);
       const close = (closed: Done): void => {
         store.close((error) => {
@@ -160,7 +160,7 @@ export class VirtualStores {
     // run of every seed.
     const stream = name === 'db' ? this.name : `${this.name} ${name}`;
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
-    store.slowness = this.slownessNow;
+    store.slowness = this.currentSlowness;
     store.onEffect = () => this.onEffect();
     store.onHistoryRemoved = (record) => {
       this.removed.set(record.key, { ...record, atUs: this.scheduler.nowUs });
@@ -171,10 +171,10 @@ export class VirtualStores {
 
   private remove(process: VirtualProcess, name: string, done: Done): void {
     this.onEffect();
-    if (!process.effective) return;
+    if (!process.hasEffects) return;
     assert(!this.open.has(name), () => `the store ${name} is removed while it is open`);
     this.removing.add(name);
-    this.later(process, () => {
+    this.afterLatency(process, () => {
       this.removing.delete(name);
       this.forget(name);
       done(undefined);
@@ -186,8 +186,8 @@ export class VirtualStores {
     this.corruptStores.delete(name);
   }
 
-  private later(process: VirtualProcess, action: () => void): void {
-    const delayUs = -Math.log(1 - this.rng.fraction()) * this.times.readUsMean * this.slownessNow;
+  private afterLatency(process: VirtualProcess, action: () => void): void {
+    const delayUs = -Math.log(1 - this.rng.fraction()) * this.times.readUsMean * this.currentSlowness;
     this.scheduler.schedule(Math.min(3_000_000, delayUs), 'store', process, action);
   }
 }

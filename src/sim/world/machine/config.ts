@@ -11,7 +11,7 @@ import {
 import type { Knobs } from '../../plan/plan.js';
 
 /** `logEntriesMax` is the node's own limit. Throws `CONFIG` for settings that a real node would reject. */
-export function nodeConfigOf(knobs: Knobs, logEntriesMax = knobs.snapshotLogEntriesMax): NodeConfig {
+export function buildNodeConfig(knobs: Knobs, logEntriesMax = knobs.snapshotLogEntriesMax): NodeConfig {
   const { raft, snapshot } = defaultNodeConfig;
   const config: NodeConfig = {
     ...defaultNodeConfig,

@@ -13,15 +13,15 @@ import type { VirtualStores } from '../disk/stores.js';
 
 export interface CorruptionResult {
   /** A description for the trace. */
-  readonly words: string;
+  readonly description: string;
   /** The store record that was corrupted, if any. */
-  readonly rotten?: CorruptedRecord;
+  readonly corrupted?: CorruptedRecord;
 }
 
 export interface CorruptedRecord {
   readonly written: StoreRecord;
   /** The corrupted value. */
-  readonly isNow: Uint8Array;
+  readonly corruptedValue: Uint8Array;
 }
 
 /**
@@ -40,7 +40,7 @@ export function corruptDisk(
       if (target === undefined) return undefined;
       const bit = Math.floor(position * 8_000) % 8;
       target.file.flipBit(target.offset, bit);
-      return { words: `bit ${bit} of byte ${target.offset} of file ${target.file.ordinal} flips` };
+      return { description: `bit ${bit} of byte ${target.offset} of file ${target.file.ordinal} flips` };
     }
     case 'misdirected': {
       const target = pickByte(disk, position);
@@ -50,13 +50,13 @@ export function corruptDisk(
       const from = Math.min(units - 2, Math.floor(target.offset / sectorBytes));
       const to = from + 1 + (Math.floor(position * 1_000_000) % (units - from - 1));
       file.misdirect(from * sectorBytes, to * sectorBytes, sectorBytes);
-      return { words: `sector ${from} of file ${file.ordinal} was written to sector ${to}` };
+      return { description: `sector ${from} of file ${file.ordinal} was written to sector ${to}` };
     }
     case 'storeOpen': {
       const [name] = stores.names();
       if (name === undefined) return undefined;
       stores.corrupt(name);
-      return { words: `the store ${name} is corrupted` };
+      return { description: `the store ${name} is corrupted` };
     }
     case 'storeValue':
       return corruptRecord(position, stores);
@@ -65,7 +65,7 @@ export function corruptDisk(
     case 'wipe':
       disk.wipe();
       stores.wipe();
-      return { words: 'the disk is empty' };
+      return { description: 'the disk is empty' };
     default:
       return assertNever(kind);
   }
@@ -76,8 +76,8 @@ export function hasCorruptedRecord(
   records: readonly StoreRecord[],
   corrupted: readonly CorruptedRecord[],
 ): boolean {
-  return corrupted.some(({ written, isNow }) =>
-    records.some(({ key, value }) => key === written.key && isSameBytes(value, isNow)),
+  return corrupted.some(({ written, corruptedValue }) =>
+    records.some(({ key, value }) => key === written.key && isSameBytes(value, corruptedValue)),
   );
 }
 
@@ -92,7 +92,7 @@ function changeState(stores: VirtualStores): CorruptionResult | undefined {
     .records(name)
     .map((other) => (other.key === appliedKey ? { ...other, value } : other));
   stores.restore(new Map([...stores.copy(), [name, records]]));
-  return { words: `the state hash of the store ${name} is altered` };
+  return { description: `the state hash of the store ${name} is altered` };
 }
 
 /** Picks one of the bytes that may be corrupted. */
@@ -117,9 +117,9 @@ function corruptRecord(position: number, stores: VirtualStores): CorruptionResul
   const offset = Math.floor(position * 1_000_003) % record.value.length;
   const bit = Math.floor(position * 8_000) % 8;
   if (!stores.flipBit(name, record.key, offset, bit)) return undefined;
-  const isNow = stores.records(name).find(({ key }) => key === record.key)?.value;
+  const corruptedValue = stores.records(name).find(({ key }) => key === record.key)?.value;
   const description = `bit ${bit} of byte ${offset} of ${JSON.stringify(record.key)} in the store ${name} flips`;
-  return isNow === undefined
-    ? { words: description }
-    : { words: description, rotten: { written: record, isNow } };
+  return corruptedValue === undefined
+    ? { description }
+    : { description, corrupted: { written: record, corruptedValue } };
 }

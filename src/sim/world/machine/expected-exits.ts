@@ -19,7 +19,7 @@ export interface ExitContext {
   readonly isWiped: boolean;
   readonly isRemoved: boolean;
   /** A record in the node's store was corrupted. */
-  readonly isRotten: boolean;
+  readonly hasCorruptedRecord: boolean;
   /** The node's data may conflict with its peers' data. */
   readonly mayDiverge: boolean;
   /** The node was asked to shut down gracefully. */
@@ -39,7 +39,7 @@ const exitReasons: {
     if (isWiped) return 'without its identity';
     return isRemoved ? 'as removed' : undefined;
   },
-  CORRUPT: ({ isRotten }) => (isRotten ? 'by what it read' : undefined),
+  CORRUPT: ({ hasCorruptedRecord }) => (hasCorruptedRecord ? 'by what it read' : undefined),
   DIVERGED: ({ mayDiverge }, { details }) =>
     mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined,
   // Injected faults cause only EIO and ENOSPC. Any other disk error means that the node misused the disk.
@@ -51,6 +51,6 @@ const exitReasons: {
 };
 
 /** Classifies an exit. Returns `undefined` if it was unexpected. */
-export function exitReasonOf(error: Error, context: ExitContext): ExitReason | undefined {
+export function classifyExit(error: Error, context: ExitContext): ExitReason | undefined {
   return KvorumError.is(error) ? exitReasons[error.code]?.(context, error) : undefined;
 }

@@ -76,19 +76,19 @@ function requestJoin(
   const { clock, timers, entropy } = process;
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name });
   const newcomer: JoiningNode = { name, instanceId, ...own, isLearner, replaces };
-  const introduction = new JoinHandshake(newcomer, readToken(token), entropy);
+  const handshake = new JoinHandshake(newcomer, readToken(token), entropy);
   const links = new VirtualClientNetwork(network, process, () => engine.handler);
   const engine: ClientEngine = new ClientEngine(
     { clock, timers, entropy, network: links },
     { endpoints: args.endpoints() },
   );
   engine.start();
-  engine.submit({ kind: 'join', ...introduction.request }, joinTimeoutMs, (response) => {
+  engine.submit({ kind: 'join', ...handshake.request }, joinTimeoutMs, (response) => {
     engine.close(() => undefined);
     contain(() => {
       if (KvorumError.is(response)) return refused(response);
       if (response.kind !== 'joined') throw new Error(`unexpected response to a join: ${response.kind}`);
-      writeClusterRecord(disk, { state: 'forming', ...introduction.open(response) });
+      writeClusterRecord(disk, { state: 'forming', ...handshake.open(response) });
       const directory = readLocalMember(disk);
       if (directory === undefined)
         throw new Error('the node joined, but its data directory has no record of that');

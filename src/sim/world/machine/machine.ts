@@ -17,9 +17,9 @@ import { ServerNode } from '../../../server/node.js';
 import { EventLog } from '../../../server/observability/event-log.js';
 import type { Member } from '../../../wire/clients/responses.js';
 import type { Violations } from '../../checkers/violations.js';
-import { roll32, streamOf } from '../hash-rng.js';
+import { hashUint32, streamIdFor } from '../hash-rng.js';
 import { corruptionOutcomes } from '../../plan/fault-rules.js';
-import { type CrashFault, type CrashPhase, type CorruptionFault, nextOf } from '../../plan/faults.js';
+import { type CrashFault, type CrashPhase, type CorruptionFault, nextCrash } from '../../plan/faults.js';
 import { corruptDisk, hasCorruptedRecord, type CorruptedRecord } from './corruption.js';
 import { repairDisk } from './disk-faults.js';
 import type { MachinePlan, Plan } from '../../plan/plan.js';
@@ -29,11 +29,11 @@ import { type DiskCrash, VirtualDisk } from '../disk/disk.js';
 import type { VirtualDirectories } from '../disk/directories.js';
 import { virtualCluster, type VirtualNetwork } from '../network/network.js';
 import { type LogSink, type ResumeOrder, VirtualProcess, virtualLogger } from './process.js';
-import { nodeConfigOf } from './config.js';
-import { exitReasonOf } from './expected-exits.js';
+import { buildNodeConfig } from './config.js';
+import { classifyExit } from './expected-exits.js';
 import { isFinalRejection, joinFrom, type JoiningProcess, type JoinArguments } from './joining.js';
 import { restoreFrom, type BootstrapOptions } from './restoring.js';
-import { newerLevel, softwareOf } from './versions.js';
+import { newerLevel, softwareAtLevel } from './versions.js';
 import { VirtualStores, type RemovedRecord } from '../disk/stores.js';
 
 /** What a machine needs from the simulation. */
@@ -123,7 +123,7 @@ export class Machine {
   private effectsLeft = 0;
   /** Whether this process was asked to shut down gracefully. */
   private isStopping = false;
-  private midwayCrash: CrashFault | undefined;
+  private midEventCrash: CrashFault | undefined;
   /** A crash that waits for the node to enter a phase. */
   private phaseCrash: CrashFault | undefined;
   /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
@@ -135,13 +135,13 @@ export class Machine {
    * Whether the node has yet to recover log entries or store records that corruption destroyed, even if it
    * has not detected the corruption.
    */
-  lacksAcknowledged = false;
+  hasLostAckedData = false;
   /** Whether its data may conflict with its peers' data or with its own acknowledgements. */
   private mayDiverge = false;
   /** Whether the node lost its disk, and therefore its identity. */
   isWiped = false;
   /** The corrupted records in its store, with their original values. Corruption is detected on read. */
-  readonly rotten: CorruptedRecord[] = [];
+  readonly corrupted: CorruptedRecord[] = [];
   /** Whether it has stopped permanently and is never restarted. */
   isGone = false;
   /** Whether its latest exit since being wiped was caused by a disk error. */
@@ -149,10 +149,10 @@ export class Machine {
   /** Whether it has ever been a member of a bootstrapped cluster. */
   wasMember = false;
   /** Its join arguments; `undefined` for a founding member or an idle spare. */
-  private order: JoinArguments | undefined;
+  private joinArguments: JoinArguments | undefined;
   private hasJoined = false;
   /** `undefined` unless its node is a founding member. */
-  private founding: BootstrapOptions | undefined;
+  private bootstrapOptions: BootstrapOptions | undefined;
   /** How often its node has exited because it was removed. */
   private removedRestarts = 0;
 
@@ -164,12 +164,12 @@ export class Machine {
     this.name = plan.name;
     this.nodeId = plan.name;
     const { members } = context;
-    if (members.some(({ nodeId }) => nodeId === plan.name)) this.founding = { members };
+    if (members.some(({ nodeId }) => nodeId === plan.name)) this.bootstrapOptions = { members };
     this.ordinal = ordinal;
     this.addresses = [address];
     this.wallOffsetMs = plan.wallOffsetMs;
-    this.config = nodeConfigOf(context.plan.knobs, plan.snapshotLogEntriesMax);
-    this.software = softwareOf(plan.formatLevelMax);
+    this.config = buildNodeConfig(context.plan.knobs, plan.snapshotLogEntriesMax);
+    this.software = softwareAtLevel(plan.formatLevelMax);
     this.disk = new VirtualDisk(scheduler, seed, plan.name, disk);
     this.stores = new VirtualStores(scheduler, seed, plan.name, store);
     this.disk.onEffect = () => this.onEffect();
@@ -210,10 +210,10 @@ export class Machine {
       wallOffsetMs: this.wallOffsetMs,
       // A restarted process has another monotonic clock.
       clockStartMs: this.plan.clockStartMs + 7_919 * this.incarnation,
-      seed: roll32(plan.seed, streamOf(`process ${this.name}`), this.incarnation),
+      seed: hashUint32(plan.seed, streamIdFor(`process ${this.name}`), this.incarnation),
     });
-    if (this.order !== undefined) this.startJoining(process, this.order);
-    else if (this.founding !== undefined) this.startAsFounder(process, this.founding);
+    if (this.joinArguments !== undefined) this.startJoining(process, this.joinArguments);
+    else if (this.bootstrapOptions !== undefined) this.startAsFounder(process, this.bootstrapOptions);
   }
 
   /** Its current address. */
@@ -223,17 +223,17 @@ export class Machine {
 
   /** Whether the machine is idle until a node joins from it. */
   get isSpare(): boolean {
-    return this.founding === undefined && this.order === undefined;
+    return this.bootstrapOptions === undefined && this.joinArguments === undefined;
   }
 
   /** Whether its node is trying to join, and has been neither accepted nor rejected. */
   get isJoining(): boolean {
-    return this.order !== undefined && !this.hasJoined && !this.isGone;
+    return this.joinArguments !== undefined && !this.hasJoined && !this.isGone;
   }
 
   /** Whether its node is a member, or was one until its removal. */
   get isMember(): boolean {
-    return this.order === undefined ? this.wasMember : this.hasJoined;
+    return this.joinArguments === undefined ? this.wasMember : this.hasJoined;
   }
 
   /**
@@ -243,7 +243,7 @@ export class Machine {
   join(order: JoinArguments): boolean {
     if (!this.isSpare && !this.isGone && !this.context.isRemoved(this.nodeId)) return false;
     this.wipe();
-    this.order = order;
+    this.joinArguments = order;
     // Its certificate is issued for the node's name.
     const { plan, network } = this.context;
     const identity = { cluster: virtualCluster, kind: 'node', name: order.name } as const;
@@ -256,9 +256,9 @@ export class Machine {
   /** Wipes the machine and makes it a founding member of a new cluster. */
   resetAsFounder(founding: BootstrapOptions): void {
     this.wipe();
-    this.order = undefined;
+    this.joinArguments = undefined;
     this.wasMember = false;
-    this.founding = founding;
+    this.bootstrapOptions = founding;
     this.startIn(0);
   }
 
@@ -272,7 +272,7 @@ export class Machine {
     this.isWiped = false;
     this.hasJoined = false;
     this.wasCorrupted = false;
-    this.lacksAcknowledged = false;
+    this.hasLostAckedData = false;
     this.removedRestarts = 0;
   }
 
@@ -383,7 +383,7 @@ export class Machine {
   crash(fault: CrashFault): void {
     if (this.process === undefined) return;
     const { nextStarts } = fault;
-    if (nextStarts !== undefined) this.loop = { fault: nextOf(fault), nextStarts: [...nextStarts] };
+    if (nextStarts !== undefined) this.loop = { fault: nextCrash(fault), nextStarts: [...nextStarts] };
     if (fault.during !== undefined) this.phaseCrash = fault;
     else if (fault.afterEffects === 0) this.crashNow(fault);
     else this.arm(fault, fault.afterEffects);
@@ -398,17 +398,17 @@ export class Machine {
     // In some runs peers are not notified, and still receive the old process's messages in flight.
     this.takeDown({ kind: 'kill' }, Math.floor(position * 64) % 2 === 1);
     const done = corruptDisk(corrupt, position, this.disk, this.stores);
-    this.context.log(this.name, 'world', done?.words ?? 'there is nothing to corrupt', {});
+    this.context.log(this.name, 'world', done?.description ?? 'there is nothing to corrupt', {});
     if (done !== undefined) {
       this.wasCorrupted = true;
-      this.lacksAcknowledged = true;
+      this.hasLostAckedData = true;
       this.context.count(`damage: ${corrupt}`);
     }
     if (done !== undefined && corrupt === 'otherState') {
       this.mayDiverge = true;
       this.context.stateChanged(this);
     }
-    if (done?.rotten !== undefined) this.rotten.push(done.rotten);
+    if (done?.corrupted !== undefined) this.corrupted.push(done.corrupted);
     this.isWiped = corruptionOutcomes[corrupt] === 'stops';
     this.isStoppedByDisk = false;
     this.startIn(downMs);
@@ -464,7 +464,7 @@ export class Machine {
           'rejoined the cluster although its disk was wiped',
         );
     }
-    if (this.process?.doomed === true && this.midwayCrash !== undefined) this.crashNow(this.midwayCrash);
+    if (this.process?.isCrashing === true && this.midEventCrash !== undefined) this.crashNow(this.midEventCrash);
   }
 
   restart(downMs: number): void {
@@ -482,7 +482,7 @@ export class Machine {
 
   /** Restarts the machine with software that supports levels up to `formatLevelMax`. */
   replaceSoftware(formatLevelMax: number, downMs: number): void {
-    this.software = softwareOf(formatLevelMax);
+    this.software = softwareAtLevel(formatLevelMax);
     this.context.log(
       this.name,
       'world',
@@ -497,7 +497,7 @@ export class Machine {
   private upgradeSoftware(): void {
     const isOld = this.plan.formatLevelMax !== undefined && this.software.formatLevelMax < newerLevel;
     if (!isOld) return;
-    this.software = softwareOf(newerLevel);
+    this.software = softwareAtLevel(newerLevel);
     this.takeDown({ kind: 'kill' });
   }
 
@@ -523,7 +523,7 @@ export class Machine {
 
   /** Clears all of the machine's faults and makes sure that the node runs. */
   heal(): void {
-    this.midwayCrash = undefined;
+    this.midEventCrash = undefined;
     this.phaseCrash = undefined;
     this.loop = undefined;
     repairDisk(this.disk, this.stores);
@@ -547,13 +547,13 @@ export class Machine {
   }
 
   private onStopped(process: VirtualProcess, software: Software, error: Error | undefined): void {
-    if (!process.effective || this.process !== process || error === undefined) return;
+    if (!process.hasEffects || this.process !== process || error === undefined) return;
     const { context, isWiped } = this;
-    const exitReason = exitReasonOf(error, {
+    const exitReason = classifyExit(error, {
       isTooOld: software.formatLevelMax < context.highestLevel(),
       isWiped,
       isRemoved: context.isRemoved(this.nodeId),
-      isRotten: this.rotten.length > 0,
+      hasCorruptedRecord: this.corrupted.length > 0,
       mayDiverge: this.mayDiverge || context.isHistoryLost(),
       isStopping: this.isStopping,
     });
@@ -574,10 +574,10 @@ export class Machine {
    * event.
    */
   private endAfterEvent(process: VirtualProcess, machine: 'power' | 'kill'): void {
-    process.doomed = true;
+    process.isCrashing = true;
     const fates = { unsynced: 'none', entries: 'all', afterEffects: 0 } as const;
     const fault = { kind: 'crash', atMs: 0, node: this.ordinal, downMs: operatorDelayMs } as const;
-    this.midwayCrash = { ...fault, machine, ...fates };
+    this.midEventCrash = { ...fault, machine, ...fates };
   }
 
   /**
@@ -587,7 +587,7 @@ export class Machine {
   private takeDown(crash: DiskCrash, isSilent = crash.kind === 'power'): void {
     const { process } = this;
     if (process === undefined) return;
-    this.midwayCrash = undefined;
+    this.midEventCrash = undefined;
     this.isStopping = false;
     process.kill();
     for (const former of this.addresses.slice(1)) this.context.network.stopListening(former);
@@ -602,14 +602,14 @@ export class Machine {
   }
 
   private arm(fault: CrashFault, afterEffects: number): void {
-    this.midwayCrash = fault;
+    this.midEventCrash = fault;
     this.effectsLeft = afterEffects;
   }
 
   private onEvent(event: NodeEvent): void {
     this.context.event(this, event);
     // A repair of the log keeps the store, with any corruption that is still undetected.
-    if (event.kind === 'votesAgain') this.lacksAcknowledged = hasCorruptedRecord(this.records(), this.rotten);
+    if (event.kind === 'votesAgain') this.hasLostAckedData = hasCorruptedRecord(this.records(), this.corrupted);
     if (event.kind === 'damageFound' && !this.wasCorrupted) {
       // A crash alone must never cost a member its log. Report the violation here, because the repair that
       // follows would hide the bug.
@@ -627,8 +627,8 @@ export class Machine {
   }
 
   private onEffect(): void {
-    if (this.midwayCrash === undefined || this.process === undefined || this.process.doomed) return;
+    if (this.midEventCrash === undefined || this.process === undefined || this.process.isCrashing) return;
     this.effectsLeft--;
-    if (this.effectsLeft < 0) this.process.doomed = true;
+    if (this.effectsLeft < 0) this.process.isCrashing = true;
   }
 }

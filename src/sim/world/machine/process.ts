@@ -36,7 +36,7 @@ export class VirtualProcess {
   /** `dead` is final: the next start is another process. */
   state: 'running' | 'paused' | 'dead' = 'running';
   /** Set by a mid-event crash. The process has no further external effect, and dies when the event ends. */
-  doomed = false;
+  isCrashing = false;
   wallOffsetMs: Millis;
   /** The CPU is busy until this virtual time, so the process's next events wait. */
   busyUntilUs = 0;
@@ -86,8 +86,8 @@ export class VirtualProcess {
   }
 
   /** Whether the process's actions still have external effects. */
-  get effective(): boolean {
-    return this.state !== 'dead' && !this.doomed;
+  get hasEffects(): boolean {
+    return this.state !== 'dead' && !this.isCrashing;
   }
 
   /** Virtual time including the CPU time used so far in the current event. */

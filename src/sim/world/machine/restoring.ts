@@ -72,8 +72,8 @@ function beginCluster(
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: own.nodeId });
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
-  const formation = { clusterId, members: [{ ...own, instanceId }], formatLevel, earlierIds };
-  const secret = ClusterSecret.draw(entropy);
-  const admits = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== own.nodeId);
-  writeClusterRecord(disk, { state: 'forming', formation, secret, admits });
+  const bootstrap = { clusterId, members: [{ ...own, instanceId }], formatLevel, earlierIds };
+  const secret = ClusterSecret.generate(entropy);
+  const admittedNodes = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== own.nodeId);
+  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes });
 }

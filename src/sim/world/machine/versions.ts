@@ -3,14 +3,14 @@
 // paged lease deadlines. The old version is the production code limited to the level below; the versions are
 // otherwise identical.
 
-import { commandLevels, formatLevels, thisSoftware, type Software } from '../../../kv/format-level.js';
+import { commandLevels, formatLevels, currentSoftware, type Software } from '../../../kv/format-level.js';
 
 /** One above the highest real format level. */
 export const newerLevel = formatLevels.max + 1;
 
 /** Returns a machine's software. `formatLevelMax` is set only in mixed-version runs. */
-export function softwareOf(formatLevelMax: number | undefined): Software {
-  if (formatLevelMax === undefined) return thisSoftware;
+export function softwareAtLevel(formatLevelMax: number | undefined): Software {
+  if (formatLevelMax === undefined) return currentSoftware;
   const newer = {
     delete: newerLevel,
     principal: newerLevel,

@@ -7,7 +7,7 @@
 
 import { linkBacklogBytes, type LinkId } from '../../../base/env.js';
 import { beginsWithSnapshot } from '../../../wire/snapshots/codec.js';
-import { roll, streamOf } from '../hash-rng.js';
+import { hashFraction, streamIdFor } from '../hash-rng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
 import type { Conditions, RouteState } from './routes.js';
@@ -23,7 +23,7 @@ export interface ConnectionContext {
   readonly conditions: Conditions;
   routeOf(fromHost: string, toHost: string): RouteState;
   /** Reports that an end received a message or a close from the other end in this event. */
-  heard(fromHost: string, byHost: string): void;
+  onReceived(fromHost: string, byHost: string): void;
   /** Reports that both ends of the connection are closed. */
   forget(connection: Connection): void;
 }
@@ -44,7 +44,7 @@ export interface Endpoint {
 interface Direction {
   readonly from: Endpoint;
   readonly to: Endpoint;
-  readonly way: RouteState;
+  readonly route: RouteState;
   readonly stream: number;
   /** Whether everything sent is silently dropped. */
   silent: boolean;
@@ -69,7 +69,7 @@ export class Connection {
   /** Once set, nothing more that is sent arrives, and both ends are notified. */
   private broken = false;
   private resetEvent: ScheduledEvent | undefined;
-  private rolls = 0;
+  private drawCount = 0;
   /** When the acceptor learns of the link. No other notification for it comes earlier. */
   private acceptedUs = 0;
 
@@ -86,8 +86,8 @@ export class Connection {
     const direction = (from: Endpoint, to: Endpoint): Direction => ({
       from,
       to,
-      way: context.routeOf(from.hostName, to.hostName),
-      stream: streamOf(`${name} ${from.hostName}>${to.hostName}`),
+      route: context.routeOf(from.hostName, to.hostName),
+      stream: streamIdFor(`${name} ${from.hostName}>${to.hostName}`),
       silent: false,
       sent: 0,
       lastDeliveryUs: context.scheduler.nowUs,
@@ -111,7 +111,7 @@ export class Connection {
   /** Returns false if the link is closed or its buffer is full. True does not guarantee delivery. */
   send(from: Endpoint, message: Uint8Array): boolean {
     const direction = this.directionFrom(from);
-    const { way: route } = direction;
+    const { route } = direction;
     if (!from.open || direction.undeliveredBytes + message.length > route.bufferBytesMax) return false;
     const counter = direction.sent++;
     if (this.broken) return true;
@@ -120,13 +120,13 @@ export class Connection {
       return true;
     }
     const { loss, duplication } = route.conditions ?? this.context.conditions;
-    const exposed = this.isExposed(message, counter);
-    if (exposed && roll(this.context.seed, direction.stream, 4 * counter) < loss) {
+    const exposed = this.isSubjectToFaults(message, counter);
+    if (exposed && hashFraction(this.context.seed, direction.stream, 4 * counter) < loss) {
       if (this.mode === 'tcp') this.reset();
       return true;
     }
     this.transmit(direction, message, counter);
-    const doubled = roll(this.context.seed, direction.stream, 4 * counter + 1) < duplication;
+    const doubled = hashFraction(this.context.seed, direction.stream, 4 * counter + 1) < duplication;
     if (exposed && this.mode === 'datagram' && doubled) this.transmit(direction, message, counter);
     return true;
   }
@@ -173,7 +173,7 @@ export class Connection {
    * until a later `reset`.
    */
   silence(route: RouteState): void {
-    for (const direction of this.directions) if (direction.way === route) direction.silent = true;
+    for (const direction of this.directions) if (direction.route === route) direction.silent = true;
   }
 
   /** Called when a route between the ends is cut. The link breaks unless the route is restored soon. */
@@ -194,7 +194,7 @@ export class Connection {
   /** Called when a route is restored. Held messages are delivered in one burst. */
   unblocked(): void {
     const [forward, back] = this.directions;
-    if (forward.way.cuts === 0 && back.way.cuts === 0 && this.resetEvent !== undefined) {
+    if (forward.route.cuts === 0 && back.route.cuts === 0 && this.resetEvent !== undefined) {
       this.resetEvent.cancelled = true;
       this.resetEvent = undefined;
     }
@@ -202,7 +202,7 @@ export class Connection {
   }
 
   private flush(direction: Direction): void {
-    if (direction.way.cuts > 0 || direction.way.clogs > 0) return;
+    if (direction.route.cuts > 0 || direction.route.clogs > 0) return;
     for (const message of direction.held.splice(0)) {
       const arrivalUs = this.arrivalUs(direction, direction.sent, message?.length);
       if (message === undefined) this.notifyClosed(direction.to, arrivalUs - this.context.scheduler.nowUs);
@@ -212,7 +212,7 @@ export class Connection {
 
   private transmit(direction: Direction, message: Uint8Array, counter: number): void {
     const isHeld = this.isHeld(direction);
-    const isLost = isHeld && direction.way.cuts > 0 && this.isExposed(message, counter);
+    const isLost = isHeld && direction.route.cuts > 0 && this.isSubjectToFaults(message, counter);
     if (this.mode === 'datagram' && isLost) return;
     direction.undeliveredBytes += message.length;
     if (direction.undeliveredBytes > linkBacklogBytes && direction.from.onDrained !== undefined) {
@@ -222,20 +222,20 @@ export class Connection {
       direction.held.push(message);
       return;
     }
-    const isAlone = this.mode === 'datagram' && this.isExposed(message, counter);
+    const isAlone = this.mode === 'datagram' && this.isSubjectToFaults(message, counter);
     this.deliver(direction, message, this.arrivalUs(direction, counter, message.length, isAlone));
   }
 
   /**
    * Whether per-message faults apply. Handshakes are exempt, and so are snapshot frames in `datagram` mode.
    */
-  private isExposed(message: Uint8Array, counter: number): boolean {
+  private isSubjectToFaults(message: Uint8Array, counter: number): boolean {
     if (counter < handshakeMessages) return false;
     return this.mode === 'tcp' || !beginsWithSnapshot(message);
   }
 
   private deliver(direction: Direction, sent: Uint8Array, arrivalUs: number): void {
-    const { to, way: route } = direction;
+    const { to, route } = direction;
     const { scheduler } = this.context;
     let message = sent;
     if (route.wrongTermBit !== undefined) {
@@ -243,16 +243,16 @@ export class Connection {
       if (message !== sent) route.wrongTermBit = undefined;
     }
     const arrive = (): void => {
-      this.delivered(direction, sent.length);
+      this.onDelivered(direction, sent.length);
       // Deliver a copy: processes share no memory, and the sender may reuse its buffer.
       if (!to.open) return;
-      this.context.heard(direction.from.hostName, to.hostName);
+      this.context.onReceived(direction.from.hostName, to.hostName);
       to.onMessage(new Uint8Array(message));
     };
     scheduler.schedule(arrivalUs - scheduler.nowUs, 'message', to.process, arrive, message);
   }
 
-  private delivered(direction: Direction, bytes: number): void {
+  private onDelivered(direction: Direction, bytes: number): void {
     direction.undeliveredBytes = Math.max(0, direction.undeliveredBytes - bytes);
     if (direction.undeliveredBytes > 0 || !direction.hasBacklog) return;
     direction.hasBacklog = false;
@@ -264,10 +264,10 @@ export class Connection {
 
   /** The arrival time of a message sent now. Order is preserved unless `isAlone` is set. */
   private arrivalUs(direction: Direction, counter: number, bytes = 0, isAlone = false): number {
-    const { way: route } = direction;
+    const { route } = direction;
     const { seed, scheduler } = this.context;
     const { latencyUsMin, latencyUsMean, reordering } = route.conditions ?? this.context.conditions;
-    const exponential = -Math.log(1 - roll(seed, direction.stream, 4 * counter + 2)) * latencyUsMean;
+    const exponential = -Math.log(1 - hashFraction(seed, direction.stream, 4 * counter + 2)) * latencyUsMean;
     const travelUs = latencyUsMin + Math.min(exponential, 1_000_000);
     let leavesUs = scheduler.nowUs;
     if (route.bytesPerSecond !== Infinity) {
@@ -275,8 +275,8 @@ export class Connection {
       route.busyUntilUs = leavesUs;
     }
     if (isAlone) {
-      const lot = this.fraction();
-      const factor = lot < reordering ? 1 + (9 * lot) / reordering : 1;
+      const draw = this.fraction();
+      const factor = draw < reordering ? 1 + (9 * draw) / reordering : 1;
       return Math.max(this.earliestUs(direction), leavesUs + factor * travelUs);
     }
     direction.lastDeliveryUs = Math.max(direction.lastDeliveryUs, leavesUs + travelUs);
@@ -295,13 +295,13 @@ export class Connection {
       end.open = false;
       if (this.ends.every(({ open }) => !open)) this.context.forget(this);
       if (!wasOpen) return;
-      this.context.heard(this.directionFrom(end).to.hostName, end.hostName);
+      this.context.onReceived(this.directionFrom(end).to.hostName, end.hostName);
       end.onClosed();
     });
   }
 
   /** Whether a new message must wait, because the route is blocked or earlier messages are held. */
-  private isHeld({ held, way: route }: Direction): boolean {
+  private isHeld({ held, route }: Direction): boolean {
     return held.length > 0 || route.cuts > 0 || route.clogs > 0;
   }
 
@@ -310,7 +310,7 @@ export class Connection {
   }
 
   private fraction(): number {
-    return roll(this.context.seed, this.directions[0].stream ^ 0x5bd1e995, this.rolls++);
+    return hashFraction(this.context.seed, this.directions[0].stream ^ 0x5bd1e995, this.drawCount++);
   }
 }
 

@@ -3,7 +3,7 @@
 // one-way cuts.
 
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin } from '../../../base/env.js';
-import { HashRng, streamOf } from '../hash-rng.js';
+import { HashRng, streamIdFor } from '../hash-rng.js';
 import { LinkTable } from './link-table.js';
 import type { Scheduler } from '../scheduler.js';
 import { Connection, type Endpoint, type LinkMode } from './connection.js';
@@ -17,8 +17,8 @@ export type PeerTap = (fromHost: string, toHost: string, message: Uint8Array) =>
 export type ClientTap = (fromHost: string, message: Uint8Array) => void;
 
 /** Observes which host receives from which in an event, and which peer links are closed and why. */
-export interface LinkWatch {
-  heard(fromHost: string, byHost: string): void;
+export interface LinkObserver {
+  onReceived(fromHost: string, byHost: string): void;
   closed(byHost: string, toHost: string, reason: string): void;
 }
 
@@ -44,10 +44,10 @@ export class VirtualNetwork {
   readonly seed: number;
   readonly peerMode: LinkMode;
   readonly conditions: Conditions;
-  readonly dice: HashRng;
+  readonly rng: HashRng;
   /** Set by the world's checkers. */
   peerTap: PeerTap = () => undefined;
-  linkWatch: LinkWatch | undefined;
+  linkObserver: LinkObserver | undefined;
   /** Set by the session hijacker. */
   clientTap: ClientTap | undefined;
   /** The certificate identity of each host. Unlisted hosts are unauthenticated. */
@@ -67,10 +67,10 @@ export class VirtualNetwork {
 
   constructor(scheduler: Scheduler, seed: number, peerMode: LinkMode, conditions: Conditions) {
     this.scheduler = scheduler;
-    this.seed = seed ^ streamOf('network');
+    this.seed = seed ^ streamIdFor('network');
     this.peerMode = peerMode;
     this.conditions = conditions;
-    this.dice = new HashRng(this.seed, 'dialing');
+    this.rng = new HashRng(this.seed, 'dialing');
   }
 
   /**
@@ -117,7 +117,7 @@ export class VirtualNetwork {
       if (end === undefined) continue;
       const other = connection.ends[0] === end ? connection.ends[1] : connection.ends[0];
       const silent = kind === 'power' || this.isBlocked(end.hostName, other.hostName);
-      connection.abandon(end, silent ? 200_000 + this.dice.fraction() * 3_000_000 : this.latencyUs());
+      connection.abandon(end, silent ? 200_000 + this.rng.fraction() * 3_000_000 : this.latencyUs());
     }
   }
 
@@ -186,7 +186,7 @@ export class VirtualNetwork {
   /** A random one-way latency, for connection events. */
   latencyUs(): number {
     const { latencyUsMin, latencyUsMean } = this.conditions;
-    return latencyUsMin + Math.min(1_000_000, -Math.log(1 - this.dice.fraction()) * latencyUsMean);
+    return latencyUsMin + Math.min(1_000_000, -Math.log(1 - this.rng.fraction()) * latencyUsMean);
   }
 
   /**
@@ -204,12 +204,12 @@ export class VirtualNetwork {
     const found = this.probe(fromHost, address);
     const impostor = this.impostors.size === 0 ? undefined : this.impostors.get(address);
     if (typeof found !== 'string' || impostor === undefined) return found;
-    const instead = this.listeners.get(impostor);
-    return instead === undefined || instead.hostName === fromHost ? found : instead;
+    const impostorListener = this.listeners.get(impostor);
+    return impostorListener === undefined || impostorListener.hostName === fromHost ? found : impostorListener;
   }
 
-  heard(fromHost: string, byHost: string): void {
-    this.linkWatch?.heard(fromHost, byHost);
+  onReceived(fromHost: string, byHost: string): void {
+    this.linkObserver?.onReceived(fromHost, byHost);
   }
 
   /** The result of connecting to `address` now. */
@@ -303,7 +303,7 @@ class NodeNetwork implements Network {
     this.onEffect();
     const entry = this.table.get(link);
     if (entry === undefined) return false;
-    if (!this.process.effective) return true;
+    if (!this.process.hasEffects) return true;
     const { endpoint, connection, toPeer } = entry;
     const accepted = connection.send(endpoint, message);
     if (accepted && toPeer)
@@ -347,10 +347,10 @@ class NodeNetwork implements Network {
 
   close(link: LinkId, reason: string): void {
     const entry = this.table.get(link);
-    if (entry === undefined || !this.process.effective) return;
+    if (entry === undefined || !this.process.hasEffects) return;
     const { connection, endpoint, toPeer } = entry;
     if (toPeer)
-      this.world.linkWatch?.closed(this.process.name, otherEnd(connection, endpoint).hostName, reason);
+      this.world.linkObserver?.closed(this.process.name, otherEnd(connection, endpoint).hostName, reason);
     this.table.remove(link);
     entry.connection.close(entry.endpoint);
     this.redial(link);
@@ -415,7 +415,7 @@ class NodeNetwork implements Network {
   /** Doubles with each failure up to a bound; half of it is jitter. */
   private backOffUs(dialing: Dialing): number {
     const longest = Math.min(redialUsMax, redialUsMin * 2 ** dialing.failures);
-    return longest / 2 + (this.world.dice.fraction() * longest) / 2;
+    return longest / 2 + (this.world.rng.fraction() * longest) / 2;
   }
 }
 

@@ -3,7 +3,7 @@
 
 import type { Message } from '../../../../src/gateway/etcd/proto/schema.js';
 import type { RecordSeen } from '../../../../src/sim/history/history.js';
-import type { WatchNote, WatchRecord } from '../../../../src/sim/history/watches.js';
+import type { WatchObservation, WatchRecord } from '../../../../src/sim/history/watches.js';
 import { text, type Received, type TestStream } from '../harness.js';
 import { allKeys } from './callers.js';
 import type { Connection, Server } from './connection.js';
@@ -26,7 +26,7 @@ export class ResumingWatcher {
   streamCount = 0;
   private readonly kind: ClientKind;
   private readonly connection: Connection;
-  private readonly notes: WatchNote[] = [];
+  private readonly observations: WatchObservation[] = [];
   private open: { readonly server: Server; readonly stream: TestStream<'Watch.Watch'> } | undefined;
 
   constructor(kind: ClientKind, connection: Connection) {
@@ -37,10 +37,10 @@ export class ResumingWatcher {
     const session = {
       openedUs: connection.cluster.now * 1_000,
       position,
-      notes: this.notes,
+      observations: this.observations,
       readCount: Infinity,
     };
-    this.record = { name: kind, prefix: allKeys.key, from: 'now', previous: true, lives: [session] };
+    this.record = { name: kind, prefix: allKeys.key, from: 'now', previous: true, sessions: [session] };
   }
 
   /** Reads what has arrived. A connection may break after any response, and a client may stop reading for a while. */
@@ -52,7 +52,7 @@ export class ResumingWatcher {
       this.receive(response);
       if (prng.chance(response.created ? 0.3 : 0.03)) return this.disconnect();
     }
-    if (stream.status?.startsWith('14 ') === false) this.notes.push({ kind: 'ended', code: stream.status });
+    if (stream.status?.startsWith('14 ') === false) this.observations.push({ kind: 'ended', code: stream.status });
     if (stream.status !== undefined || !server.isAlive()) return this.disconnect();
     stream.setWritable(prng.chance(0.7));
     if (prng.chance(0.2)) stream.send({ progress_request: {} });
@@ -74,10 +74,10 @@ export class ResumingWatcher {
   }
 
   private receive({ header, created, canceled, cancel_reason, events }: Received<'Watch.Watch'>): void {
-    const { notes } = this;
+    const { observations } = this;
     const reported = header?.revision ?? NaN;
-    if (canceled) notes.push({ kind: 'ended', code: `canceled ${cancel_reason}` });
-    if (this.through === undefined) notes.push({ kind: 'began', revision: reported });
+    if (canceled) observations.push({ kind: 'ended', code: `canceled ${cancel_reason}` });
+    if (this.through === undefined) observations.push({ kind: 'began', revision: reported });
     const seen = events.flatMap(({ type, kv, prev_kv }) =>
       kv === undefined
         ? []
@@ -91,9 +91,9 @@ export class ResumingWatcher {
     for (const revision of new Set(seen.map((event) => event.revision))) {
       const ofRevision = seen.filter((event) => event.revision === revision);
       const batch = { kind: 'changes', revision, more: false, isFirst: true, reason: undefined } as const;
-      notes.push({ kind: 'batch', batch: { ...batch, events: ofRevision }, compactedRevision: 0 });
+      observations.push({ kind: 'batch', batch: { ...batch, events: ofRevision }, compactedRevision: 0 });
     }
-    notes.push({ kind: 'mark', revision: reported });
+    observations.push({ kind: 'mark', revision: reported });
     if (this.kind === 'node') this.through = reported;
     else if (!created) this.through = seen.at(-1)?.revision ?? reported;
   }
