@@ -12,7 +12,7 @@ import { makePrivateDirectory } from '../storage/data-dir/permissions.js';
 import { LevelStores } from '../storage/leveldb/stores.js';
 import { Descriptors, spareDescriptors } from '../storage/disk/descriptors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
-import { withSyncTracking } from '../storage/disk/sync-notes.js';
+import { withSyncTracking } from '../storage/disk/sync-tracking.js';
 import type { TransportLimits } from '../transport/limits.js';
 import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';

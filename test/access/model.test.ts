@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { AccessChange, Grant } from '../../src/kv/access/model.js';
-import { missingRight } from '../../src/server/access/refusals.js';
+import { missingRight } from '../../src/server/access/denials.js';
 import { iterations } from '../iterations.js';
 import { AccessBench, principalNamed } from './bench.js';
 

@@ -17,7 +17,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
-import { heldSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-notes.js';
+import { heldSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
 import {
   corruptLog,
   holdSyncs,

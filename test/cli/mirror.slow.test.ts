@@ -7,7 +7,7 @@ import { Backlog } from '../../src/mirror/backlog.js';
 import { Mirror, type MirrorOptions } from '../../src/mirror/mirror.js';
 import type { MirrorEnv } from '../../src/mirror/outages.js';
 import { parseRecord, recordKey } from '../../src/mirror/record.js';
-import { takeOver } from '../../src/mirror/take-over.js';
+import { takeOver } from '../../src/mirror/takeover.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';

@@ -7,7 +7,7 @@ import { NodeHttp } from '../../src/cli/doctor/node-http.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { freePorts } from '../ports.js';
 import { until, untilMetricsExpire } from '../waiting.js';
-import { startUnhealthyCluster, type UnhealthyCluster } from './ailing-cluster.js';
+import { startUnhealthyCluster, type UnhealthyCluster } from './unhealthy-cluster.js';
 import { cleanUpAll, onCleanup, runCommand } from './processes.js';
 
 let cluster: UnhealthyCluster;

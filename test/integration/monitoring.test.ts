@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
-import { startUnhealthyCluster, type UnhealthyCluster } from '../e2e/ailing-cluster.js';
+import { startUnhealthyCluster, type UnhealthyCluster } from '../e2e/unhealthy-cluster.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
 import { cleanUpAll, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';

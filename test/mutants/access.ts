@@ -68,7 +68,7 @@ type Row = readonly [name: string, test: keyof typeof tests, file: string, find:
 
 const rights = 'server/access/rights.ts';
 const gate = 'server/access/gate.ts';
-const rejections = 'server/access/refusals.ts';
+const rejections = 'server/access/denials.ts';
 const edit = 'kv/operations/access/edit.ts';
 const leaseAccess = 'kv/operations/lease-access.ts';
 

@@ -6,7 +6,7 @@ import type { Mutant } from './mutant.js';
 const change = 'kv/write-txn.ts';
 const gc = 'kv/gc.ts';
 const paceTest = {
-  file: 'test/server/removal-pace.test.ts',
+  file: 'test/server/gc-pace.test.ts',
   name: 'removal skips its pauses from when a compaction overtakes it until it has caught up',
 };
 

@@ -103,6 +103,6 @@ export const slotMutants: readonly Mutant[] = [
     id: 'SL10',
     name: 'a node of an older version is sent a command by slot',
     test: ofEngine('are not sent to a node of a version that could not read them'),
-    edits: [{ file: 'client/engine/dispatcher.ts', find: 'request.session?.forgetSlot();', replace: ';' }],
+    edits: [{ file: 'client/engine/request-sender.ts', find: 'request.session?.forgetSlot();', replace: ';' }],
   },
 ];

@@ -11,7 +11,7 @@ import {
   heldSyncsMarker,
   syncOffsetsBytes,
   syncOffsetsName,
-} from '../../storage/disk/sync-notes.js';
+} from '../../storage/disk/sync-tracking.js';
 
 /** A node's data directory, and the directory where the node records the synced offsets of its WAL. */
 export interface NodeDirectories {

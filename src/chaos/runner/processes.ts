@@ -22,7 +22,7 @@ import { hasOwnGroup, LocalCluster, type LocalCertificates } from '../../local/l
 import { logRecord } from '../../local/log-lines.js';
 import { commandPath } from '../../local/paths.js';
 import { MemberChurn, removeData } from './member-churn.js';
-import { ClusterRestore } from './restoration.js';
+import { ClusterRestore } from './cluster-restore.js';
 
 /** The hidden command that load processes run. */
 export const loadCommandName = 'chaos-load';

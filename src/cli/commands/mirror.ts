@@ -100,7 +100,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
 }
 
 async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
-  const takeOverModule = await import('../../mirror/take-over.js');
+  const takeOverModule = await import('../../mirror/takeover.js');
   const { record, warnings } = await withClient(targetClientFlags(flags), (target) =>
     takeOverModule.takeOver(target, signal),
   );

@@ -1,6 +1,6 @@
 // Access control: authorizes requests against the access table (users, roles and tokens) as this node has
 // applied it, and reports decisions to the `AccessObserver`. The authorizer is synchronous and does not know
-// whether that table is current (see confirmations.ts).
+// whether that table is current (see freshness-guard.ts).
 
 import type { Clock } from '../../base/env.js';
 import { userNameOf, type AccessView } from '../../kv/access/model.js';
@@ -10,7 +10,7 @@ import { coversKeys } from '../../kv/operations/lease-access.js';
 import type { Lease } from '../../kv/tables/leases.js';
 import { isOwner, isShared, mayUse } from '../../kv/tables/owner.js';
 import { anonymous, type Caller, type Principal } from '../api/caller.js';
-import { badToken, hasValidToken, missingRight, unknownUser, type Denial } from './refusals.js';
+import { badToken, hasValidToken, missingRight, unknownUser, type Denial } from './denials.js';
 import type { Rights } from './rights.js';
 
 /** Who made a request. */

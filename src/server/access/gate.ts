@@ -12,11 +12,11 @@ import { errorResponse, loggedName, type Caller, type Principal } from '../api/c
 import type { RequestFrame, PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer.js';
-import { FreshnessGuard, unconfirmedMessage, type FreshnessGuardOptions } from './confirmations.js';
+import { FreshnessGuard, unconfirmedMessage, type FreshnessGuardOptions } from './freshness-guard.js';
 import { GuardedStreams } from './guarded-streams.js';
 import { accessResponse } from './queries.js';
 import { RecentCallers } from './recent-callers.js';
-import type { Denial } from './refusals.js';
+import type { Denial } from './denials.js';
 import { requiredRights, type Rights } from './rights.js';
 import { Tokens } from './tokens.js';
 

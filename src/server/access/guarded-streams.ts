@@ -7,7 +7,7 @@ import { isStorageFailure } from '../api/caller.js';
 import type { PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import type { Authorizer } from './authorizer.js';
-import { unconfirmedMessage, type FreshnessGuard } from './confirmations.js';
+import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
 import { requiredRights, type Rights } from './rights.js';
 import { UserSlots } from './user-limits.js';
 

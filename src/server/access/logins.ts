@@ -15,7 +15,7 @@ import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { errorResponse, type Caller } from '../api/caller.js';
 import { unsupportedError } from '../api/level-check.js';
 import type { ReplicaHandle } from '../replica/services.js';
-import { unconfirmedMessage } from './confirmations.js';
+import { unconfirmedMessage } from './freshness-guard.js';
 import type { AccessGate } from './gate.js';
 import { LoginBackOff } from './login-back-off.js';
 import type { PasswordHasher } from './password-hashers.js';

@@ -10,7 +10,7 @@ import { wireLimits } from '../../wire/limits.js';
 import type { AccessQuery, AccessQueryResponse } from '../api/access-checks.js';
 import type { Principal } from '../api/caller.js';
 import type { AuthorizerOptions } from './authorizer.js';
-import { describeSpan, missingRight } from './refusals.js';
+import { describeSpan, missingRight } from './denials.js';
 import type { Rights } from './rights.js';
 
 type Table = AuthorizerOptions['table'];

@@ -6,8 +6,8 @@ import { parseTokenId, tokenMatches } from '../../certificates/tokens.js';
 import type { Token } from '../../kv/access/model.js';
 import { anonymous, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
-import { unconfirmedMessage, type FreshnessGuard } from './confirmations.js';
-import { badToken } from './refusals.js';
+import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
+import { badToken } from './denials.js';
 
 /** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
 export type Authenticated = (result: Principal | KvorumError) => void;

@@ -58,7 +58,7 @@ import { ClusterSecret } from '../peers/secret.js';
 import { buildStatus } from './status.js';
 import { repairStorage, unrepairableError, type NewStorage } from './repair.js';
 import { RecoveryWait } from './recovery-wait.js';
-import { StorageSwaps } from './pending-swaps.js';
+import { StorageSwaps } from './storage-swaps.js';
 import type { ExpectedNode } from '../members/auto-promotion.js';
 import { Replica, type ReplicaOptions } from '../replica/replica.js';
 import { reportCatchingUp, totalSent } from '../snapshots/stats.js';
