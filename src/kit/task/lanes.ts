@@ -84,11 +84,13 @@ export class Lanes {
 
   /**
    * The oldest buffered entries that can be claimed at once. The compares of a transaction do not see its own
-   * writes, so only the first entry of each ordering key is taken.
+   * writes, so only the first entry of each ordering key is taken. The same holds for each task: one that
+   * another worker has claimed and given back can be buffered twice.
    */
   peek(indexes: readonly number[], countMax: number): Queued[] {
     const heads = this.#select(indexes).map(({ buffer }) => ({ buffer, at: 0 }));
     const [batch, keys]: [Queued[], Set<string>] = [[], new Set()];
+    const ids = new Set<string>();
     while (batch.length < countMax) {
       const entry = takeOldest(heads);
       if (entry === undefined) break;
@@ -96,6 +98,8 @@ export class Lanes {
         if (keys.has(entry.ticket.key)) continue;
         keys.add(entry.ticket.key);
       }
+      if (ids.has(entry.ticket.id)) continue;
+      ids.add(entry.ticket.id);
       batch.push(entry);
     }
     return batch;

@@ -5,6 +5,8 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../../src/client/index.js';
 import { requireScopeControl, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
 import { Fatal, once, type TaskHandler } from '../../../src/kit/index.js';
+import { Layout } from '../../../src/kit/task/layout.js';
+import { toReady } from '../../../src/kit/task/moves.js';
 import { backupOf } from '../faults.js';
 import { boom, deaf, Gate, intercepting, never, overriding, setUp, type Fixture } from './fixture.js';
 
@@ -125,6 +127,18 @@ test('a task that has left its lane is not parked with its busy key', async () =
   await f.jobs.handle('l').result();
   expect([seen.join(''), await unfinished(f), f.errors]).toEqual(['abdefghijkl', [], []]);
   expect(await f.jobs.handle('c').status()).toMatchObject({ state: 'cancelled' });
+});
+
+test('a task that has returned to its lane is claimed, although its old entry is still buffered', async () => {
+  await using f = await setUp();
+  const layout = new Layout('jobs/');
+  await f.jobs.start('x', { id: 'a' });
+  const [old] = await f.kv.range({ prefix: layout.ready }).all();
+  await f.kv.batch([toReady(layout, { id: 'a', isResumed: true })]);
+  // Both entries are read, and the old one leaves before the claim arrives.
+  const leave = intercepting(claims, (send) => f.kv.delete(old?.keyText ?? '').then(send));
+  f.open('worker', leave).work(() => 'done', { parallel: 2 });
+  expect([await f.jobs.handle('a').result({ timeoutMs: 1_000 }), f.errors]).toEqual(['done', []]);
 });
 
 test('a saga does not continue from steps that a restore has rolled back', async () => {
