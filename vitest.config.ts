@@ -22,10 +22,7 @@ export const common = {
   teardownTimeout: testTimeoutMs,
 } satisfies TestUserConfig;
 
-const tier = (
-  name: string,
-  test: TestProjectInlineConfiguration['test'],
-): TestProjectInlineConfiguration => ({
+const tier = (name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration => ({
   extends: true,
   test: { name, ...test },
 });

@@ -147,13 +147,7 @@ async function cost(): Promise<void> {
     await alternate(...sides, optionsOf(operation, warmUpMs));
     const { rounds, baseline, rate, cpu } = await alternate(...sides, optionsOf(operation, runMs));
     const rateCells = [baseline.perSecond.toFixed(0), ...cellsOf(rate)];
-    rows.push([
-      operation,
-      String(rounds),
-      ...rateCells,
-      baseline.cpuMicroseconds.toFixed(2),
-      ...cellsOf(cpu),
-    ]);
+    rows.push([operation, String(rounds), ...rateCells, baseline.cpuMicroseconds.toFixed(2), ...cellsOf(cpu)]);
   }
   console.log(alignColumns(rows, [1, 2, 3, 4, 5, 6, 7]).join('\n'));
 }
@@ -164,9 +158,7 @@ async function cpu(): Promise<void> {
     const results: Estimate[][] = [];
     for (const operation of operations) {
       await compareCpu(reference, candidates, optionsOf(operation, warmUpMs));
-      results.push(
-        await compareCpu(reference, candidates, optionsOf(operation, (runMs * candidates.length) / 2)),
-      );
+      results.push(await compareCpu(reference, candidates, optionsOf(operation, (runMs * candidates.length) / 2)));
     }
     return results;
   };

@@ -46,9 +46,7 @@ await promisify(machine.load.bind(machine))();
 machine.applyEntry({ index: 1, term: 1, times: undefined, commands: [], formatLevel: level });
 for (let round = 1; round <= rounds; round++) {
   const bytes = commandOf(round);
-  timed('the leader takes it', () =>
-    findDuplicateWrite(decodeClientCommand(bytes).operation as TransactionOperation),
-  );
+  timed('the leader takes it', () => findDuplicateWrite(decodeClientCommand(bytes).operation as TransactionOperation));
   const payload = encodeEntryPayload(times, level, [bytes]);
   timed('a follower checks it', () => checkEntryPayload(payload, software));
   const { commands } = timed('a follower reads it', () => decodeEntryPayload(payload, software));

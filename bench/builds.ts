@@ -44,16 +44,7 @@ export async function startBuild(build: string): Promise<Build> {
   const file = join(directory, 'cluster.json');
   writeFileSync(file, JSON.stringify({ members }));
   const processes = members.map(({ id }) => {
-    const flags = [
-      '--cluster',
-      file,
-      '--node',
-      id,
-      '--data-dir',
-      join(directory, id),
-      '--log-level',
-      'error',
-    ];
+    const flags = ['--cluster', file, '--node', id, '--data-dir', join(directory, id), '--log-level', 'error'];
     const { child } = startProgram(process.execPath, [resolve(build, 'bin/kvorum.js'), 'start', ...flags]);
     return { id, pid: child.pid ?? 0 };
   });

@@ -11,13 +11,7 @@ import { parseArgs } from 'node:util';
 import { describeMachine } from '../src/cli/bench/report.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
-import {
-  cleanUpAll,
-  commandPath,
-  startCluster,
-  steadyLeader,
-  temporaryDirectory,
-} from '../test/e2e/processes.js';
+import { cleanUpAll, commandPath, startCluster, steadyLeader, temporaryDirectory } from '../test/e2e/processes.js';
 import { median } from './ratios.js';
 
 const { values } = parseArgs({ options: { runs: { type: 'string', default: '30' } } });

@@ -38,10 +38,7 @@ const baselinePath = new URL('baseline.json', import.meta.url);
 
 const shape = { valueBytes: 256, distribution: 'sequential' } as const;
 const workloads = (['put', 'get'] as const).flatMap((operation) =>
-  integerListParser(
-    1,
-    100_000,
-  )(values.clients).map((clients): Workload => ({ ...shape, operation, clients })),
+  integerListParser(1, 100_000)(values.clients).map((clients): Workload => ({ ...shape, operation, clients })),
 );
 
 const nameOf = ({ operation, clients }: Workload): string =>
@@ -51,8 +48,7 @@ const nameOf = ({ operation, clients }: Workload): string =>
 async function prepared(build: string): Promise<Measure> {
   const { open } = await startBuild(build);
   await open({ ...shape, operation: 'put', clients: 256 }, total).run({ operationsMax: total });
-  const measure: Measure = (workload) =>
-    open(workload, total).run({ operationsMax: total, seconds: runSecondsMax });
+  const measure: Measure = (workload) => open(workload, total).run({ operationsMax: total, seconds: runSecondsMax });
   for (const workload of workloads) await measure(workload);
   return measure;
 }
@@ -82,13 +78,7 @@ async function compare(commit: string): Promise<string[]> {
 }
 
 function cells({ ratios, own }: BaselineComparison): string[] {
-  const numbers = [
-    median(ratios),
-    Math.min(...ratios),
-    Math.max(...ratios),
-    Math.min(...own),
-    Math.max(...own),
-  ];
+  const numbers = [median(ratios), Math.min(...ratios), Math.max(...ratios), Math.min(...own), Math.max(...own)];
   return numbers.map((number) => number.toFixed(2));
 }
 

@@ -31,9 +31,7 @@ const [keys, rate, seconds] = [Number(values.keys), Number(values.rate), Number(
 
 function printSize(): void {
   const files = ['index.html', 'console.js', 'console.css', 'icon.svg'];
-  const sizes = files.map(
-    (name) => gzipSync(readFileSync(new URL(`../dist/console/${name}`, import.meta.url))).length,
-  );
+  const sizes = files.map((name) => gzipSync(readFileSync(new URL(`../dist/console/${name}`, import.meta.url))).length);
   console.log(`size: ${(sizes.reduce((sum, size) => sum + size) / 1_000).toFixed(1)} kB gzipped (limit 80)`);
 }
 
@@ -118,9 +116,7 @@ async function measureWrites(page: Page, url: string, kv: KvorumClient): Promise
   gaps.sort((a, b) => a - b);
   const gapAt = (part: number): string => (gaps[Math.floor(part * (gaps.length - 1))] ?? 0).toFixed(0);
   console.log(`${achieved.toFixed(0)} writes/s for ${seconds} s: the tree was redrawn ${updates} times`);
-  console.log(
-    `  gaps of a 10 ms timer: median ${gapAt(0.5)} ms, p99 ${gapAt(0.99)} ms, longest ${gapAt(1)} ms`,
-  );
+  console.log(`  gaps of a 10 ms timer: median ${gapAt(0.5)} ms, p99 ${gapAt(0.99)} ms, longest ${gapAt(1)} ms`);
   console.log(`  the last write was shown after ${behindMs.toFixed(0)} ms`);
 }
 

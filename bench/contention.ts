@@ -23,8 +23,7 @@ const fewCallers = 10;
 const counts = new RequestCounts();
 let names = 0;
 
-const times = <T>(length: number, make: (at: number) => T): T[] =>
-  Array.from({ length }, (_, at) => make(at));
+const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
 const clientAt = (clients: readonly Kvorum[], at: number): Kvorum => clients[at % clients.length] as Kvorum;
 
 /** Makes `callers` hand-overs, in rounds of `concurrent` calls. Returns the cost of one. */

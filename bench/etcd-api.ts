@@ -55,16 +55,7 @@ async function startKvorum(): Promise<System> {
     ports: await freePorts(3),
   });
   const start = ({ id, dataDirectory }: LocalNode): NodeProcess => {
-    const flags = [
-      '--cluster',
-      clusterFile,
-      '--node',
-      id,
-      '--data-dir',
-      dataDirectory,
-      '--log-level',
-      'error',
-    ];
+    const flags = ['--cluster', clusterFile, '--node', id, '--data-dir', dataDirectory, '--log-level', 'error'];
     return { id, pid: startCommand(['start', ...flags]).child.pid ?? 0 };
   };
   return {
@@ -142,20 +133,11 @@ async function alternately<T, Result>(
   return results;
 }
 
-function rowOf<Result>(
-  label: string,
-  goal: string,
-  results: Result[][],
-  pick: (result: Result) => number,
-): string[] {
+function rowOf<Result>(label: string, goal: string, results: Result[][], pick: (result: Result) => number): string[] {
   const columns = results.map((ofSystem) => ofSystem.map(pick));
   const [ours = [], theirs] = columns;
   const ratios = theirs?.map((value, round) => (ours[round] ?? NaN) / value);
-  const comparison = ratios && [
-    median(ratios).toFixed(2),
-    ratios.map((ratio) => ratio.toFixed(2)).join(' '),
-    goal,
-  ];
+  const comparison = ratios && [median(ratios).toFixed(2), ratios.map((ratio) => ratio.toFixed(2)).join(' '), goal];
   return [label, ...columns.map((column) => median(column).toFixed(0)), ...(comparison ?? [])];
 }
 
@@ -167,23 +149,11 @@ async function compareRates(systems: readonly System[]): Promise<string[][]> {
     for (const operation of ['put', 'get']) {
       const loads = systems.map((system) => open(system, clients, rateKeys, `-op=${operation}`));
       for (const load of loads) await runWithoutFailures(load, warmUp);
-      const results = await alternately(loads, (load) =>
-        runWithoutFailures(load, { seconds: Number(values.seconds) }),
-      );
+      const results = await alternately(loads, (load) => runWithoutFailures(load, { seconds: Number(values.seconds) }));
       for (const load of loads) load.close();
       rows.push(
-        rowOf(
-          `${operation}s per second, ${clients} clients`,
-          '>= 0.6',
-          results,
-          (run) => run.operationsPerSecond,
-        ),
-        rowOf(
-          '  CPU µs per call, servers',
-          '',
-          results,
-          (run) => run.processorMicroseconds - clientCpuOf(run),
-        ),
+        rowOf(`${operation}s per second, ${clients} clients`, '>= 0.6', results, (run) => run.operationsPerSecond),
+        rowOf('  CPU µs per call, servers', '', results, (run) => run.processorMicroseconds - clientCpuOf(run)),
         rowOf('  CPU µs per call, client', '', results, clientCpuOf),
       );
     }
@@ -224,11 +194,7 @@ async function compareFailover(systems: readonly System[]): Promise<string[][]> 
 try {
   const systems = [await startKvorum(), ...(values['no-etcd'] ? [] : [await startEtcd()])];
   for (const system of systems) await untilServing(system);
-  const head = [
-    '',
-    ...systems.map(({ name }) => name),
-    ...(systems.length > 1 ? ['ratio', 'rounds', 'goal'] : []),
-  ];
+  const head = ['', ...systems.map(({ name }) => name), ...(systems.length > 1 ? ['ratio', 'rounds', 'goal'] : [])];
   for (const [name, part] of Object.entries({
     rates: compareRates,
     list: compareListing,

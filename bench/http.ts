@@ -72,10 +72,7 @@ async function startKvorum(): Promise<System> {
 async function startEtcd(): Promise<System> {
   const program = join(process.env['ETCD_BIN'] ?? '', 'etcd');
   const version = /Version: (\S+)/.exec((await run(program, ['--version'])).stdout)?.[1];
-  const [directory, urls] = [
-    temporaryDirectory(),
-    (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`),
-  ];
+  const [directory, urls] = [temporaryDirectory(), (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`)];
   const members = [0, 1, 2].map((at) => ({
     id: `n${at + 1}`,
     url: urls[at] ?? '',
@@ -127,8 +124,7 @@ async function measure(system: System, operation: Operation): Promise<{ rate: nu
   const script = join(temporaryDirectory(), 'requests.lua');
   const requests = keys.map((key) => system.request(operation, key));
   const formatted = requests.map(
-    ([method, path, body]) =>
-      `wrk.format("${method}", "${path}", nil, ${body === '' ? 'nil' : `[[${body}]]`})`,
+    ([method, path, body]) => `wrk.format("${method}", "${path}", nil, ${body === '' ? 'nil' : `[[${body}]]`})`,
   );
   writeFileSync(
     script,
@@ -139,8 +135,7 @@ async function measure(system: System, operation: Operation): Promise<{ rate: nu
   const meter = new CpuMeter(system.processes);
   const flags = ['-t1', `-c${values.connections}`, `-d${values.seconds}s`, '--timeout', '30s', '-s', script];
   const { stdout } = await run('wrk', [...flags, system.url]);
-  if (/Non-2xx|Socket errors/.test(stdout))
-    throw new Error(`${operation} failed on ${system.name}:\n${stdout}`);
+  if (/Non-2xx|Socket errors/.test(stdout)) throw new Error(`${operation} failed on ${system.name}:\n${stdout}`);
   const { processorMicroseconds: cpuUs } = meter.read(Number(/(\d+) requests in/.exec(stdout)?.[1]));
   return { rate: Number(/Requests\/sec:\s+([\d.]+)/.exec(stdout)?.[1]), cpuUs };
 }
@@ -188,9 +183,7 @@ async function measureWatchers(): Promise<void> {
   for (let opened = 0; opened < count; opened++) {
     await new Promise<void>((resolve, reject) => {
       const request = get(`${url}/v1/watch?key=watched`, { agent: false }, (response) => {
-        response
-          .setEncoding('utf8')
-          .on('data', (text: string) => (finished += Number(text.includes('"last"'))));
+        response.setEncoding('utf8').on('data', (text: string) => (finished += Number(text.includes('"last"'))));
         response.on('error', () => undefined);
         if (response.statusCode === 200) resolve();
         else reject(new Error(`watch ${opened + 1} got the status ${response.statusCode}`));

@@ -19,10 +19,7 @@ export interface KitLoad {
 }
 
 /** Calls `act` `count` times from `inFlight` callers. */
-export async function repeat(
-  count: number,
-  act: (n: number, caller: number) => Promise<unknown>,
-): Promise<void> {
+export async function repeat(count: number, act: (n: number, caller: number) => Promise<unknown>): Promise<void> {
   let next = 0;
   const call = async (_: unknown, caller: number): Promise<void> => {
     while (next < count) await act(next++, caller);

@@ -13,8 +13,7 @@ import { countdown, inFlight, payload, repeat, type KitLoad } from './kit-loads.
 import { load, programOf, start } from './node-clients.js';
 
 const packages = ['pg-boss@10.4.2', '@dbos-inc/dbos-sdk@5.3.0', 'bullmq@6.9.0', 'ioredis@5'];
-const loadPeer = <T>(name: string): Promise<T> =>
-  load<T>(name, join(tmpdir(), 'kvorum-queue-peers'), packages);
+const loadPeer = <T>(name: string): Promise<T> => load<T>(name, join(tmpdir(), 'kvorum-queue-peers'), packages);
 const poolSize = 20;
 
 interface Postgres {
@@ -96,10 +95,7 @@ export async function bullMqLoad(): Promise<KitLoad> {
   const durability = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
   const { pid = 0 } = start(programOf('redis-server', 'REDIS_BIN'), [...address, ...durability]);
   const ping = ['-h', '127.0.0.1', '-p', `${port}`, 'ping'];
-  await until(
-    () => execFileSync(programOf('redis-cli', 'REDIS_BIN'), ping, { stdio: 'pipe' }),
-    'Redis to listen',
-  );
+  await until(() => execFileSync(programOf('redis-cli', 'REDIS_BIN'), ping, { stdio: 'pipe' }), 'Redis to listen');
   await loadPeer('ioredis');
   const { Queue, Worker } = await loadPeer<BullMq>('bullmq');
   const connection = { host: '127.0.0.1', port };

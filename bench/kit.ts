@@ -78,8 +78,7 @@ async function compare(loads: readonly KitLoad[]): Promise<void> {
       if (round > 0) runs.get(load.name)?.push(stats);
     }
   }
-  const of = (name: string, field: keyof Stats): number =>
-    median((runs.get(name) ?? []).map((run) => run[field]));
+  const of = (name: string, field: keyof Stats): number => median((runs.get(name) ?? []).map((run) => run[field]));
   const rows = loads.map(({ name }) => {
     const [perSecond, cpuUs, own] = [of(name, 'perSecond'), of(name, 'cpuUs'), counterparts[name]];
     const ratios =
@@ -107,20 +106,13 @@ function bytesIn(path: string): number {
 }
 
 function describeSpace(dataDirectory: string): string {
-  const directories = readdirSync(dataDirectory, { withFileTypes: true }).filter((entry) =>
-    entry.isDirectory(),
-  );
+  const directories = readdirSync(dataDirectory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   return directories
     .map(({ name }) => `${name} ${(bytesIn(join(dataDirectory, name)) / 2 ** 20).toFixed(0)} MiB`)
     .join(', ');
 }
 
-async function runLong(
-  kv: Kvorum,
-  nodes: readonly NodeProcess[],
-  total: number,
-  dataDirectory: string,
-): Promise<void> {
+async function runLong(kv: Kvorum, nodes: readonly NodeProcess[], total: number, dataDirectory: string): Promise<void> {
   // `keepMs` is below the public minimum, so that the rate includes sweeping.
   const settings = { ...retrySettingsOf({}), keepMs: 5_000 };
   const jobs = new OpenTask(kv, 'long/', { input: formatOf(Payload, 'input'), output: schemaless }, settings);

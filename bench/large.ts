@@ -144,8 +144,7 @@ async function loadAll(system: Large): Promise<Record<string, number>> {
   const [firstEndMs, lastStartMs, rate] = [await reachedMs(0.1), await reachedMs(0.9), await loading];
   return {
     'loaded per second': rate,
-    'last tenth, % of the rate of the first':
-      (100 * (firstEndMs - startedMs)) / (performance.now() - lastStartMs),
+    'last tenth, % of the rate of the first': (100 * (firstEndMs - startedMs)) / (performance.now() - lastStartMs),
     'RssAnon, MB': largestMegabytes(system, 'RssAnon'),
     'VmRSS, MB': largestMegabytes(system, 'VmRSS'),
   };

@@ -188,9 +188,7 @@ async function collections(bench: Bench): Promise<void> {
 }
 
 const parts = { locks, line, kept, collections } as const;
-const chosen = Object.entries(parts).filter(
-  ([name]) => positionals.length === 0 || positionals.includes(name),
-);
+const chosen = Object.entries(parts).filter(([name]) => positionals.length === 0 || positionals.includes(name));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }

@@ -3,12 +3,7 @@
 
 import { once } from 'node:events';
 import { Agent, request as httpRequest, type IncomingMessage } from 'node:http';
-import {
-  connect as connectHttp2,
-  constants,
-  type ClientHttp2Session,
-  type ClientHttp2Stream,
-} from 'node:http2';
+import { connect as connectHttp2, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
@@ -86,9 +81,7 @@ export abstract class Protocol {
   protected async open(method: string, path: string, body?: Uint8Array | string): Promise<IncomingMessage> {
     const headers = { 'content-type': 'application/json' };
     const request = httpRequest(`http://${this.node.address}${path}`, { method, headers, agent: this.agent });
-    const [response] = (await once(request.on('error', () => undefined).end(body), 'response')) as [
-      IncomingMessage,
-    ];
+    const [response] = (await once(request.on('error', () => undefined).end(body), 'response')) as [IncomingMessage];
     if (response.statusCode !== 200) throw new Error(`${method} ${path}: ${await text(response)}`);
     return response.on('error', () => undefined);
   }
@@ -106,11 +99,7 @@ export abstract class Protocol {
   }
 }
 
-function read(
-  stream: IncomingMessage | ClientHttp2Stream,
-  isStalled: boolean,
-  reader = new Reader(),
-): Reader {
+function read(stream: IncomingMessage | ClientHttp2Stream, isStalled: boolean, reader = new Reader()): Reader {
   if (!isStalled) stream.on('data', ({ length }: Buffer) => (reader.bytes += length));
   stream.on('close', () => (reader.isDropped = true));
   reader.close = () => stream.destroy();
@@ -276,11 +265,7 @@ function createRequests({ key, afters }: Watching): Request<'Watch.Watch'>[] {
 export class EtcdJson extends Protocol {
   requests(): Requests {
     return etcdRequests((name, request) =>
-      this.fetch(
-        'POST',
-        `/v3/${methods[name].jsonPaths[0]}`,
-        JSON.stringify(toJson(methods[name].request, request)),
-      ),
+      this.fetch('POST', `/v3/${methods[name].jsonPaths[0]}`, JSON.stringify(toJson(methods[name].request, request))),
     );
   }
 
@@ -305,9 +290,7 @@ export class Grpc extends Protocol {
       return this.call(session, name).end(frame).resume();
     };
     return {
-      ...etcdRequests((name, request) =>
-        untilStatus(begin(name, encodeFrame(methods[name].request, request))),
-      ),
+      ...etcdRequests((name, request) => untilStatus(begin(name, encodeFrame(methods[name].request, request)))),
       'cancelled get': async () => {
         const stream = begin('KV.Range', encodeFrame('RangeRequest', etcdReads.get));
         await new Promise((resolve) => stream.on('response', resolve).on('close', resolve));

@@ -7,13 +7,7 @@ import { defined } from '../src/base/assert.js';
 import { localCertificates } from '../src/cli/certificates/local.js';
 import type { KvorumClient } from '../src/client/index.js';
 import { LocalCluster } from '../src/local/local-cluster.js';
-import {
-  commandPath,
-  connectTo,
-  onCleanup,
-  startProgram,
-  temporaryDirectory,
-} from '../test/e2e/processes.js';
+import { commandPath, connectTo, onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
 import { freePorts } from '../test/ports.js';
 
 /** What the probe has seen since it was last read. */
@@ -78,10 +72,7 @@ export async function startMeasuredNode(binary: string, isSecure: boolean): Prom
       }),
     async sample() {
       node.child.stdin?.write('\n');
-      const printed = await Promise.race([
-        once(defined(node.child.stdout ?? undefined, 'stdout'), 'data'),
-        exited,
-      ]);
+      const printed = await Promise.race([once(defined(node.child.stdout ?? undefined, 'stdout'), 'data'), exited]);
       if (typeof printed === 'string') throw new Error(printed);
       return JSON.parse(String(printed[0])) as Sample;
     },

@@ -94,18 +94,13 @@ async function writeHistory({ client }: MeasuredNode): Promise<number[]> {
 
 async function writeSmallKeys({ client }: MeasuredNode): Promise<void> {
   for (let first = 0; first < 10_000; first += 500)
-    await client.batch(
-      Array.from({ length: 500 }, (_, at) => ({ put: `small/${first + at}`, value: smallValue })),
-    );
+    await client.batch(Array.from({ length: 500 }, (_, at) => ({ put: `small/${first + at}`, value: smallValue })));
 }
 
 /** Waits until each reader has received `bytes` or was dropped, and closes it. Returns how many lack bytes. */
 async function untilReceived(readers: readonly Reader[], bytes: number): Promise<number> {
   let pending = readers;
-  for (
-    const endMs = performance.now() + deliveryTimeoutMs;
-    pending.length > 0 && performance.now() < endMs;
-  ) {
+  for (const endMs = performance.now() + deliveryTimeoutMs; pending.length > 0 && performance.now() < endMs;) {
     await aWhile(10);
     for (const reader of pending) if (reader.bytes >= bytes) reader.close();
     pending = pending.filter((reader) => reader.bytes < bytes && !reader.isDropped);
@@ -137,8 +132,7 @@ async function repeatRequests({ node, clients }: Run): Promise<Row[]> {
   const watch = async (): Promise<void> => {
     const at = (watches += catchUpLength) % (historyLength - catchUpLength);
     const reader = await clients.watch({ key: 'large', afters: afters.slice(at, at + 1), isStalled: false });
-    if ((await untilReceived([reader], catchUpLength * largeValue.length)) > 0)
-      throw new Error('a watch was dropped');
+    if ((await untilReceived([reader], catchUpLength * largeValue.length)) > 0) throw new Error('a watch was dropped');
   };
   const rows: Row[] = [];
   for (const [name, request] of Object.entries({ ...clients.requests(), watch })) {
@@ -175,9 +169,7 @@ async function openWatches({ clients, kind }: Run, watching: Watching): Promise<
   if (kind.isMultiplexed) return [await clients.watch(watching)];
   const readers: Reader[] = [];
   for (let at = 0; at < watching.afters.length; at += 50) {
-    const some = watching.afters
-      .slice(at, at + 50)
-      .map((after) => clients.watch({ ...watching, afters: [after] }));
+    const some = watching.afters.slice(at, at + 50).map((after) => clients.watch({ ...watching, afters: [after] }));
     readers.push(...(await Promise.all(some)));
   }
   return readers;
@@ -210,10 +202,7 @@ async function catchUp(run: Run): Promise<Row[]> {
   const startedMs = performance.now();
   const { clients, kind } = run;
   const read = async (some: number[]): Promise<number> =>
-    untilReceived(
-      [await clients.watch({ key: 'large', afters: some, isStalled: false })],
-      some.length * watchBytes,
-    );
+    untilReceived([await clients.watch({ key: 'large', afters: some, isStalled: false })], some.length * watchBytes);
   const reading: Promise<number>[] = [];
   for (const some of kind.isMultiplexed ? [afters] : afters.map((after) => [after])) {
     // The node closes new connections that arrive faster than it admits them.

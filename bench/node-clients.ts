@@ -70,9 +70,7 @@ cluster { name: bench, listen: 127.0.0.1:1624${node}, routes: [${routes}] }
     );
     return start(program, ['--config', config]);
   });
-  const { connect } = await load<{ connect: (options: object) => Promise<NatsConnection> }>(
-    '@nats-io/transport-node',
-  );
+  const { connect } = await load<{ connect: (options: object) => Promise<NatsConnection> }>('@nats-io/transport-node');
   const { Kvm } = await load<{ Kvm: new (connection: NatsConnection) => NatsBuckets }>('@nats-io/kv');
   const connections: LoadClient[] = [];
   while (connections.length < connectionCount) {
@@ -125,11 +123,7 @@ interface NatsBucket {
 }
 
 /** Imports a package from `directory`, after installing `packages` there if it is missing. */
-export async function load<T>(
-  name: string,
-  directory = clientsDirectory,
-  packages = clientPackages,
-): Promise<T> {
+export async function load<T>(name: string, directory = clientsDirectory, packages = clientPackages): Promise<T> {
   if (!existsSync(join(directory, 'node_modules', name))) {
     mkdirSync(directory, { recursive: true });
     const flags = ['install', '--silent', '--no-audit', '--no-fund', '--prefix', directory];

@@ -16,13 +16,7 @@ import { parseArgs } from 'node:util';
 import { measureMemory } from '../src/cli/bench/processes.js';
 import type { KvorumClient } from '../src/client/index.js';
 import { ChangingCluster, untilVoters } from '../test/e2e/changing-cluster.js';
-import {
-  connectTo,
-  currentLeader,
-  cleanUpAll,
-  runCommand,
-  temporaryDirectory,
-} from '../test/e2e/processes.js';
+import { connectTo, currentLeader, cleanUpAll, runCommand, temporaryDirectory } from '../test/e2e/processes.js';
 import { aWhile, until } from '../test/waiting.js';
 
 const { values, positionals } = parseArgs({
@@ -57,11 +51,7 @@ interface Stats {
 }
 
 /** Runs closed-loop puts until `action` finishes, and for at least `secondsMin`. */
-async function putsDuring(
-  { cluster, client }: Bench,
-  action: () => Promise<unknown>,
-  secondsMin = 0,
-): Promise<Stats> {
+async function putsDuring({ cluster, client }: Bench, action: () => Promise<unknown>, secondsMin = 0): Promise<Stats> {
   const nodes = [...cluster.seats].map(([id, { command }]) => ({ id, pid: command.child.pid ?? 0 }));
   const before = new Map(measureMemory(nodes).map(({ id, rssAnonBytes }) => [id, rssAnonBytes]));
   const tookMs: number[] = [];
@@ -213,9 +203,7 @@ const parts = {
   scrub: scrubLeader,
   backup: backUp,
 } as const;
-const chosen = Object.entries(parts).filter(
-  ([name]) => positionals.length === 0 || positionals.includes(name),
-);
+const chosen = Object.entries(parts).filter(([name]) => positionals.length === 0 || positionals.includes(name));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }

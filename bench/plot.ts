@@ -10,9 +10,7 @@ const top = 56;
 const margin = 30;
 
 export function drawRatios(rows: readonly Row[], title: string): string {
-  const ratios = rows
-    .flatMap(({ rateRatios }) => rateRatios)
-    .filter((ratio) => ratio > 0 && ratio < Infinity);
+  const ratios = rows.flatMap(({ rateRatios }) => rateRatios).filter((ratio) => ratio > 0 && ratio < Infinity);
   const least = Math.floor(Math.log2(Math.min(0.5, ...ratios)));
   const most = Math.ceil(Math.log2(Math.max(2, ...ratios)));
   const x = (ratio: number): string => {

@@ -105,9 +105,7 @@ export function estimateMedian(samples: readonly number[]): Estimate {
  * The sum of the second elements divided by the sum of the first. Unlike a median, it includes rare costs such as
  * a full garbage collection. The interval comes from the delta method, and needs about 20 pairs or more.
  */
-export function estimateRatioOfSums(
-  pairs: readonly (readonly [divisor: number, dividend: number])[],
-): Estimate {
+export function estimateRatioOfSums(pairs: readonly (readonly [divisor: number, dividend: number])[]): Estimate {
   const sum = (term: (divisor: number, dividend: number) => number): number =>
     pairs.reduce((total, pair) => total + term(...pair), 0);
   const divisors = sum((divisor) => divisor);

@@ -101,8 +101,7 @@ class Load {
 
 function print(label: string, { startedMs, latenciesMs, pauseMs, stallMs }: Interval): void {
   const sorted = latenciesMs.sort((a, b) => a - b);
-  const percentile = (part: number): string =>
-    (sorted[Math.ceil(sorted.length * part) - 1] ?? NaN).toFixed(0);
+  const percentile = (part: number): string => (sorted[Math.ceil(sorted.length * part) - 1] ?? NaN).toFixed(0);
   const perSecond = Math.round((1_000 * sorted.length) / (performance.now() - startedMs));
   console.log(
     `${label.padEnd(24)} ${((performance.now() - startedMs) / 1_000).toFixed(1)} s, ${perSecond} puts/s, pause ${pauseMs.toFixed(0)} ms, ` +
@@ -146,9 +145,7 @@ class SupervisedNode {
 async function startNodes(): Promise<SupervisedNode[]> {
   const directory = temporaryDirectory();
   const ports = await freePorts(3);
-  const nodes = ports.map(
-    (port, index) => new SupervisedNode(`n${index + 1}`, `127.0.0.1:${port}`, directory),
-  );
+  const nodes = ports.map((port, index) => new SupervisedNode(`n${index + 1}`, `127.0.0.1:${port}`, directory));
   const members = nodes.map(({ id, address }) => ({ id, address }));
   writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ members }));
   await Promise.all(nodes.map((node) => node.start()));

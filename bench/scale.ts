@@ -20,13 +20,7 @@ import { savedPorts } from '../src/cli/commands/dev-directory.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { KvorumClient } from '../src/client/index.js';
-import {
-  cleanUpAll,
-  connectTo,
-  onCleanup,
-  temporaryDirectory,
-  untilAllCaughtUp,
-} from '../test/e2e/processes.js';
+import { cleanUpAll, connectTo, onCleanup, temporaryDirectory, untilAllCaughtUp } from '../test/e2e/processes.js';
 import { machineName } from './machine.js';
 import { median } from './ratios.js';
 import { connectionCount, loadedFromHere } from './systems.js';

@@ -74,15 +74,9 @@ try {
       const increase = (name: string): number => (after.value(name) ?? 0) - (before.value(name) ?? 0);
       const requestNs = (1e9 * increase('process_cpu_seconds_total')) / total;
       // No metric counts ReadIndex rounds, so gets are assumed to batch a quarter of the callers.
-      const size = Math.ceil(
-        operation === 'put' ? total / increase('kvorum_raft_commit_index') : clients / 4,
-      );
+      const size = Math.ceil(operation === 'put' ? total / increase('kvorum_raft_commit_index') : clients / 4);
       const logNs = bookkeepingNs(operation, size);
-      const stats = [
-        (requestNs / 1_000).toFixed(1),
-        logNs.toFixed(0),
-        `${((100 * logNs) / requestNs).toFixed(2)}%`,
-      ];
+      const stats = [(requestNs / 1_000).toFixed(1), logNs.toFixed(0), `${((100 * logNs) / requestNs).toFixed(2)}%`];
       rows.push([operation, String(clients), String(size), ...stats]);
       before = after;
     }

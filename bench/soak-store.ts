@@ -61,19 +61,10 @@ const counts = {
 let revision = 0;
 let isRunning = true;
 
-async function expectKey(
-  client: KvorumClient,
-  number: number,
-  where: string,
-  isLocal: boolean,
-): Promise<void> {
+async function expectKey(client: KvorumClient, number: number, where: string, isLocal: boolean): Promise<void> {
   const entry = await client.get(keyOf(number), isLocal ? { ...localRead, minRevision: revision } : {});
   const found = entry && `${entry.text()}@${entry.modRevision}`;
-  assert.equal(
-    found,
-    model.get(number),
-    `key ${number} on ${where}: got ${found}, expected ${model.get(number)}`,
-  );
+  assert.equal(found, model.get(number), `key ${number} on ${where}: got ${found}, expected ${model.get(number)}`);
   counts.reads++;
 }
 
@@ -105,14 +96,7 @@ async function verifyBackup(client: KvorumClient, currentOnly: boolean): Promise
     for (const part of decoder.push(bytes)) {
       for (const it of part.kind === 'versions' ? part.versions : []) {
         assert.ok(!currentOnly || !hashes.has(it.key), 'a backup without history has two versions of a key');
-        const [high, low] = hashRecord(
-          it.key,
-          it.value,
-          it.createRevision,
-          it.revision,
-          it.version,
-          it.leaseId,
-        );
+        const [high, low] = hashRecord(it.key, it.value, it.createRevision, it.revision, it.version, it.leaseId);
         if (it.deleted) hashes.delete(it.key);
         else hashes.set(it.key, [high, low]);
       }
@@ -163,16 +147,9 @@ async function forceSnapshot(cluster: LocalCluster, client: KvorumClient): Promi
     (await client.status()).nodes.find(({ id }) => id === nodeId)?.appliedIndex ?? 0;
   const target = await appliedBy(leader);
   cluster.start(follower.id);
-  await until(
-    async () => (await appliedBy(follower.id)) >= Math.max(1, target),
-    `${follower.id} to catch up`,
-  );
-  const metrics = await until(
-    () => fetch(`http://${follower.address}/metrics`).catch(() => undefined),
-    'metrics',
-  );
-  if (/^kvorum_snapshots_bytes_total\{direction="received"\} [1-9]/m.test(await metrics.text()))
-    counts.snapshots++;
+  await until(async () => (await appliedBy(follower.id)) >= Math.max(1, target), `${follower.id} to catch up`);
+  const metrics = await until(() => fetch(`http://${follower.address}/metrics`).catch(() => undefined), 'metrics');
+  if (/^kvorum_snapshots_bytes_total\{direction="received"\} [1-9]/m.test(await metrics.text())) counts.snapshots++;
 }
 
 async function readBack(nodeId: string, address: string): Promise<void> {
@@ -228,11 +205,7 @@ try {
   cluster.startAll();
   const client = await connectTo(cluster.endpoints);
   await Promise.race([crash, untilAllCaughtUp(cluster, client)]);
-  const background = [
-    backUpContinuously(client, true),
-    backUpContinuously(client, false),
-    compactContinuously(client),
-  ];
+  const background = [backUpContinuously(client, true), backUpContinuously(client, false), compactContinuously(client)];
   await Promise.race([crash, Promise.all([runRounds(cluster, client), ...background])]);
   assert.ok(counts.backups > 0 && counts.snapshots > 0, 'no backup or no snapshot completed: run for longer');
   console.log(`every key was right on every node: ${JSON.stringify(counts)}`);

@@ -58,8 +58,7 @@ async function scrape(endpoints: readonly string[]): Promise<(name: string) => n
   const pages = await Promise.all(
     endpoints.map(async (endpoint) => await (await fetch(`http://${endpoint}/metrics`)).text()),
   );
-  return (name) =>
-    Math.max(...pages.map((page) => Number(new RegExp(`^${name} (.+)$`, 'm').exec(page)?.[1])));
+  return (name) => Math.max(...pages.map((page) => Number(new RegExp(`^${name} (.+)$`, 'm').exec(page)?.[1])));
 }
 
 /** The slowest synced write of one byte until `end` settles. */

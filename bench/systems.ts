@@ -48,18 +48,13 @@ export const connectionCount = 4;
 
 export async function startKvorum(version: string): Promise<System> {
   const { cluster } = await startCluster();
-  const connections = await Promise.all(
-    Array.from({ length: connectionCount }, () => connectTo(cluster.endpoints)),
-  );
+  const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectTo(cluster.endpoints)));
   const processes = cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 }));
   return { name: 'kvorum', version, open: loadedFromHere(connections, processes) };
 }
 
 /** Generates load from this process, whose CPU time is added to that of the servers. */
-export function loadedFromHere(
-  connections: readonly LoadClient[],
-  processes: readonly NodeProcess[],
-): System['open'] {
+export function loadedFromHere(connections: readonly LoadClient[], processes: readonly NodeProcess[]): System['open'] {
   return (workload, keys) => ({
     async run({ operationsMax = Infinity, seconds = Infinity }) {
       const meter = new CpuMeter(processes);
@@ -115,11 +110,7 @@ export function openEtcdLoad(
 }
 
 /** Starts a load generator that reads the limits of each run from stdin, and prints its results as JSON. */
-export function openLoadProcess(
-  processes: readonly NodeProcess[],
-  program: string,
-  parts: readonly string[],
-): Load {
+export function openLoadProcess(processes: readonly NodeProcess[], program: string, parts: readonly string[]): Load {
   const child = spawn(program, parts, { stdio: ['pipe', 'pipe', 'inherit'] });
   onCleanup(() => child.kill());
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();

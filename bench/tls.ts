@@ -176,11 +176,7 @@ async function cost(): Promise<void> {
   const rows = [['', 'clients', 'a second', 'with TLS', 'p50 ms', 'with TLS', 'processor µs', 'with TLS']];
   for (const operation of ['put', 'get'] as const) {
     for (const clients of [1_000, 64, 1]) {
-      rows.push([
-        operation,
-        `${clients}`,
-        ...(await compare(plain, secure, { ...puts, operation, clients })),
-      ]);
+      rows.push([operation, `${clients}`, ...(await compare(plain, secure, { ...puts, operation, clients }))]);
     }
   }
   console.log(alignColumns(rows, [1, 2, 3, 4, 5, 6, 7]).join('\n'));

@@ -60,9 +60,7 @@ class Watchers {
    */
   static async load(all: readonly WatchClients[]): Promise<Watchers> {
     const path = fileURLToPath(new URL('watch-clients.ts', import.meta.url));
-    const children = all.map((clients) =>
-      fork(path, [JSON.stringify(clients)], { execArgv: process.execArgv }),
-    );
+    const children = all.map((clients) => fork(path, [JSON.stringify(clients)], { execArgv: process.execArgv }));
     for (const child of children) onCleanup(() => child.kill('SIGKILL'));
     await Promise.all(children.map((child) => responseOf(child)));
     return new Watchers(children);
@@ -89,8 +87,7 @@ class Watchers {
 
 function responseOf(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const failed = (code: number | null): void =>
-      reject(new Error(`a process of watches ended with ${code}`));
+    const failed = (code: number | null): void => reject(new Error(`a process of watches ended with ${code}`));
     child.once('exit', failed);
     child.once('message', (response) => {
       child.off('exit', failed);
@@ -109,8 +106,7 @@ async function writeAt(rate: number, keyOf: (at: number) => string, { writer }: 
       await Promise.all(writes);
       return written;
     }
-    for (; written < (elapsedMs * rate) / 1_000; written++)
-      writes.push(writer.put(keyOf(written), stamped()));
+    for (; written < (elapsedMs * rate) / 1_000; written++) writes.push(writer.put(keyOf(written), stamped()));
     await aWhile(5);
   }
 }
@@ -216,9 +212,7 @@ async function behind(bench: Bench): Promise<void> {
   const startRevision = (await bench.writer.put('b/first', stamped())).revision + 1;
   for (let written = 0; written < eventCount;) {
     const batches = Array.from({ length: 200 }, () =>
-      bench.writer.batch(
-        Array.from({ length: 10 }, () => ({ put: `b/${written++ % 5_000}`, value: stamped() })),
-      ),
+      bench.writer.batch(Array.from({ length: 10 }, () => ({ put: `b/${written++ % 5_000}`, value: stamped() }))),
     );
     await Promise.all(batches);
   }
@@ -263,9 +257,7 @@ async function range(bench: Bench): Promise<void> {
   for await (const { version } of bench.writer.range({ prefix: 'r/' })) {
     entries += version;
     if (entries % 10_000 !== 0) continue;
-    measureMemory(bench.nodes).forEach(
-      ({ rssAnonBytes }, at) => (most[at] = Math.max(most[at] ?? 0, rssAnonBytes)),
-    );
+    measureMemory(bench.nodes).forEach(({ rssAnonBytes }, at) => (most[at] = Math.max(most[at] ?? 0, rssAnonBytes)));
     ownMost = Math.max(ownMost, own());
   }
   const grown = most.map((bytes, at) => Math.round((bytes - (before[at]?.rssAnonBytes ?? 0)) / mebibyte));
@@ -277,9 +269,7 @@ async function range(bench: Bench): Promise<void> {
 }
 
 const parts = { distinct, idle, shared, behind, range } as const;
-const chosen = Object.entries(parts).filter(
-  ([name]) => positionals.length === 0 || positionals.includes(name),
-);
+const chosen = Object.entries(parts).filter(([name]) => positionals.length === 0 || positionals.includes(name));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }

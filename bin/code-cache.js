@@ -53,8 +53,7 @@ function isPrivate({ uid, mode }) {
 function readCache(file, seed) {
   try {
     const directory = dirname(file);
-    if (![dirname(directory), directory, file].every((path) => isPrivate(fs.statSync(path))))
-      return undefined;
+    if (![dirname(directory), directory, file].every((path) => isPrivate(fs.statSync(path)))) return undefined;
     const bytes = fs.readFileSync(file);
     const data = bytes.subarray(0, -checksumBytes);
     return bytes.readUInt32LE(data.length) === crc32(data, seed) ? data : undefined;

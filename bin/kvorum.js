@@ -28,9 +28,7 @@ const bundle = join(root, 'dist/bundle', isKeyCommand ? 'keys.cjs' : 'all.cjs');
 if (existsSync(main)) {
   failUnlessSettled(load().then(({ run }) => run(argv), exitWithMessage));
 } else {
-  process.stderr.write(
-    'kvorum: not built yet, dist is missing: run `npm run build` in the package directory\n',
-  );
+  process.stderr.write('kvorum: not built yet, dist is missing: run `npm run build` in the package directory\n');
   process.exitCode = 1;
 }
 

@@ -10,13 +10,7 @@ const listTree = (directory) => [
   ...readdirSync(directory, { recursive: true }).map((path) => join(directory, path)),
 ];
 
-const inputs = [
-  ...listTree('src'),
-  ...listTree('scripts'),
-  'package.json',
-  'package-lock.json',
-  'tsconfig.json',
-];
+const inputs = [...listTree('src'), ...listTree('scripts'), 'package.json', 'package-lock.json', 'tsconfig.json'];
 // One result of each step of `npm run build:js`.
 const outputs = ['dist/client/index.js', 'dist/bundle/all.cjs', 'dist/console/index.html'];
 const builtMs = Math.min(...outputs.map(modifiedMs));

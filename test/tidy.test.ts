@@ -7,16 +7,7 @@ import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { checkLogTexts } from './tidy/log-texts.js';
 import { checkImportCycles, checkDirectoryCycles, checkPaths, type Page } from './tidy/structure.js';
-import {
-  importsOf,
-  parse,
-  locationOf,
-  repositorySources,
-  root,
-  target,
-  visit,
-  type Source,
-} from './tidy/sources.js';
+import { importsOf, parse, locationOf, repositorySources, root, target, visit, type Source } from './tidy/sources.js';
 
 /**
  * What a directory may import. `code`: whole directories. `types`: directories, for types only. `files`:
@@ -78,15 +69,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     code: ['base', 'wire', 'certificates', 'backup'],
     types: ['kv'],
     files: [storeLimits, formatLevels, ...accessFormat],
-    modules: [
-      'node:async_hooks',
-      'node:crypto',
-      'node:diagnostics_channel',
-      'node:fs',
-      'node:tls',
-      'ws',
-      'msgpackr',
-    ],
+    modules: ['node:async_hooks', 'node:crypto', 'node:diagnostics_channel', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
   },
   kit: { code: ['base'], files: clientEntries, modules: ['node:crypto'] },
   gateway: {
@@ -170,8 +153,7 @@ function checkImports(source: Source): string[] {
     }
     if (path === undefined) {
       const name = /^(node:[^/]+|@[^/]+\/[^/]+|[^/]+)/.exec(specifier)?.[1] ?? specifier;
-      const allowed =
-        rule.modules.includes(name) || (name.startsWith('node:') && rule.modules.includes('node:*'));
+      const allowed = rule.modules.includes(name) || (name.startsWith('node:') && rule.modules.includes('node:*'));
       if (!allowed) violations.push(`${source.path}: src/${directory} may not import ${specifier}`);
     } else if (other !== directory && !rule.code.includes(other ?? '') && !rule.files?.includes(path)) {
       const allowedAsType = rule.types?.includes(other ?? '') === true;
@@ -191,8 +173,7 @@ function checkCaps(source: Source): string[] {
     if (!ts.isFunctionLike(node) || !('body' in node) || node.body === undefined) return;
     const first = source.tree.getLineAndCharacterOfPosition(node.getStart()).line;
     const length = source.tree.getLineAndCharacterOfPosition(node.getEnd()).line - first + 1;
-    if (length > functionLinesMax)
-      violations.push(`${locationOf(source, node)}: function of ${length} lines`);
+    if (length > functionLinesMax) violations.push(`${locationOf(source, node)}: function of ${length} lines`);
   });
   return violations;
 }
@@ -206,8 +187,7 @@ function checkBans(source: Source): string[] {
     if (ts.isEnumDeclaration(node)) report(node, 'enum: use a union of strings');
     if (ts.isModuleDeclaration(node)) report(node, 'namespace: use a module');
     const isDefault =
-      ts.canHaveModifiers(node) &&
-      ts.getModifiers(node)?.some(({ kind }) => kind === ts.SyntaxKind.DefaultKeyword);
+      ts.canHaveModifiers(node) && ts.getModifiers(node)?.some(({ kind }) => kind === ts.SyntaxKind.DefaultKeyword);
     if (source.path.startsWith('src/') && (ts.isExportAssignment(node) || isDefault === true)) {
       report(node, 'default export: use a name');
     }
@@ -216,23 +196,18 @@ function checkBans(source: Source): string[] {
   });
   const unfinished = new RegExp(`\\b(TO${'DO'}|FIX${'ME'}|X${'XX'})\\b(?! \\(issue \\d+\\))`);
   source.text.split('\n').forEach((line, index) => {
-    if (unfinished.test(line))
-      violations.push(`${source.path}:${index + 1}: unfinished work without an issue`);
+    if (unfinished.test(line)) violations.push(`${source.path}:${index + 1}: unfinished work without an issue`);
   });
   return violations;
 }
 
 function checkPurity(node: ts.Node, report: (node: ts.Node, message: string) => void): void {
-  if (ts.isAwaitExpression(node) || node.kind === ts.SyntaxKind.AsyncKeyword)
-    report(node, 'promises in pure code');
-  if (ts.isPropertyAccessExpression(node) && node.getText() === 'Math.random')
-    report(node, 'Math.random in pure code');
+  if (ts.isAwaitExpression(node) || node.kind === ts.SyntaxKind.AsyncKeyword) report(node, 'promises in pure code');
+  if (ts.isPropertyAccessExpression(node) && node.getText() === 'Math.random') report(node, 'Math.random in pure code');
   if (!ts.isIdentifier(node) || !bannedInPureDirectories.has(node.text)) return;
   const { parent } = node;
   const isMemberName =
-    (ts.isPropertyAccessExpression(parent) &&
-      parent.name === node &&
-      parent.expression.getText() !== 'globalThis') ||
+    (ts.isPropertyAccessExpression(parent) && parent.name === node && parent.expression.getText() !== 'globalThis') ||
     ((ts.isPropertyAssignment(parent) || ts.isPropertySignature(parent) || ts.isMethodDeclaration(parent)) &&
       parent.name === node);
   if (!isMemberName) report(node, `${node.text} in pure code`);
@@ -278,10 +253,8 @@ function checkWaiting({ path, tree }: Source): string[] {
     if (/^set(Timeout|Interval)$/.test(called) && timersAllowed[path] === undefined) {
       report(node, 'a timer: use test/waiting.ts');
     }
-    if (/^(vi\.wait(For|Until)|expect\.poll)$/.test(called))
-      report(node, 'a wait with its own timeout: use until');
-    if (/^(before|after)(All|Each)$/.test(called) && node.arguments.length > 1)
-      report(node, 'a limit of its own');
+    if (/^(vi\.wait(For|Until)|expect\.poll)$/.test(called)) report(node, 'a wait with its own timeout: use until');
+    if (/^(before|after)(All|Each)$/.test(called) && node.arguments.length > 1) report(node, 'a limit of its own');
     if (/^(test|it)\b/.test(called) && (isLimit(limit) || /Ms$/.test(limit?.getText() ?? ''))) {
       report(node, 'a limit of its own');
     }
@@ -376,8 +349,7 @@ describe('the repository', () => {
 });
 
 describe('the rules detect violations', () => {
-  const about = (path: string, code: string): string[] =>
-    violationsIn([parse(path, `// Says what it is.\n${code}\n`)]);
+  const about = (path: string, code: string): string[] => violationsIn([parse(path, `// Says what it is.\n${code}\n`)]);
 
   test.each([
     ['src/raft/a.ts', "import { b } from '../kv/b.js';", 'nothing of kv'],

@@ -176,23 +176,15 @@ export function decodeRevisionTimes(body: Buffer): RevisionTime[] | string {
   }));
 }
 
-export function encodeTotals({
-  versions,
-  deletions,
-  revisionTimes,
-  bytes,
-}: BackupTotals): Uint8Array {
+export function encodeTotals({ versions, deletions, revisionTimes, bytes }: BackupTotals): Uint8Array {
   const body = Buffer.allocUnsafe(totalsBytes);
-  for (const [at, total] of [versions, deletions, revisionTimes, bytes].entries())
-    putUint64(body, total, 8 * at);
+  for (const [at, total] of [versions, deletions, revisionTimes, bytes].entries()) putUint64(body, total, 8 * at);
   return body;
 }
 
 export function decodeTotals(body: Buffer): BackupTotals | string {
   if (body.length !== totalsBytes) return `the end frame has ${body.length} bytes, not ${totalsBytes}`;
-  const [versions = 0, deletions = 0, revisionTimes = 0, bytes = 0] = [0, 8, 16, 24].map((at) =>
-    uint64At(body, at),
-  );
+  const [versions = 0, deletions = 0, revisionTimes = 0, bytes = 0] = [0, 8, 16, 24].map((at) => uint64At(body, at));
   return { versions, deletions, revisionTimes, bytes };
 }
 

@@ -47,8 +47,7 @@ export class BackupCompressor {
     this.pending.push({ frame, compressed });
     const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? this.inFlightMax : 0));
     const packed: Uint8Array[] = [];
-    for (const due of this.pending.splice(0, dueCount))
-      packed.push(this.write(due.frame, await due.compressed));
+    for (const due of this.pending.splice(0, dueCount)) packed.push(this.write(due.frame, await due.compressed));
     return packed;
   }
 

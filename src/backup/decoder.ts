@@ -85,8 +85,7 @@ export class BackupDecoder {
 
   private decodePart(frame: Frame): BackupPart | string {
     const { kind } = frame;
-    if (!allowedNext[this.last].includes(kind))
-      return `unexpected frame order: ${kind} comes after ${this.last}`;
+    if (!allowedNext[this.last].includes(kind)) return `unexpected frame order: ${kind} comes after ${this.last}`;
     this.last = kind;
     const body = unpackBody(frame);
     if (typeof body === 'string') return body;

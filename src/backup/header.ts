@@ -104,7 +104,5 @@ export function decodeHeader(bytes: Uint8Array): BackupHeader | string {
   if (invalid !== undefined) return `its header has no valid "${invalid}"`;
   const present = fieldNames.filter((name) => header[name] !== undefined);
   const known = Object.fromEntries(present.map((name) => [name, header[name]])) as unknown as BackupHeader;
-  return known.compactedRevision > known.revision
-    ? 'its header has a compactedRevision above its revision'
-    : known;
+  return known.compactedRevision > known.revision ? 'its header has a compactedRevision above its revision' : known;
 }

@@ -75,8 +75,7 @@ export class KeyHistories {
         const live = await this.replaySlice(partition, divisor, remainder, compactedRevision);
         for (const { hashHigh, hashLow } of live?.values() ?? []) content.add(hashHigh, hashLow);
         if (live !== undefined) continue;
-        for (const offset of [0, divisor])
-          slices.push({ divisor: 2 * divisor, remainder: remainder + offset });
+        for (const offset of [0, divisor]) slices.push({ divisor: 2 * divisor, remainder: remainder + offset });
       }
     }
     return content;

@@ -4,9 +4,7 @@
 import type { BackupHeader } from './header.js';
 
 /** Groups backups by cluster, the most up-to-date first. Backups of different clusters are not comparable. */
-export function rankBackups<Backup extends { readonly header: BackupHeader }>(
-  backups: readonly Backup[],
-): Backup[][] {
+export function rankBackups<Backup extends { readonly header: BackupHeader }>(backups: readonly Backup[]): Backup[][] {
   const byCluster = new Map<string, Backup[]>();
   for (const backup of backups) {
     const { clusterId } = backup.header;
@@ -18,7 +16,5 @@ export function rankBackups<Backup extends { readonly header: BackupHeader }>(
 /** Positive if `a` is more up to date than `b`. A salvaged backup ranks below every complete one. */
 export function compareBackups(a: BackupHeader, b: BackupHeader): number {
   const completeness = Number(a.salvage === undefined) - Number(b.salvage === undefined);
-  return (
-    completeness || a.term - b.term || a.index - b.index || Number(b.currentOnly) - Number(a.currentOnly)
-  );
+  return completeness || a.term - b.term || a.index - b.index || Number(b.currentOnly) - Number(a.currentOnly);
 }

@@ -86,8 +86,7 @@ export class BackupVerifier {
         }
         return checkState(part.header, part.header.keepsRevisions === true ? 0 : revisionMarginMin);
       case 'access':
-        for (const item of part.items)
-          this.lastAccessKey = restoredAccessRecord(item, this.lastAccessKey).key;
+        for (const item of part.items) this.lastAccessKey = restoredAccessRecord(item, this.lastAccessKey).key;
         return;
       case 'versions':
         this.checkPositions(part.versions);
@@ -114,9 +113,7 @@ export class BackupVerifier {
     for (const version of versions) {
       const { revision, sub } = this.position;
       if (!isNextPosition(this.position, version, compactedRevision)) {
-        throw incompleteBackup(
-          `history is missing between ${revision}.${sub} and ${version.revision}.${version.sub}`,
-        );
+        throw incompleteBackup(`history is missing between ${revision}.${sub} and ${version.revision}.${version.sub}`);
       }
       this.position = version;
     }

@@ -130,10 +130,7 @@ export function putUint32(target: Uint8Array, value: number, at: number): void {
 /** Writes an integer of 0 .. 2^53-1 in 8 bytes, big endian. */
 export function putUint64(target: Buffer, value: number, offset: number): void {
   const isWord = value >>> 0 === value;
-  assert(
-    (isWord || value >= 0) && offset + 8 <= target.length,
-    'a number is too large for its fixed-width field',
-  );
+  assert((isWord || value >= 0) && offset + 8 <= target.length, 'a number is too large for its fixed-width field');
   putUint32(target, isWord ? 0 : Math.floor(value / 0x1_0000_0000), offset);
   putUint32(target, value | 0, offset + 4);
 }

@@ -90,11 +90,7 @@ export interface Disk {
    */
   openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile;
   /** As `openSync` with `create`, then fills it with `bytes` zeros and syncs data and length. */
-  createZeroed(
-    path: string,
-    bytes: number,
-    done: (error: Error | undefined, file: DiskFile | undefined) => void,
-  ): void;
+  createZeroed(path: string, bytes: number, done: (error: Error | undefined, file: DiskFile | undefined) => void): void;
   existsSync(path: string): boolean;
   /** The sorted names in a directory; empty if it does not exist. */
   listSync(directory: string): string[];

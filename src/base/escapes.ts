@@ -81,9 +81,7 @@ export function escapeControls(text: string): string {
 
 /** Like `escapeControls`, but keeps line feeds and tabs. */
 export function escapeLines(text: string): string {
-  return text.replace(hiddenCharacter, (character) =>
-    /[\n\t]/.test(character) ? character : hexEscape(character),
-  );
+  return text.replace(hiddenCharacter, (character) => (/[\n\t]/.test(character) ? character : hexEscape(character)));
 }
 
 /** Matches a colour code of `paint`, a line feed, a tab, or a character to escape. */

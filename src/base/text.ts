@@ -13,10 +13,7 @@ const hiddenInJson = new RegExp(`(?!\\n)[${hiddenCharacters}]`, 'g');
 
 /** Escapes the hidden characters that JSON allows in strings. The result parses to the same values. */
 export function visibleJson(json: string): string {
-  return json.replace(
-    hiddenInJson,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  return json.replace(hiddenInJson, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /**

@@ -66,7 +66,10 @@ export function buildPeerChain(leaf: X509Certificate, cas: readonly X509Certific
   // Reject a longer list instead of truncating it, because a denied CA could hide in the part that is not
   // searched.
   if (presented.length > presentedCertificatesMax) {
-    throw new KvorumError('IDENTITY', `more than ${presentedCertificatesMax} CA certificates were sent in the handshake`);
+    throw new KvorumError(
+      'IDENTITY',
+      `more than ${presentedCertificatesMax} CA certificates were sent in the handshake`,
+    );
   }
   return buildChain(leaf, presented, cas);
 }

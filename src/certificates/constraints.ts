@@ -87,9 +87,7 @@ function findPathLengthProblem(ca: X509Certificate, below: readonly X509Certific
   if (limit === undefined) return undefined;
   const max = limit.content.reduce((sum, byte) => sum * 256 + byte, 0);
   const count = below.filter(({ subject, issuer }) => subject !== issuer).length;
-  return count > max
-    ? `allows ${max} intermediate CAs below it (pathlen), and the chain has ${count}`
-    : undefined;
+  return count > max ? `allows ${max} intermediate CAs below it (pathlen), and the chain has ${count}` : undefined;
 }
 
 /** Checks the leaf's DNS names, URIs and IP addresses against the name constraints of `ca`. */

@@ -229,9 +229,7 @@ function untrustedError(
   caSource: string,
 ): KvorumError {
   const top = path.at(-1) ?? leaf;
-  const sameSubject = [...cas, ...presented].filter(
-    (one) => one.subject === top.issuer && !path.includes(one),
-  );
+  const sameSubject = [...cas, ...presented].filter((one) => one.subject === top.issuer && !path.includes(one));
   const signer = sameSubject.find((one) => top.verify(one.publicKey));
   let cause = `: add that CA to ${caSource} or, if it is an intermediate, to ${source}`;
   if (signer !== undefined && !isCaCertificate(signer)) {

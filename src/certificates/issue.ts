@@ -112,7 +112,10 @@ interface CertificateFields {
   readonly extensions: readonly Uint8Array[];
 }
 
-function signCertificate(key: KeyObject, { issuer, subject, publicKey, validity, extensions }: CertificateFields): string {
+function signCertificate(
+  key: KeyObject,
+  { issuer, subject, publicKey, validity, extensions }: CertificateFields,
+): string {
   if (key.asymmetricKeyType !== 'ec') {
     throw new KvorumError(
       'CONFIG',
@@ -134,9 +137,7 @@ function signCertificate(key: KeyObject, { issuer, subject, publicKey, validity,
     element(fieldTags.extensions, sequence(...extensions)),
   );
   const signature = sign('sha256', content, key);
-  return new X509Certificate(
-    Buffer.from(sequence(content, ecdsaWithSha256, bitString(signature))),
-  ).toString();
+  return new X509Certificate(Buffer.from(sequence(content, ecdsaWithSha256, bitString(signature)))).toString();
 }
 
 const derTrue = element(tags.boolean, Buffer.of(0xff));
@@ -148,10 +149,7 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
 
 function encodeName(cluster: string, own: string): Uint8Array {
   const part = (kind: Uint8Array, text: string): Uint8Array =>
-    element(
-      tags.set,
-      sequence(kind, element(tags.utf8String, Buffer.from(text.slice(0, nameCharactersMax)))),
-    );
+    element(tags.set, sequence(kind, element(tags.utf8String, Buffer.from(text.slice(0, nameCharactersMax)))));
   return sequence(part(organization, `kvorum ${cluster}`), part(commonName, own));
 }
 

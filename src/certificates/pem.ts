@@ -69,9 +69,7 @@ export function readKey(file: NamedText, passphrase?: string): KeyObject {
   const [headers = '', cipher] = encryptionHeaders.exec(body) ?? [];
   const isEncrypted = cipher !== undefined || label.startsWith('ENCRYPTED');
   if (isEncrypted && passphrase === undefined) {
-    throw configError(
-      `${source} is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE, or passphrase in tls)`,
-    );
+    throw configError(`${source} is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE, or passphrase in tls)`);
   }
   const bytes = decodeBlock(source, { label, line, body: body.replace(headers, '') });
   const key = encodePem(label, bytes, cipher && `Proc-Type: 4,ENCRYPTED\nDEK-Info: ${cipher}\n\n`);
@@ -108,18 +106,14 @@ function parsePemBlocks({ source, text }: NamedText): Block[] {
     for (let at = 0; at < parts.length; at += 3) {
       const [between = '', kind, label = ''] = parts.slice(at, at + 3);
       if (malformedMarker.test(between)) {
-        throw configError(
-          `${source}: line ${line} is a malformed BEGIN or END line: each side needs five "-"`,
-        );
+        throw configError(`${source}: line ${line} is a malformed BEGIN or END line: each side needs five "-"`);
       }
       if (open !== undefined) open = { ...open, body: `${open.body}${between}\n` };
       if (kind === undefined) continue;
       if (open !== undefined && (kind === 'BEGIN' || label !== open.label)) throw unfinished(open);
       if (open !== undefined) blocks.push(open);
       else if (kind === 'END') {
-        throw configError(
-          `${source} is incomplete: -----END ${label}----- in line ${line} has no BEGIN line`,
-        );
+        throw configError(`${source} is incomplete: -----END ${label}----- in line ${line} has no BEGIN line`);
       }
       open = kind === 'BEGIN' ? { label, body: '', line } : undefined;
     }
@@ -161,8 +155,7 @@ function describeContent({ text }: NamedText, [first]: readonly Block[]): string
   if (first !== undefined) return `: it has -----BEGIN ${first.label}-----`;
   if (text.trim() === '') return ': it is empty';
   // "-----BEGIN" in base64.
-  if (text.trimStart().startsWith('LS0tLS1CRUdJ'))
-    return ': it is base64-encoded PEM; decode it with base64 -d';
+  if (text.trimStart().startsWith('LS0tLS1CRUdJ')) return ': it is base64-encoded PEM; decode it with base64 -d';
   // DER begins with the tag of a sequence, which is the digit 0 in ASCII.
   if (!text.startsWith('0') || !text.includes('\u0002')) return '';
   return ': it is binary; convert DER with openssl x509 or openssl pkey, and PKCS #12 with openssl pkcs12';

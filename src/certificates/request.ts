@@ -44,16 +44,12 @@ export function readRequest({ source, text }: NamedText): Subject {
   const [, signedText, uri = '', hostList = '', keyText = '', signature = ''] =
     pattern.exec(text.replaceAll('\r\n', '\n')) ?? [];
   if (signedText === undefined) {
-    throw reject(
-      'is not a certificate request, or has an unsupported format: create it with this version of kvorum',
-    );
+    throw reject('is not a certificate request, or has an unsupported format: create it with this version of kvorum');
   }
   const publicKey = readPublicKey(keyText);
   if (publicKey === undefined) throw reject('has a public key that cannot be read: create a new request');
   if (!verify(digestAlgorithm(publicKey), Buffer.from(signedText), publicKey, Buffer.from(signature, 'base64'))) {
-    throw reject(
-      'has an invalid signature (it was modified, or signed with another key): create a new request',
-    );
+    throw reject('has an invalid signature (it was modified, or signed with another key): create a new request');
   }
   const identity = parseIdentityUri(uri);
   if (identity === undefined) throw reject(`asks for ${uri}, which names neither a node nor a user`);

@@ -47,8 +47,7 @@ export function verifyCertificate(
     const key = publicKeyOf(one);
     if (key === undefined) throw reject('its key cannot be read');
     const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : findKeyWeakness(key);
-    if (fault !== undefined)
-      throw reject(caLabel === undefined ? fault : `${caLabel} is not accepted: ${fault}`);
+    if (fault !== undefined) throw reject(caLabel === undefined ? fault : `${caLabel} is not accepted: ${fault}`);
     if (rules.denied.size === 0) continue;
     if (rules.denied.has(fingerprintOf(one))) throw deny(caLabel ?? 'its fingerprint');
     if (rules.denied.has(keyFingerprintOf(key))) throw deny(caLabel ? `the key of ${caLabel}` : 'its key');
@@ -139,16 +138,12 @@ function requireIdentity(leaf: X509Certificate, { cluster, names }: IdentityRule
   const { uris, hosts } = parseSubjectNames(leaf);
   const kvorumUris = uris.filter((uri) => uri.toLowerCase().startsWith(identityScheme));
   if (kvorumUris.length > 1) {
-    throw certificateRejection(
-      leaf,
-      `it has ${kvorumUris.length} ${identityScheme} URIs, but only one is allowed`,
-    );
+    throw certificateRejection(leaf, `it has ${kvorumUris.length} ${identityScheme} URIs, but only one is allowed`);
   }
   const [uri] = kvorumUris;
   if (uri !== undefined) {
     const identity = parseIdentityUri(uri);
-    if (identity === undefined)
-      throw certificateRejection(leaf, `${sanitize(uri)} names neither a node nor a user`);
+    if (identity === undefined) throw certificateRejection(leaf, `${sanitize(uri)} names neither a node nor a user`);
     return identity;
   }
   const mapped = new Set(hosts.flatMap((host) => names.get(host) ?? []));

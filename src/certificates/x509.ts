@@ -40,9 +40,7 @@ export function parseSubjectNames(certificate: X509Certificate): SubjectNames {
   return {
     uris: textsOf(nameTags.uri),
     hosts: textsOf(nameTags.dns).map((host) => host.toLowerCase()),
-    addresses: all.flatMap(({ tag, content }) =>
-      tag === nameTags.address ? (formatIpAddress(content) ?? []) : [],
-    ),
+    addresses: all.flatMap(({ tag, content }) => (tag === nameTags.address ? (formatIpAddress(content) ?? []) : [])),
   };
 }
 
@@ -66,8 +64,7 @@ export interface Extension {
 
 export function parseExtensions(certificate: X509Certificate): Extension[] {
   const list = parseTbsFields(certificate).find(({ tag }) => tag === fieldTags.extensions);
-  const extensions =
-    list === undefined ? [] : parseElements(parseElements(list.content)[0]?.content ?? list.content);
+  const extensions = list === undefined ? [] : parseElements(parseElements(list.content)[0]?.content ?? list.content);
   return extensions.map(({ content }) => {
     const [name, ...rest] = parseElements(content);
     const isCritical = rest.some((one) => one.tag === tags.boolean && one.content[0] !== 0);

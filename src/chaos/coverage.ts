@@ -3,12 +3,7 @@
 // guarantee and has no side effects.
 
 import { computeStats, type ChaosStats } from './report/stats.js';
-import {
-  analyzeLeadership,
-  type LeaderChange,
-  type LeaderGap,
-  type LeadershipAnalysis,
-} from './leadership.js';
+import { analyzeLeadership, type LeaderChange, type LeaderGap, type LeadershipAnalysis } from './leadership.js';
 import { Outages } from './fault-attribution.js';
 import { faultKinds, type PlannedFault } from './plan.js';
 import { operationsPerSecond, type ChaosEvidence } from './run.js';
@@ -86,11 +81,7 @@ function unexplainedChanges({ changes }: LeadershipAnalysis): readonly LeaderCha
   return changes.filter(({ faults }) => faults.length === 0);
 }
 
-function computeMeasures(
-  { plan, loadFromNs, loadToNs }: ChaosEvidence,
-  stats: ChaosStats,
-  changes: number,
-): Measure[] {
+function computeMeasures({ plan, loadFromNs, loadToNs }: ChaosEvidence, stats: ChaosStats, changes: number): Measure[] {
   // An interrupted run is measured against its actual duration.
   const lengthMs = Math.min(plan.durationMs, (loadToNs - loadFromNs) / 1e6);
   const due = plan.faults.filter(({ atMs }) => atMs < lengthMs);
@@ -153,9 +144,7 @@ function computeNodeCoverage(evidence: ChaosEvidence): NodeCoverage[] {
   const outages = new Outages(evidence);
   const done = faults.filter((fault) => fault.done === 'done');
   return outages.nodes.map((id) => {
-    const own = done.filter(
-      ({ nodes, pairs }) => nodes.includes(id) || pairs.some((pair) => pair.includes(id)),
-    );
+    const own = done.filter(({ nodes, pairs }) => nodes.includes(id) || pairs.some((pair) => pair.includes(id)));
     const { duringFaultNs, outsideFaultNs } = outages.unresponsiveTime(id, loadFromNs, loadToNs);
     const [heldMs, silentMs] = [duringFaultNs, outsideFaultNs].map((ns) => Math.round(ns / 1e6)) as [number, number];
     const notes: string[] = [];

@@ -53,7 +53,11 @@ export class Outages {
    * How long the node did not respond in the period: during a fault on it (`duringFaultNs`) and otherwise
    * (`outsideFaultNs`).
    */
-  unresponsiveTime(node: string, fromNs: number, toNs: number): { readonly duringFaultNs: number; readonly outsideFaultNs: number } {
+  unresponsiveTime(
+    node: string,
+    fromNs: number,
+    toNs: number,
+  ): { readonly duringFaultNs: number; readonly outsideFaultNs: number } {
     const own = this.outages.filter(({ target }) => target[0] === node && target.length === 1);
     let [duringFaultNs, outsideFaultNs] = [0, 0];
     for (const phase of this.phases.get(node) ?? []) {
@@ -119,9 +123,7 @@ export class OutageWindow {
    * end.
    */
   blocking(node: string, atNs: number, afterNs = 0): readonly FaultRecord[] {
-    const active = this.outages.filter(
-      ({ fromNs, untilNs }) => fromNs <= atNs && atNs <= untilNs + afterNs,
-    );
+    const active = this.outages.filter(({ fromNs, untilNs }) => fromNs <= atNs && atNs <= untilNs + afterNs);
     const ofNode = active.filter(({ target }) => target.length === 1 && target[0] === node);
     if (ofNode.length > 0) return distinctFaults(ofNode);
     const others = this.nodes.filter((other) => other !== node);

@@ -81,8 +81,7 @@ function explainLeaderChange(last: Leadership, next: Leadership, observations: O
     .find((found) => found.length > 0);
   const nodeStatus = (): string =>
     describeNode(last.node, Math.max(last.fromNs, ledNs - warningLookbackNs), lostNs, observations);
-  const reason =
-    faults === undefined ? `no fault was active on ${last.node}; ${nodeStatus()}` : describeFaults(faults);
+  const reason = faults === undefined ? `no fault was active on ${last.node}; ${nodeStatus()}` : describeFaults(faults);
   return {
     atNs: next.fromNs,
     from: last.node,
@@ -128,8 +127,7 @@ function explainGap(
   }
   const reasons: string[] = [];
   if (blockedNs > 0) {
-    const part =
-      toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${formatDuration(blockedNs / 1e6)} of that time, `;
+    const part = toNs - fromNs - blockedNs < gapNsMin ? '' : `for ${formatDuration(blockedNs / 1e6)} of that time, `;
     reasons.push(`${part}no quorum was possible: ${describeFaults([...blocking])}`);
   }
   const change = changes.find(({ atNs }) => atNs >= toNs);
@@ -143,12 +141,7 @@ function explainGap(
 }
 
 /** Describes the node's own warning in that period, or that it had none or did not respond. */
-function describeNode(
-  node: string,
-  fromNs: number,
-  toNs: number,
-  { warnings, outages }: Observations,
-): string {
+function describeNode(node: string, fromNs: number, toNs: number, { warnings, outages }: Observations): string {
   const own = warnings.filter((warning) => warning.node === node);
   const description = longestWarning(own, fromNs, toNs);
   if (description !== undefined) return description;
@@ -158,11 +151,7 @@ function describeNode(
 }
 
 /** The warning that was active longest in that period, with the node that reported it. */
-function longestWarning(
-  warnings: ChaosEvidence['warnings'],
-  fromNs: number,
-  toNs: number,
-): string | undefined {
+function longestWarning(warnings: ChaosEvidence['warnings'], fromNs: number, toNs: number): string | undefined {
   let found: { readonly description: string; readonly ns: number } | undefined;
   for (const warning of warnings) {
     const ns = Math.min(warning.toNs, toNs) - Math.max(warning.fromNs, fromNs);

@@ -24,8 +24,7 @@ export interface LeaseRecord {
   /** The key count after the revocation. This and `deletion` are absent if the read failed. */
   readonly afterRevoke?: number | undefined;
   /** The key counts just before and at the revision that deleted the first key. */
-  readonly deletion?:
-    { readonly revision: number; readonly before: number; readonly after: number } | undefined;
+  readonly deletion?: { readonly revision: number; readonly before: number; readonly after: number } | undefined;
 }
 
 export interface LeaseCheckResult {
@@ -41,10 +40,7 @@ export interface LeaseCheckResult {
 }
 
 /** `left` lists the lease keys that still existed long after all faults ended. */
-export function checkLeaseRecords(
-  records: readonly LeaseRecord[],
-  left: readonly string[],
-): LeaseCheckResult {
+export function checkLeaseRecords(records: readonly LeaseRecord[], left: readonly string[]): LeaseCheckResult {
   const written = records.filter((record) => record.written === 'ok');
   const revoked = written.filter((record) => record.revoked).length;
   return {

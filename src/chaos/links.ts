@@ -125,7 +125,9 @@ export class Links {
 const modesBySeverity: readonly Flow['mode'][] = ['pass', 'hold', 'drop'];
 
 function combineFlows(flow: Flow, more: Partial<Flow>): Flow {
-  const mode = modesBySeverity[Math.max(modesBySeverity.indexOf(flow.mode), modesBySeverity.indexOf(more.mode ?? 'pass'))] ?? 'pass';
+  const mode =
+    modesBySeverity[Math.max(modesBySeverity.indexOf(flow.mode), modesBySeverity.indexOf(more.mode ?? 'pass'))] ??
+    'pass';
   return {
     mode,
     delayMs: flow.delayMs + (more.delayMs ?? 0),

@@ -63,13 +63,9 @@ export function checkLockRecords(records: readonly LockRecord[]): LockCheckResul
     );
   }
   const writes = records.filter((record): record is Write => record.kind === 'write');
-  const done = writes.flatMap(({ c, token, rev }) =>
-    rev === undefined ? [] : [{ c, token, revision: rev }],
-  );
+  const done = writes.flatMap(({ c, token, rev }) => (rev === undefined ? [] : [{ c, token, revision: rev }]));
   for (const { c, token, revision, holder } of findStaleWrites(done)) {
-    problems.push(
-      `${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`,
-    );
+    problems.push(`${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`);
   }
   const refused = writes.filter(({ out }) => out === 'fail').length;
   const elections = held.filter(({ isElected }) => isElected).length;

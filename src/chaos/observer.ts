@@ -3,13 +3,7 @@
 // that the run started also report leader changes between polls. A node that does not respond is not a
 // violation.
 
-import {
-  connect,
-  KvorumError,
-  type KvorumClient,
-  type NodeReport,
-  type TlsOptions,
-} from '../client/index.js';
+import { connect, KvorumError, type KvorumClient, type NodeReport, type TlsOptions } from '../client/index.js';
 import { pause, type RunClock } from './clock.js';
 import { reloadingTls } from './control.js';
 
@@ -102,9 +96,7 @@ export class Observer {
 
   /** The reachable node that claims leadership in the highest term. */
   get leader(): string | undefined {
-    const leaders = [...this.latest.entries()].filter(
-      ([, { reachable, role }]) => reachable && role === 'leader',
-    );
+    const leaders = [...this.latest.entries()].filter(([, { reachable, role }]) => reachable && role === 'leader');
     leaders.sort(([, a], [, b]) => (b.term ?? 0) - (a.term ?? 0));
     return leaders[0]?.[0];
   }

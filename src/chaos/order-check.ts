@@ -43,11 +43,7 @@ export function checkOrders(records: readonly OrderRecord[], final: FinalInvento
   });
   if (final === undefined) return looks;
   const problem = findInventoryProblem(final);
-  return [
-    ...looks,
-    ...(problem === undefined ? [] : [`final state: ${problem}`]),
-    ...idsThatDiffer(records, final),
-  ];
+  return [...looks, ...(problem === undefined ? [] : [`final state: ${problem}`]), ...idsThatDiffer(records, final)];
 }
 
 /** Lower and upper bounds on the number of revisions that these records created. */
@@ -78,16 +74,12 @@ function idsThatDiffer(records: readonly OrderRecord[], { ids }: FinalInventory)
     // A successful cancellation stands, whatever the outcome of a second attempt.
     if (op === 'cancel' && canceled.get(id) !== 'done') canceled.set(id, out);
   }
-  const problems = ids
-    .filter((id) => !ordered.has(id))
-    .map((id) => `order ${id} exists but was never placed`);
+  const problems = ids.filter((id) => !ordered.has(id)).map((id) => `order ${id} exists but was never placed`);
   for (const [id, out] of ordered) {
     const cancel = canceled.get(id) ?? 'fail';
     const isThere = there.has(id);
-    if (out === 'done' && !isThere && cancel !== 'done' && cancel !== 'unknown')
-      problems.push(`order ${id} is lost`);
-    if (isThere && (out === 'refused' || out === 'fail'))
-      problems.push(`order ${id} exists although it was rejected`);
+    if (out === 'done' && !isThere && cancel !== 'done' && cancel !== 'unknown') problems.push(`order ${id} is lost`);
+    if (isThere && (out === 'refused' || out === 'fail')) problems.push(`order ${id} exists although it was rejected`);
     if (isThere && cancel === 'done') problems.push(`order ${id} exists although it was canceled`);
   }
   return problems;

@@ -284,9 +284,7 @@ export const defaultFaults: readonly FaultName[] = faultNames.filter(
 );
 
 /** The faults that affect only client links, and so work on an external cluster. */
-export const clientSideFaults: readonly FaultName[] = faultNames.filter(
-  (name) => !faultKinds[name].needsOwnNodes,
-);
+export const clientSideFaults: readonly FaultName[] = faultNames.filter((name) => !faultKinds[name].needsOwnNodes);
 
 export interface PlannedFault {
   /** Faults are numbered from 1, in the order of `atMs`. */

@@ -23,13 +23,7 @@ import { waitForExpiry } from './load/leaseholder.js';
 import { describe } from './load/load.js';
 import type { LoadReport } from './load/messages.js';
 import { readFinalInventory } from './load/shop.js';
-import {
-  Observer,
-  type Leadership,
-  type NodePhase,
-  type ObservedNode,
-  type NodeWarning,
-} from './observer.js';
+import { Observer, type Leadership, type NodePhase, type ObservedNode, type NodeWarning } from './observer.js';
 import type { FinalInventory, OrderRecord } from './order-check.js';
 import { fatalFaults, type ChaosPlan } from './plan.js';
 import type { LockRecord } from './lock-check.js';
@@ -258,7 +252,17 @@ export class ChaosRun {
   ): ChaosEvidence {
     const { plan, clients, keys } = this.options;
     const seen = this.observerBeforeLoss === undefined ? [this.observer] : [this.observerBeforeLoss, this.observer];
-    const { operations, orders, watcherRecords, lockRecords, leaseRecords, finalInventory, faults, exits, detectedCorruptions } = this;
+    const {
+      operations,
+      orders,
+      watcherRecords,
+      lockRecords,
+      leaseRecords,
+      finalInventory,
+      faults,
+      exits,
+      detectedCorruptions,
+    } = this;
     return {
       ...part,
       plan,
@@ -297,10 +301,7 @@ export class ChaosRun {
     await this.observer.start();
     const reason = await this.waitForConvergence(bootstrapTimeoutMs);
     if (reason === undefined || this.interrupting.signal.aborted) return;
-    throw new KvorumError(
-      'UNAVAILABLE',
-      `the cluster was not ready after ${bootstrapTimeoutMs} ms: ${reason}`,
-    );
+    throw new KvorumError('UNAVAILABLE', `the cluster was not ready after ${bootstrapTimeoutMs} ms: ${reason}`);
   }
 
   /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
@@ -336,8 +337,7 @@ export class ChaosRun {
   private async startLoads(): Promise<void> {
     const { plan, loadIds, clients, keys, keyPrefix, nodes, links, tls, launchLoad } = this.options;
     const seeds = new Prng(plan.seed ^ 0x10ad);
-    const hasLongTimeouts =
-      plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
+    const hasLongTimeouts = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
       loadIds.map((id, index) => {
         const share = Math.floor(clients / loadIds.length) + (index < clients % loadIds.length ? 1 : 0);

@@ -68,7 +68,12 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
       'safety',
       ofHistory.map((check) => downgradeIfInconclusive(evidence, check)),
     ),
-    ...about('safety', [checkAtomicity(evidence, split), checkWatches(evidence), checkLocks(evidence), checkLeases(evidence)]),
+    ...about('safety', [
+      checkAtomicity(evidence, split),
+      checkWatches(evidence),
+      checkLocks(evidence),
+      checkLeases(evidence),
+    ]),
     ...about('safety', [checkAgreement(evidence), ...checkCorruption(evidence), ...checkMirror(evidence)]),
     ...about('liveness', [checkConvergence(evidence), ...checkSwitchover(evidence)]),
     ...about('processes', [checkExits(evidence)]),
@@ -129,8 +134,7 @@ function overallVerdict(
     const lost = loadFailure === undefined ? '' : `; ${loadFailure}`;
     return { result: 'interrupted', words: `Cut short: no violation was found (${through}${lost}).` };
   }
-  if (!isEnough)
-    return { result: 'holds', words: `No violation was found, but coverage is low: ${through}.` };
+  if (!isEnough) return { result: 'holds', words: `No violation was found, but coverage is low: ${through}.` };
   const lost = evidence.loss === undefined ? 'lost' : 'in the backup lost';
   return {
     result: 'holds',
@@ -232,8 +236,7 @@ function checkRestore(evidence: ChaosEvidence, split: SplitHistory): CheckOutcom
   const name = 'restored';
   const second = { ...evidence, operations: split.second };
   const checks = [checkLinearizable, checkRevisions, checkAppliedOnce, checkDurable].map((check) => check(second));
-  const wrong =
-    checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
+  const wrong = checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
   if (wrong !== undefined) return { ...wrong, name, words: `${wrong.name}: ${wrong.words}` };
   const description = `the cluster was lost and restored from a backup: each of ${formatCount(split.keptWrites, 'acknowledged write')} up to its revision exists once, ${formatNumber(split.lostWrites)} later ones are gone, and clients continued from that state`;
   return { name, result: 'holds', words: description, proof: [] };
@@ -303,8 +306,7 @@ function checkWatches({ watcherRecords, operations }: ChaosEvidence): CheckOutco
   );
   if (problems.length > 0) return toViolation(name, problems);
   if (expected === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
-  const delay = (share: number): string =>
-    formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
+  const delay = (share: number): string => formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
   const resyncNote =
     gone === 0
       ? ''
@@ -319,8 +321,7 @@ function checkLocks({ lockRecords }: ChaosEvidence): CheckOutcome {
   const { problems, acquisitions: times, elections: terms, writes, refused } = checkLockRecords(lockRecords);
   if (problems.length > 0) return toViolation(name, problems);
   if (times === 0) return { name, result: 'skipped', words: 'the lock was never acquired', proof: [] };
-  const late =
-    refused === 0 ? '' : `; ${formatCount(refused, 'write')} rejected, usually because the lock was lost`;
+  const late = refused === 0 ? '' : `; ${formatCount(refused, 'write')} rejected, usually because the lock was lost`;
   const elected = terms === 0 ? '' : `, ${formatNumber(terms)} of them by election`;
   const description = `the lock was acquired ${formatCount(times, 'time')} without overlap${elected}; ${formatCount(writes, 'guarded write')}, each by the current holder${late}`;
   return { name, result: 'holds', words: description, proof: [] };
@@ -331,8 +332,7 @@ function checkLeases({ leaseRecords, leasedKeysLeft }: ChaosEvidence): CheckOutc
   const name = 'leases';
   const { problems, revoked, abandoned, reads, deletions } = checkLeaseRecords(leaseRecords, leasedKeysLeft ?? []);
   if (problems.length > 0) return toViolation(name, problems);
-  if (reads === 0)
-    return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
+  if (reads === 0) return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
   const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
   const description = `${formatCount(revoked + abandoned, 'lease')} with attached keys; none expired early in ${formatCount(reads, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words: description, proof: [] };
@@ -344,9 +344,7 @@ function checkAgreement({ problems, leaderships }: ChaosEvidence): CheckOutcome 
   if (problems.length > 0) return { name, result: 'violated', words: problems.join('; '), proof: [] };
   if (leaderships.length === 0) return { name, result: 'skipped', words: 'no leader was seen', proof: [] };
   const led =
-    leaderships.length === 1
-      ? 'one leader, in one term'
-      : `one leader in each of ${leaderships.length} terms`;
+    leaderships.length === 1 ? 'one leader, in one term' : `one leader in each of ${leaderships.length} terms`;
   const description = `no two nodes reported different state hashes at the same index; ${led}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
@@ -380,9 +378,7 @@ function checkConvergence({ convergence: found, unreadKeys }: ChaosEvidence): Ch
 /** Checks that nodes exit only when signaled, or because of a full disk or a corrupt table. */
 function checkExits({ exits, faults }: ChaosEvidence): CheckOutcome {
   const name = 'nodes stay up';
-  const rotten = new Set(
-    faults.flatMap(({ kind, nodes, done }) => (kind === 'rot' && done === 'done' ? nodes : [])),
-  );
+  const rotten = new Set(faults.flatMap(({ kind, nodes, done }) => (kind === 'rot' && done === 'done' ? nodes : [])));
   const unexpected = exits.filter(({ nodeId, failure }) => {
     const isRotten = rotten.has(nodeId) && failure?.code === ('CORRUPT' satisfies ErrorCode);
     return failure?.isOutOfSpace !== true && !isRotten;
@@ -406,9 +402,7 @@ function checkCorruption({ faults, detectedCorruptions, interrupted }: ChaosEvid
   const done = faults.filter((fault) => fault.kind === 'damage' && fault.done === 'done');
   if (done.length === 0) return [];
   const missed = done.filter(({ nodes, fromNs }) => {
-    const next = Math.min(
-      ...done.filter((other) => startedAfter(other, nodes, fromNs)).map((other) => other.fromNs),
-    );
+    const next = Math.min(...done.filter((other) => startedAfter(other, nodes, fromNs)).map((other) => other.fromNs));
     return !detectedCorruptions.some(({ nodeId, atNs }) => nodes.includes(nodeId) && atNs > fromNs && atNs < next);
   });
   if (missed.length > 0 && !interrupted) {

@@ -25,11 +25,9 @@ class SignalListener {
     try {
       signal.addEventListener('abort', this.listener);
     } catch (cause) {
-      throw new KvorumError(
-        'INVALID_ARGUMENT',
-        'signal is unusable: its addEventListener threw (see cause)',
-        { cause },
-      );
+      throw new KvorumError('INVALID_ARGUMENT', 'signal is unusable: its addEventListener threw (see cause)', {
+        cause,
+      });
     }
   }
 

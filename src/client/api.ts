@@ -792,5 +792,4 @@ export interface Connection extends AsyncDisposable {
  * The client that `connect` returns. One per process is enough. Every error is a KvorumError, arguments are
  * validated before anything is sent, and a missing key is `undefined` rather than an error.
  */
-export interface Kvorum
-  extends Keys, Transactions, History, Watches, Leases, Locks, Collections, Cluster, Connection {}
+export interface Kvorum extends Keys, Transactions, History, Watches, Leases, Locks, Collections, Cluster, Connection {}

@@ -84,11 +84,7 @@ export function checkOptions<Options extends object>(options: Options, call: key
 }
 
 /** The check of `checkOptions`, for any call and its `known` options. */
-export function copyOptions<Options extends object>(
-  options: Options,
-  call: string,
-  known: FieldNames,
-): Options {
+export function copyOptions<Options extends object>(options: Options, call: string, known: FieldNames): Options {
   if (options === null || typeof options !== 'object' || isArray(options) || ArrayBuffer.isView(options)) {
     throw invalid(`${call} takes an object of options, not ${describeArgument(options)}`);
   }
@@ -182,8 +178,7 @@ export function isKey(value: unknown): value is BytesLike {
 /** Validates a key of 1 to 4,096 bytes. */
 export function checkKey(value: unknown, name = 'key'): ByteString {
   const key = checkBound(value, name);
-  if (key.length === 0)
-    throw invalid(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
+  if (key.length === 0) throw invalid(`${name} must not be empty; it must have 1 .. ${storeLimits.keyBytesMax} bytes`);
   return key;
 }
 
@@ -223,9 +218,7 @@ export function checkUpdateFunction(value: unknown): UpdateFunction {
 
 export function checkTransactionFunction<T>(value: unknown): TransactionFunction<T> {
   if (typeof value === 'function') return value as TransactionFunction<T>;
-  throw invalid(
-    `transact takes a function that reads and writes through its argument, not ${describeArgument(value)}`,
-  );
+  throw invalid(`transact takes a function that reads and writes through its argument, not ${describeArgument(value)}`);
 }
 
 export function checkRegisterFunction(value: unknown, call: string): RegisterFunction {
@@ -425,11 +418,7 @@ export function checkEndpoints(value: unknown, hasTls: boolean): Endpoints {
   const given = isArray(value) ? readSafely('endpoints', () => value.slice(0, endpointsMax + 1)) : undefined;
   if (given === undefined || given.length === 0 || given.length > endpointsMax) {
     const what =
-      given?.length === 0
-        ? 'an empty array'
-        : given === undefined
-          ? describeArgument(value)
-          : 'a longer array';
+      given?.length === 0 ? 'an empty array' : given === undefined ? describeArgument(value) : 'a longer array';
     throw invalid(`endpoints must be an array of 1 .. ${endpointsMax} addresses, not ${what}`);
   }
   const found = Array.from(given, (endpoint, index) => checkEndpoint(endpoint, `endpoints[${index}]`));
@@ -516,9 +505,7 @@ export function checkTtl(value: unknown, name = 'ttlMs'): number {
 export function checkLeaseId(value: unknown, name = 'lease'): LeaseId | undefined {
   if (value === undefined) return undefined;
   const id =
-    typeof value === 'object' && value !== null
-      ? readSafely(name, () => (value as { id?: unknown }).id)
-      : value;
+    typeof value === 'object' && value !== null ? readSafely(name, () => (value as { id?: unknown }).id) : value;
   if (typeof id === 'number' && Number.isSafeInteger(id) && id >= 1) return id;
   throw invalid(`${name} must be a lease from kv.lease or a lease id, not ${describeArgument(value)}`);
 }
@@ -581,8 +568,7 @@ const lockSuffixBytesMax = 15;
 /** Validates `waitMs`. `undefined` means no limit. */
 export function checkWaitMs(value: unknown): number | undefined {
   if (value === undefined) return undefined;
-  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= timeoutMsMax)
-    return value;
+  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= timeoutMsMax) return value;
   throw invalid(`waitMs must be an integer 0 .. ${timeoutMsMax}, not ${describeArgument(value)}`);
 }
 

@@ -54,11 +54,7 @@ export function withKeyContext(operation: string, key: ByteString, error: Kvorum
 }
 
 /** The error for a write that was applied but whose previous entry could not be read. */
-export function previousError(
-  error: KvorumError,
-  operation: ClientOperation,
-  revision: Revision,
-): KvorumError {
+export function previousError(error: KvorumError, operation: ClientOperation, revision: Revision): KvorumError {
   const { code, cause, details } = callError(error, { kind: 'write', operation });
   const message = `the write took effect, but the previous entry could not be read: ${error.message}`;
   const allDetails = { ...details, revision };
@@ -91,9 +87,7 @@ export function connectError(
     return withCodeInStack(new KvorumError('ABORTED', message, { details, cause: failure.cause }));
   }
   if (isFinalRejection(failure) || failure.code === 'OVERLOADED') {
-    return withCodeInStack(
-      new KvorumError(failure.code, `connect: ${failure.message}`, { details, cause: failure }),
-    );
+    return withCodeInStack(new KvorumError(failure.code, `connect: ${failure.message}`, { details, cause: failure }));
   }
   const message =
     failure.code === 'IDENTITY'
@@ -106,8 +100,7 @@ export function connectError(
 export function conflictError(operation: ClientOperation, response: WriteResponse): ConflictError {
   const current = response.current === undefined ? undefined : new Entry(response.current);
   const wanted = operationRule(operation).condition(operation)?.revision;
-  const found =
-    current === undefined ? 'the key does not exist' : `the key is at revision ${current.modRevision}`;
+  const found = current === undefined ? 'the key does not exist' : `the key is at revision ${current.modRevision}`;
   const expected = wanted === 0 ? 'it should not exist' : `revision ${wanted} was expected`;
   const details = { ...callContext({ kind: 'write', operation }), revision: response.revision };
   const message = prefixMessage(details, `${found}, ${expected}; nothing was changed`);

@@ -4,14 +4,7 @@
 
 import { defined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
-import type {
-  ClientOperation,
-  Guard,
-  LeaseId,
-  PutOperation,
-  Revision,
-  TransactionOperation,
-} from '../kv/commands.js';
+import type { ClientOperation, Guard, LeaseId, PutOperation, Revision, TransactionOperation } from '../kv/commands.js';
 import type { CountResponse, TransactionResponse, WriteResponse } from '../wire/clients/responses.js';
 import { checkRaisedRevision } from '../wire/commands/operations.js';
 import { AccessClient } from './access/access.js';
@@ -96,7 +89,13 @@ import type {
   TransactResult,
   WriteStep,
 } from './transactions/types.js';
-import { parseBatch, buildGetMany, buildOutcome, toTransactionOperation, hasWrites } from './transactions/operations.js';
+import {
+  parseBatch,
+  buildGetMany,
+  buildOutcome,
+  toTransactionOperation,
+  hasWrites,
+} from './transactions/operations.js';
 import { isTraced, traceRequest } from './tracing.js';
 import { Updates } from './update.js';
 import { parseWatchQuery } from './watch/arguments.js';
@@ -193,10 +192,7 @@ export class KvorumClient implements Kvorum {
     return { entry: record === undefined ? undefined : new Entry(record), revision };
   }
 
-  async getMany(
-    keys: readonly BytesLike[],
-    options: ReadOptions = check.noOptions,
-  ): Promise<(Entry | undefined)[]> {
+  async getMany(keys: readonly BytesLike[], options: ReadOptions = check.noOptions): Promise<(Entry | undefined)[]> {
     const given = check.checkOptions(options, 'getMany');
     const operation = buildGetMany(keys);
     const request = { kind: 'readTransaction', operation, ...buildReadFields(given) } as const;
@@ -227,10 +223,7 @@ export class KvorumClient implements Kvorum {
     });
   }
 
-  async delete(
-    target: BytesLike | RangeSelection,
-    options: DeleteOptions = check.noOptions,
-  ): Promise<DeleteResult> {
+  async delete(target: BytesLike | RangeSelection, options: DeleteOptions = check.noOptions): Promise<DeleteResult> {
     const given = check.checkOptions(options, 'delete');
     const { ifRevision } = given;
     const wantsPrevious = check.checkFlag(given.previous, 'previous');
@@ -321,11 +314,7 @@ export class KvorumClient implements Kvorum {
     return keyHistory(historyCalls(this.#requester, given), check.checkKey(key), from, limit);
   }
 
-  async diff(
-    from: Revision,
-    to?: Revision,
-    options: DiffOptions = check.noOptions,
-  ): Promise<readonly Difference[]> {
+  async diff(from: Revision, to?: Revision, options: DiffOptions = check.noOptions): Promise<readonly Difference[]> {
     const given = check.checkOptions(options, 'diff');
     const first = check.checkRevision(from, 'from', 0);
     const last = to === undefined ? 0 : check.checkRevision(to, 'to', Math.max(1, first));
@@ -539,11 +528,7 @@ export class KvorumClient implements Kvorum {
   }
 
   /** @internal For `kvorum scrub`. */
-  [scrubMethod](
-    nodeId: string,
-    timeoutMs: number,
-    onProgress: (report: ScrubReport) => void,
-  ): Promise<ScrubReport> {
+  [scrubMethod](nodeId: string, timeoutMs: number, onProgress: (report: ScrubReport) => void): Promise<ScrubReport> {
     return scrubNode(this.#engine, nodeId, timeoutMs, onProgress);
   }
 
@@ -551,8 +536,7 @@ export class KvorumClient implements Kvorum {
     const given = check.checkOptions(options, 'raiseFormat');
     check.checkFormatLevel(level);
     const endpoint = requireLeaderAddress(await this.status(given));
-    return (await this.#callOrThrow<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, given))
-      .formatLevel;
+    return (await this.#callOrThrow<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, given)).formatLevel;
   }
 
   on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this {
@@ -621,10 +605,8 @@ export class KvorumClient implements Kvorum {
       get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
         this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAtRevision(revision) }, within(timeLeftMs)),
-      commit: (operation, timeLeftMs) =>
-        this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
-      commitDetached: (operation, limitMs) =>
-        this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
+      commit: (operation, timeLeftMs) => this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
+      commitDetached: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
     const run = check.checkTransactionFunction<T>(fn);
     return transact(run, this.#engine, calls, { timeoutMs, attemptsMax, signal });
@@ -658,10 +640,7 @@ export class KvorumClient implements Kvorum {
     );
   }
 
-  async #sendTransaction(
-    operation: TransactionOperation,
-    options: WriteOptions,
-  ): Promise<TransactionResponse> {
+  async #sendTransaction(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse> {
     const plain = { kind: 'transaction', operation } as const;
     const guard = check.checkGuard(options.guard);
     if (guard === undefined) return this.#callOrThrow<'transaction'>(plain, options);

@@ -16,11 +16,8 @@ export function createClientClock(engine: ClientEngine): ClientClock {
     wallMs: () => engine.wallMs(),
     random: () => (engine.randomId() - 1) / 2 ** 53,
     randomBytes(length) {
-      if (Number.isInteger(length) && length >= 0 && length <= randomBytesMax)
-        return engine.randomBytes(length);
-      throw check.invalid(
-        `length must be an integer 0 .. ${randomBytesMax}, not ${check.describeArgument(length)}`,
-      );
+      if (Number.isInteger(length) && length >= 0 && length <= randomBytesMax) return engine.randomBytes(length);
+      throw check.invalid(`length must be an integer 0 .. ${randomBytesMax}, not ${check.describeArgument(length)}`);
     },
     sleep: async (ms, options) => sleep(engine, checkDelay(ms), check.checkSignal(options?.signal)),
     setTimer(ms, callback) {

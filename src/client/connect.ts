@@ -4,14 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import { startupClockSkewMs } from '../certificates/credentials.js';
-import {
-  isAborted,
-  listenTo,
-  abortReason,
-  stopListening,
-  submitAbortable,
-  checkListenable,
-} from './abort-signals.js';
+import { isAborted, listenTo, abortReason, stopListening, submitAbortable, checkListenable } from './abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './call-errors.js';
 import { KvorumClient } from './client.js';
@@ -138,11 +131,7 @@ async function loadCredentials(
   return new CredentialSource(credentials, typeof tls === 'function' ? read : undefined);
 }
 
-async function withDeadline<T>(
-  pending: Promise<T>,
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<T> {
+async function withDeadline<T>(pending: Promise<T>, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
   let stop = (): void => undefined;
   const end = new Promise<never>((_resolve, reject) => {
     const cancel = (cause: unknown): void =>

@@ -12,13 +12,7 @@ export { ConflictError } from './errors.js';
 export { keyAfter, prefixEnd } from './key-order.js';
 export type { Codec, CodecName } from './collections/codecs.js';
 export type { CollectionEntry } from './collections/entry.js';
-export type {
-  SchemaInput,
-  SchemaIssue,
-  SchemaResult,
-  SchemaValue,
-  StandardSchema,
-} from './collections/schema.js';
+export type { SchemaInput, SchemaIssue, SchemaResult, SchemaValue, StandardSchema } from './collections/schema.js';
 export type {
   Collection,
   CollectionBatch,
@@ -94,15 +88,7 @@ export type { Lease, LeaseReport, RegisterFunction, Registration } from './lease
 export type * from './access/types.js';
 export type { ClusterMember, Members } from './members/types.js';
 export type { Job, Leader, LeadFunction, Lock, LockedFunction, Queue, Term } from './recipes/types.js';
-export type {
-  ChangesPage,
-  LiveChanges,
-  LiveView,
-  Watch,
-  WatchBatch,
-  WatchEvent,
-  WatchStatus,
-} from './watch/types.js';
+export type { ChangesPage, LiveChanges, LiveView, Watch, WatchBatch, WatchEvent, WatchStatus } from './watch/types.js';
 export type { RequestTrace } from './tracing.js';
 export type { Change, Difference, UndoResult } from './history/types.js';
 export type {

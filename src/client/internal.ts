@@ -32,12 +32,7 @@ export { outcomeToJson, statusToJson } from './json.js';
 export { nextKey, remainingRange } from './key-order.js';
 export { revokeAfter } from './leases/holders.js';
 export { platform } from './links/platform.js';
-export {
-  CredentialSource,
-  readCredentials,
-  type PemInput,
-  type TlsCredentials,
-} from './links/tls-credentials.js';
+export { CredentialSource, readCredentials, type PemInput, type TlsCredentials } from './links/tls-credentials.js';
 export { TlsDial } from './links/tls.js';
 export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';

@@ -48,10 +48,7 @@ export class Listeners {
     if (typeof name !== 'string' || !Object.hasOwn(this.#byName, name)) {
       const names = Object.keys(this.#byName).join(', ');
       const given = typeof name === 'string' ? JSON.stringify((name as string).slice(0, 80)) : typeof name;
-      throw new KvorumError(
-        'INVALID_ARGUMENT',
-        `${given} is not an event of a client; the events are ${names}`,
-      );
+      throw new KvorumError('INVALID_ARGUMENT', `${given} is not an event of a client; the events are ${names}`);
     }
     if (typeof listener === 'function') return this.#byName[name];
     throw new KvorumError('INVALID_ARGUMENT', `the listener must be a function, not ${typeof listener}`);

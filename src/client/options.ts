@@ -106,8 +106,7 @@ export interface ConnectOptions {
  * - `{ maxStalenessMs }`: state no older than this, 0 to 2^31-1.
  * - `serializable`: any committed state, however old.
  */
-export type ConsistencyLevel =
-  'linearizable' | 'leaderLease' | 'serializable' | { readonly maxStalenessMs: number };
+export type ConsistencyLevel = 'linearizable' | 'leaderLease' | 'serializable' | { readonly maxStalenessMs: number };
 
 /** Options of reads, such as `get`, `range` and `count`. */
 export interface ReadOptions extends CallOptions {
@@ -620,9 +619,7 @@ export interface CountResult {
 }
 
 /** The status of one node. An unreachable node has only `id`, `address`, `reachable` and `reason`. */
-export interface NodeReport extends Partial<
-  Omit<NodeStatus, 'clusterId' | 'nodeId' | 'leaderId' | 'stateHashes'>
-> {
+export interface NodeReport extends Partial<Omit<NodeStatus, 'clusterId' | 'nodeId' | 'leaderId' | 'stateHashes'>> {
   /** The node's id, or its address if the id is not known yet. */
   readonly id: string;
   /** The `host:port` that clients connect to. */

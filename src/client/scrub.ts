@@ -48,8 +48,7 @@ export function scrubNode(
 }
 
 function scrubError(nodeId: string, cause: KvorumError | undefined): KvorumError {
-  if (cause === undefined)
-    return new KvorumError('PROTOCOL', `node ${nodeId} ended the scrub without a result`);
+  if (cause === undefined) return new KvorumError('PROTOCOL', `node ${nodeId} ended the scrub without a result`);
   if (cause.code !== 'UNSUPPORTED') return cause;
   const message = `node ${nodeId} runs a version of kvorum that cannot scrub: upgrade it`;
   return new KvorumError('UNSUPPORTED', message, { cause });

@@ -45,8 +45,7 @@ export function traceRequest(request: EngineRequest, pending: Promise<EngineResu
   const settle = (result: EngineResult | KvorumError): void => {
     const error = errorToTrace(request, result);
     if (error === undefined) {
-      trace.result =
-        'revision' in result && typeof result.revision === 'number' ? { revision: result.revision } : {};
+      trace.result = 'revision' in result && typeof result.revision === 'number' ? { revision: result.revision } : {};
     } else {
       trace.error = error;
       failure.publish(trace);

@@ -137,8 +137,7 @@ export class Updates {
         return { record, written: { record, sentMs, conflicts } };
       }
       record = response.current;
-      if (conflicts > 0)
-        record = await this.#pollUntilStable(update, deadlineMs, record, this.#sinceMs(sentMs));
+      if (conflicts > 0) record = await this.#pollUntilStable(update, deadlineMs, record, this.#sinceMs(sentMs));
     }
   }
 

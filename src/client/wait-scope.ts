@@ -90,8 +90,7 @@ export function createWaitScope(engine: ClientEngine, what: string, limits: Wait
     const message = `${what}: no response within ${timeoutMs} ms; check that a majority of the nodes is running`;
     scope.endAfter(engine, timeoutMs, () => new KvorumError('UNAVAILABLE', message));
   } else if (waitMs !== undefined) {
-    const timeoutError = (): KvorumError =>
-      new KvorumError('TIMEOUT', `${what}: timed out after waiting ${waitMs} ms`);
+    const timeoutError = (): KvorumError => new KvorumError('TIMEOUT', `${what}: timed out after waiting ${waitMs} ms`);
     scope.endAfter(engine, waitMs, timeoutError);
   }
   return scope;

@@ -6,16 +6,7 @@ import { AccessScreen } from './access/screen.js';
 import { ClusterScreen, HealthBadge } from './cluster/screen.js';
 import { status } from './data/cluster.js';
 import { linkTo, route } from './data/route.js';
-import {
-  apiBase,
-  config,
-  isReadOnly,
-  isSignInOpen,
-  ownBaseUrl,
-  rejection,
-  self,
-  token,
-} from './data/session.js';
+import { apiBase, config, isReadOnly, isSignInOpen, ownBaseUrl, rejection, self, token } from './data/session.js';
 import { HistoryScreen } from './keys/prefix-history.js';
 import { KeysScreen } from './keys/screen.js';
 import { KitScreen } from './kit/screen.js';
@@ -106,11 +97,7 @@ function Settings(): VNode {
       )}
       <HealthBadge />
       <label class="switch">
-        <input
-          type="checkbox"
-          checked={!isReadOnly.value}
-          onChange={() => (isReadOnly.value = !isReadOnly.value)}
-        />
+        <input type="checkbox" checked={!isReadOnly.value} onChange={() => (isReadOnly.value = !isReadOnly.value)} />
         Allow changes
       </label>
       <button class="quiet" onClick={toggleTheme}>
@@ -151,8 +138,8 @@ function Banners(): VNode {
       )}
       {!isEnabled && (
         <p class="banner">
-          Access control is off: anyone who can {user === 'anonymous' ? 'reach' : 'connect to'} this cluster
-          has full access.
+          Access control is off: anyone who can {user === 'anonymous' ? 'reach' : 'connect to'} this cluster has full
+          access.
         </p>
       )}
     </>

@@ -70,13 +70,7 @@ function TimeLeft({ lease }: { readonly lease: Lease | undefined }): VNode {
   );
 }
 
-function LockTable({
-  locks,
-  leases,
-}: {
-  readonly locks: readonly Lock[];
-  readonly leases: readonly Lease[];
-}): VNode {
+function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonly leases: readonly Lease[] }): VNode {
   if (locks.length === 0)
     return <Empty title="No lock is held">Locks and elections appear here while a client holds them.</Empty>;
   return (
@@ -86,9 +80,7 @@ function LockTable({
           <tr class={at > 0 ? 'continued' : undefined}>
             <td>
               {at === 0 && <Name text={name} />}
-              {at === contendersMax - 1 && (
-                <span class="muted">{plural(contenders.length, 'contender')} in all</span>
-              )}
+              {at === contendersMax - 1 && <span class="muted">{plural(contenders.length, 'contender')} in all</span>}
             </td>
             <td>
               <Badge tone={isHolder ? 'good' : 'plain'}>{isHolder ? 'holds' : 'waits'}</Badge>
@@ -122,9 +114,7 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
   if (leases.length === 0)
     return <Empty title="No leases">A lease deletes its keys when its client stops renewing it.</Empty>;
   const revoke = (id: number): void =>
-    void proposeRevocation(id).catch((error) =>
-      showToast(`Cannot read the lease: ${asApiError(error).message}`),
-    );
+    void proposeRevocation(id).catch((error) => showToast(`Cannot read the lease: ${asApiError(error).message}`));
   return (
     <Table head={['Lease', 'TTL', 'Time left', 'Keys', '']}>
       {leases.map((lease) => (

@@ -68,9 +68,7 @@ async function recover(backend: Backend, parts: NodeParts, table: AccessView, pa
 
 /** The first root user by name that can hold a token. */
 function findRootUser({ users }: AccessView): string | undefined {
-  const roots = [...users.values()].filter(
-    ({ name, roles }) => name !== anonymousUser && roles.includes(rootRole),
-  );
+  const roots = [...users.values()].filter(({ name, roles }) => name !== anonymousUser && roles.includes(rootRole));
   return roots.map(({ name }) => name).sort()[0];
 }
 

@@ -24,9 +24,7 @@ export interface GatewayContext {
  * (`local-callers.ts`). Calls with different tokens never do.
  */
 export function principalKey({ name, tokenId, address }: Principal): string {
-  return tokenId === undefined && address === undefined
-    ? name
-    : `${name}\n${tokenId ?? ''}\n${address ?? ''}`;
+  return tokenId === undefined && address === undefined ? name : `${name}\n${tokenId ?? ''}\n${address ?? ''}`;
 }
 
 /**

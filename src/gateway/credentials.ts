@@ -49,8 +49,7 @@ export class Credentials {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.nowMs()));
       const response = await this.send({ kind: 'login', requestId: 1, timeoutMs, user, password }, address);
       if (response.kind === 'loggedIn') return { token: response.token, expiresMs: response.expiresMs };
-      if (response.kind !== 'error')
-        throw new KvorumError('PROTOCOL', `a login got the response ${response.kind}`);
+      if (response.kind !== 'error') throw new KvorumError('PROTOCOL', `a login got the response ${response.kind}`);
       const { code, message } = response;
       if (retryActionFor(code, false, false) !== 'retry' || clock.nowMs() + 2 * retryMs >= deadlineMs) {
         throw errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none');

@@ -95,9 +95,7 @@ export class PrincipalCallers {
     let caller = this.callers.get(key);
     if (caller === undefined) {
       caller =
-        outlet === undefined
-          ? new PrincipalCaller(principal)
-          : new OutletCaller(principal, this.context, outlet);
+        outlet === undefined ? new PrincipalCaller(principal) : new OutletCaller(principal, this.context, outlet);
       this.callers.set(key, caller);
       this.scheduleSweep();
     }

@@ -19,9 +19,7 @@ export class SharedReads<Result> {
     if (bytes < sharedBytesMin) return create();
     const values = this.byBackend.get(backend) ?? new SharedValues<Result>(rememberedBytesMax);
     this.byBackend.set(backend, values);
-    const name = records
-      .map(({ key, modRevision, sub }) => `${modRevision} ${sub} ${key.length} ${key}`)
-      .join('');
+    const name = records.map(({ key, modRevision, sub }) => `${modRevision} ${sub} ${key.length} ${key}`).join('');
     return values.getOrCreate(name, bytes, create);
   }
 }

@@ -41,14 +41,13 @@ export function checkCommand(command: Command): void {
     return;
   }
   const { operation, guard } = command;
-  if (
-    operation.kind === 'closeSession' ||
-    (operation.kind === 'transaction') !== (command.kind === 'transaction')
-  )
+  if (operation.kind === 'closeSession' || (operation.kind === 'transaction') !== (command.kind === 'transaction'))
     throw new KvorumError('INVALID_ARGUMENT', `a ${command.kind} command cannot hold a ${operation.kind}`);
   const tooLarge = operation.kind === 'transaction' ? transactionTooLarge(operation, guard) : undefined;
   if (tooLarge !== undefined) throw tooLarge;
-  runValidation(() => decodeClientCommand(encodeCommand(clientCommand(placeholderSession, operation, guard, undefined))));
+  runValidation(() =>
+    decodeClientCommand(encodeCommand(clientCommand(placeholderSession, operation, guard, undefined))),
+  );
 }
 
 export function runValidation<T>(run: () => T): T {

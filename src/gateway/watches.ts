@@ -6,12 +6,7 @@ import { errorFromResponse, rejectedStream, validateStreamRequest } from '../cli
 import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
-import {
-  decodeWatchFrames,
-  decodeWatchRequest,
-  encodeWatchRequest,
-  watchTopic,
-} from '../wire/clients/watches.js';
+import { decodeWatchFrames, decodeWatchRequest, encodeWatchRequest, watchTopic } from '../wire/clients/watches.js';
 import type { WatchEvent, WatchHandle, WatchReader, WatchRequest } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallers } from './local-callers.js';

@@ -58,10 +58,7 @@ export interface ApplyContext {
 /** Starts an entry: advances the timestamps and chains its index into the state hash. */
 export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyContext {
   const { index, term, times } = entry;
-  assert(
-    times !== undefined || entry.commands.length === 0,
-    () => `entry ${index} has commands but no timestamps`,
-  );
+  assert(times !== undefined || entry.commands.length === 0, () => `entry ${index} has commands but no timestamps`);
   const effects = new Hash64(base.stateHigh, base.stateLow).number(index);
   let { clusterTimeMs, wallTimeMs, formatLevel } = base;
   if (times !== undefined) {

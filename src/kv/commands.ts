@@ -403,12 +403,7 @@ export interface LoginCommand {
 }
 
 export type Command =
-  | ClientCommand
-  | LoginCommand
-  | ExpireTablesCommand
-  | RaiseFormatCommand
-  | CompactHistoryCommand
-  | ExpireLeasesCommand;
+  ClientCommand | LoginCommand | ExpireTablesCommand | RaiseFormatCommand | CompactHistoryCommand | ExpireLeasesCommand;
 
 /** Commands that only a leader proposes. */
 export type LeaderCommand = Exclude<Command, ClientCommand>;

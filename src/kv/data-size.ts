@@ -48,9 +48,7 @@ export class DataSize {
   /** `applied` describes the store's state; it is `undefined` for a new store. Throws CORRUPT. */
   load(store: Pick<OrderedStore, 'getSync'>, applied: ContentHashFields | undefined): void {
     const isEmpty = applied === undefined || (applied.contentHigh === 0 && applied.contentLow === 0);
-    const saved = isEmpty
-      ? { dataBytes: 0, isCurrent: true }
-      : readSavedSize(store.getSync(sizeKey), applied);
+    const saved = isEmpty ? { dataBytes: 0, isCurrent: true } : readSavedSize(store.getSync(sizeKey), applied);
     if (saved?.isCurrent === true) this.baseBytes = saved.dataBytes;
     else this.outdatedBytes = saved?.dataBytes ?? 0;
   }

@@ -5,14 +5,7 @@
 // above the state's format level has no effect.
 
 import { defined } from '../base/assert.js';
-import type {
-  ClientCommand,
-  ClientOperation,
-  Command,
-  CommandResult,
-  Epoch,
-  LeaderCommand,
-} from './commands.js';
+import type { ClientCommand, ClientOperation, Command, CommandResult, Epoch, LeaderCommand } from './commands.js';
 import { newestFeatureOf, type CommandLevels } from './format-level.js';
 import { liveHead } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
@@ -53,9 +46,7 @@ export class Executor {
    * call.
    */
   execute(context: ApplyContext, command: Command): CommandResult | undefined {
-    return command.kind === 'client'
-      ? this.executeClient(context, command)
-      : this.executeLeader(context, command);
+    return command.kind === 'client' ? this.executeClient(context, command) : this.executeLeader(context, command);
   }
 
   private executeLeader(context: ApplyContext, command: LeaderCommand): CommandResult | undefined {
@@ -86,8 +77,7 @@ export class Executor {
     if (verdict === 'execute' && scope.tables.access.state.isEnabled) verdict = this.checkAccess(command);
     let isHeld = true;
     if (verdict === 'execute') {
-      if (!this.isEnabled(context, newestFeatureOf(command, scope.software.commandLevels)))
-        verdict = 'UNSUPPORTED';
+      if (!this.isEnabled(context, newestFeatureOf(command, scope.software.commandLevels))) verdict = 'UNSUPPORTED';
       else isHeld = this.isGuardHeld(command);
       if (verdict === 'execute' && isHeld && !this.isPrefetched(context, operation, rule)) return undefined;
     }

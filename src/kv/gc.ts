@@ -206,8 +206,7 @@ function* deleteOperations(
     const deletedKey = tombstoneKey(keyOfVersion(record, storeKey));
     const tombstone = store.getSync(deletedKey);
     // The key may have been recreated or deleted again since.
-    const isNewest =
-      tombstone !== undefined && decodeTombstone(tombstone, deletedKey).modRevision === revision;
+    const isNewest = tombstone !== undefined && decodeTombstone(tombstone, deletedKey).modRevision === revision;
     if (isNewest) yield { type: 'delete', key: deletedKey };
   }
   for (const { revision, sub } of superseded) yield { type: 'delete', key: versionKey(revision, sub) };

@@ -9,14 +9,7 @@
 // pass (the clock algorithm). A hash index maps each key to exactly one bucket of eight slots. A full bucket
 // evicts a key, so keys chosen to collide only cause more store reads.
 
-import {
-  hasByteString,
-  pooledCopy,
-  uint32At,
-  writeByteString,
-  putUint32,
-  type ByteString,
-} from '../base/bytes.js';
+import { hasByteString, pooledCopy, uint32At, writeByteString, putUint32, type ByteString } from '../base/bytes.js';
 import { headBytes, readHead, writeHead, type Head } from './records/schema.js';
 
 // Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the

@@ -19,12 +19,7 @@ import {
   type HistoryPosition,
   type Version,
 } from './records/schema.js';
-import {
-  encodeSuperseded,
-  supersededKey,
-  SupersededWriter,
-  type SupersededRecord,
-} from './records/superseded.js';
+import { encodeSuperseded, supersededKey, SupersededWriter, type SupersededRecord } from './records/superseded.js';
 import {
   encodeVersion,
   readVersion,
@@ -218,9 +213,7 @@ export class Memtable {
   }
 
   private unpackHead(stored: StoredVersion): Head {
-    return typeof stored === 'number'
-      ? readHead(this.blockAt(stored), (stored % blockBytes) + headOffset)
-      : stored;
+    return typeof stored === 'number' ? readHead(this.blockAt(stored), (stored % blockBytes) + headOffset) : stored;
   }
 
   private unpackVersion(stored: StoredVersion): Version {

@@ -35,11 +35,7 @@ export function mayFollowGap(revision: Revision): boolean {
  * Whether `here` may directly follow `position` in history. Any records missing between them must have been
  * garbage-collected, or their revisions skipped on purpose.
  */
-export function isNextPosition(
-  position: HistoryPosition,
-  here: HistoryPosition,
-  removedThrough: Revision,
-): boolean {
+export function isNextPosition(position: HistoryPosition, here: HistoryPosition, removedThrough: Revision): boolean {
   const isSameRevision = here.revision === position.revision && position.revision !== 0;
   if (isSameRevision) {
     return here.sub === position.sub + 1 || (here.sub > position.sub && here.revision <= removedThrough);

@@ -561,8 +561,7 @@ export class StateMachine {
   private beginEntry(entry: EntryToApply): ApplyContext {
     assert(
       entry.index === this.applied.appliedIndex + 1,
-      () =>
-        `entry ${entry.index} is applied after ${this.applied.appliedIndex}, not after ${entry.index - 1}`,
+      () => `entry ${entry.index} is applied after ${this.applied.appliedIndex}, not after ${entry.index - 1}`,
     );
     if (entry.formatLevel !== undefined) {
       checkKnownLevel(entry.formatLevel, this.software, 'the cluster was bootstrapped at');

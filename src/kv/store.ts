@@ -72,10 +72,7 @@ export interface StoreView {
    * view's index. History also contains the versions written later, so a history range must end at the view's
    * revision. Fails once the view is closed or has expired.
    */
-  fetchRange(
-    range: StoreRange,
-    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
-  ): void;
+  fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void;
   /** Idempotent. */
   close(): void;
 }
@@ -87,10 +84,7 @@ export interface OrderedStore {
    * Reads a range as of this call. A batch in progress may or may not be included. Batches and fetches may
    * wait for each other, so keep ranges short.
    */
-  fetchRange(
-    range: StoreRange,
-    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
-  ): void;
+  fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void;
   /** Reads the values of many keys as of this call, in the order given. */
   fetchMany(
     keys: readonly ByteString[],

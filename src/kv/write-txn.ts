@@ -111,8 +111,7 @@ export class WriteTxn {
       this.supersede(key, existing.valueBytes);
     }
     this.content.add(hashHigh, hashLow);
-    this.growthBytes +=
-      existing === undefined ? entryDataBytes(key, value.length) : value.length - existing.valueBytes;
+    this.growthBytes += existing === undefined ? entryDataBytes(key, value.length) : value.length - existing.valueBytes;
     if (isLarge(value)) this.hasLargeValues = true;
     this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({

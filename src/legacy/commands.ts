@@ -45,8 +45,7 @@ export function decodeBatch({ index, payload }: Pick<LogEntry, 'index' | 'payloa
       commands.push(decodeCommand(unpackr.unpack(bytes.subarray(at + 4, end)) as unknown[]));
       at = end;
     }
-    if (at !== bytes.length)
-      throw new Error(`its commands end at byte ${at}, but it has ${bytes.length} bytes`);
+    if (at !== bytes.length) throw new Error(`its commands end at byte ${at}, but it has ${bytes.length} bytes`);
     return { clusterTimeMs: bytes.readDoubleLE(1), wallTimeMs: bytes.readDoubleLE(9), commands };
   } catch (cause) {
     throw new KvorumError('CORRUPT', `log entry ${index} cannot be decoded: ${(cause as Error).message}`, {

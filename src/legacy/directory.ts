@@ -35,8 +35,7 @@ export function readLegacyMember(dataDirectory: string): LegacyMember {
   const nodeId = readJsonFile(disk, 'identity.json', fileFormatVersion)?.['nodeId'];
   if (typeof nodeId !== 'string') throw missingFile(dataDirectory, 'identity.json');
   const record = readJsonFile(disk, 'cluster.json', fileFormatVersion);
-  if (record === undefined && disk.existsSync('current.json'))
-    throw missingFile(dataDirectory, 'cluster.json');
+  if (record === undefined && disk.existsSync('current.json')) throw missingFile(dataDirectory, 'cluster.json');
   if (record?.['state'] !== 'formed') {
     throw new KvorumError(
       'CONFIG',
@@ -73,11 +72,7 @@ export function rejectLegacyDirectory(dataDirectory: string): void {
 }
 
 function missingFile(dataDirectory: string, name: string): KvorumError {
-  return new KvorumError(
-    'CORRUPT',
-    `${join(dataDirectory, name)} is missing: use another node's data directory`,
-    {
-      details: { path: name },
-    },
-  );
+  return new KvorumError('CORRUPT', `${join(dataDirectory, name)} is missing: use another node's data directory`, {
+    details: { path: name },
+  });
 }

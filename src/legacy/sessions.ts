@@ -79,10 +79,7 @@ export class LegacySessions {
   private mayRun(session: LegacySession, stamp: LegacyStamp, closes: boolean): boolean {
     const { sequence } = stamp;
     if (sequence <= session.acknowledgedThrough || session.executed.has(sequence)) return false;
-    const acknowledged = Math.max(
-      session.acknowledgedThrough,
-      Math.min(stamp.acknowledgedThrough, sequence - 1),
-    );
+    const acknowledged = Math.max(session.acknowledgedThrough, Math.min(stamp.acknowledgedThrough, sequence - 1));
     if (sequence > acknowledged + sequenceWindow) return false;
     const isFull = this.bytes + outcomeBytes > tableBytesMax;
     return !isFull || closes || session.executed.size < guaranteedOutcomes;

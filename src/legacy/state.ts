@@ -110,8 +110,7 @@ export class LegacyState {
   async *parts(currentOnly: boolean): AsyncGenerator<SavedPart, void> {
     const isLive = ({ key, revision }: SavedVersion): boolean => this.keys.get(key)?.revision === revision;
     for (const pages of [this.history(), this.keys.readAppended()]) {
-      for await (const page of pages)
-        yield { kind: 'versions', versions: currentOnly ? page.filter(isLive) : page };
+      for await (const page of pages) yield { kind: 'versions', versions: currentOnly ? page.filter(isLive) : page };
     }
   }
 
@@ -128,10 +127,7 @@ export class LegacyState {
       for (const version of page) {
         const before = this.keys.get(version.key);
         if (!isNextVersion(version, last, before)) {
-          throw new KvorumError(
-            'CORRUPT',
-            `history lacks a record before ${version.revision}.${version.sub}`,
-          );
+          throw new KvorumError('CORRUPT', `history lacks a record before ${version.revision}.${version.sub}`);
         }
         this.keys.apply(version, before);
         last = version;
@@ -163,9 +159,7 @@ export class LegacyState {
     for (const command of batch.commands) {
       if (command.kind === 'expireSessions') {
         this.sessions.expire(clusterTimeMs);
-      } else if (
-        this.sessions.admit(command.stamp, clusterTimeMs, command.operation.kind === 'closeSession')
-      ) {
+      } else if (this.sessions.admit(command.stamp, clusterTimeMs, command.operation.kind === 'closeSession')) {
         await this.execute(command.operation);
       }
       if (this.keys.isFull) await this.keys.flush();
@@ -186,8 +180,7 @@ export class LegacyState {
       case 'deleteRange': {
         const keys = await this.keys.range(operation.start, operation.end, deleteKeysMax + 1);
         const bytes = keys.reduce((sum, key) => sum + key.length, 0);
-        if (keys.length > 0 && keys.length <= deleteKeysMax && bytes <= deleteKeyBytesMax)
-          this.deleteAll(keys);
+        if (keys.length > 0 && keys.length <= deleteKeysMax && bytes <= deleteKeyBytesMax) this.deleteAll(keys);
         return;
       }
       case 'closeSession':
@@ -201,10 +194,7 @@ export class LegacyState {
     const revision = ++this.revision;
     const createRevision = before?.createRevision ?? revision;
     const version = (before?.version ?? 0) + 1;
-    this.keys.append(
-      { revision, sub: 0, key, deleted: false, value, createRevision, version, leaseId: 0 },
-      before,
-    );
+    this.keys.append({ revision, sub: 0, key, deleted: false, value, createRevision, version, leaseId: 0 }, before);
   }
 
   private deleteAll(keys: readonly ByteString[]): void {
@@ -227,14 +217,12 @@ function isNextVersion(
   last: Pick<SavedVersion, 'revision' | 'sub'>,
   before: LiveKey | undefined,
 ): boolean {
-  const isNext =
-    sub === 0 ? revision === last.revision + 1 : revision === last.revision && sub === last.sub + 1;
+  const isNext = sub === 0 ? revision === last.revision + 1 : revision === last.revision && sub === last.sub + 1;
   return isNext && (deleted ? before !== undefined : version === (before?.version ?? 0) + 1);
 }
 
 function storeError(path: string, error: unknown): KvorumError {
-  const cause =
-    (error as Error).cause instanceof Error ? ((error as Error).cause as Error) : (error as Error);
+  const cause = (error as Error).cause instanceof Error ? ((error as Error).cause as Error) : (error as Error);
   const isIo = (cause as NodeJS.ErrnoException).code === 'LEVEL_IO_ERROR' || 'errno' in cause;
   const code = KvorumError.is(error) ? error.code : isIo ? 'DISK' : 'CORRUPT';
   return new KvorumError(code, `cannot read the store ${path}: ${cause.message}`, {

@@ -106,8 +106,7 @@ export class LocalCluster {
     const { addressSeenBy } = options;
     if (addressSeenBy !== undefined) {
       for (const { id } of this.nodes) {
-        const seen = (other: LocalNode): string =>
-          other.id === id ? other.address : addressSeenBy(id, other);
+        const seen = (other: LocalNode): string => (other.id === id ? other.address : addressSeenBy(id, other));
         this.writeClusterFile(this.clusterFileOf(id), seen);
       }
     }
@@ -126,14 +125,7 @@ export class LocalCluster {
   start(nodeId: string): void {
     const node = this.node(nodeId);
     if (this.stopping || this.running.has(nodeId)) return;
-    const flags = [
-      '--cluster',
-      this.clusterFileOf(nodeId),
-      '--node',
-      node.id,
-      '--data-dir',
-      node.dataDirectory,
-    ];
+    const flags = ['--cluster', this.clusterFileOf(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
     flags.push(...(this.options.extraFlags?.(nodeId) ?? []));
     const child = spawn(
       process.execPath,
@@ -254,10 +246,7 @@ export class LocalCluster {
 }
 
 /** Calls back when the process has exited and its output has been read. */
-function onceClosed(
-  child: ChildProcess,
-  callback: (code: number | null, signal: NodeJS.Signals | null) => void,
-): void {
+function onceClosed(child: ChildProcess, callback: (code: number | null, signal: NodeJS.Signals | null) => void): void {
   if (hasSignals) return void child.once('close', callback);
   // Node emits no `close` event once the parent has closed the IPC channel.
   child.once('exit', (code, signal) => {
@@ -280,9 +269,7 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /** The first of `ports` that cannot be bound on loopback, with the errno. */
-export async function findPortInUse(
-  ports: readonly number[],
-): Promise<{ port: number; code: string } | undefined> {
+export async function findPortInUse(ports: readonly number[]): Promise<{ port: number; code: string } | undefined> {
   for (const port of ports) {
     const code = await new Promise<string | undefined>((finish) => {
       const server = createServer();

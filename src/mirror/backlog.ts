@@ -38,10 +38,7 @@ export function splitIntoTransactions(writes: readonly WriteStep[]): WriteStep[]
   const pieces: WriteStep[][] = [];
   let bytes = Infinity;
   for (const step of writes) {
-    const stepBytes = Object.values(step).reduce<number>(
-      (sum, field) => sum + (field as Uint8Array).length,
-      0,
-    );
+    const stepBytes = Object.values(step).reduce<number>((sum, field) => sum + (field as Uint8Array).length, 0);
     if (bytes + stepBytes > bytesMax || pieces.at(-1)?.length === writesMax) {
       pieces.push([]);
       bytes = 0;

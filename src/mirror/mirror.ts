@@ -189,8 +189,7 @@ export class Mirror {
 
   private async newestRevision(): Promise<number> {
     const { source, signal } = this.options;
-    const request = (): ReturnType<Kvorum['getWithRevision']> =>
-      source.getWithRevision(recordKey, { signal });
+    const request = (): ReturnType<Kvorum['getWithRevision']> => source.getWithRevision(recordKey, { signal });
     return (await this.outages.retry('source', request)).revision;
   }
 

@@ -37,9 +37,7 @@ export function rangeText(range: RangeSelection = {}): RangeText {
     const bound = range[name];
     if (bound === undefined) return [];
     const bytes = typeof bound === 'string' ? Buffer.from(bound) : bound;
-    return Object.entries(
-      bytesToJson(name, new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)),
-    );
+    return Object.entries(bytesToJson(name, new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)));
   });
   return Object.fromEntries(fields);
 }

@@ -39,10 +39,7 @@ async function release(target: Kvorum, signal: AbortSignal): Promise<MirrorRecor
     const entry = await target.get(recordKey, { signal });
     const record = entry && parseRecord(entry.value);
     if (entry === undefined || record === undefined) {
-      throw new KvorumError(
-        'CONFLICT',
-        `the target is not a mirror: it has no mirror record in ${recordKey}`,
-      );
+      throw new KvorumError('CONFLICT', `the target is not a mirror: it has no mirror record in ${recordKey}`);
     }
     if (record.phase === 'released') return record;
     if (record.phase === 'copying') {

@@ -24,9 +24,7 @@ export class MirrorTarget {
   /** Reads the record. Later writes fail if another client has changed it. */
   async read(): Promise<Uint8Array | undefined> {
     const { client, signal } = this;
-    const { entry, revision } = await this.outages.retry('target', () =>
-      client.getWithRevision(recordKey, { signal }),
-    );
+    const { entry, revision } = await this.outages.retry('target', () => client.getWithRevision(recordKey, { signal }));
     this.revision = entry?.modRevision ?? 0;
     this.readRevision = revision;
     return entry?.value;

@@ -15,10 +15,7 @@ import type { LogEntry, LogIndex, NodeId, Term } from './types.js';
 /** Handles any message from the leader of currentTerm: follows it and resets the election timer. */
 export function followLeader(state: RaftState, leaderId: NodeId): Follower {
   const { role } = state;
-  assert(
-    role.name !== 'leader',
-    () => `${leaderId} and ${state.nodeId} are both leaders of term ${state.currentTerm}`,
-  );
+  assert(role.name !== 'leader', () => `${leaderId} and ${state.nodeId} are both leaders of term ${state.currentTerm}`);
   if (role.name === 'follower' && role.leaderId !== undefined) {
     assert(
       role.leaderId === leaderId,
@@ -103,10 +100,7 @@ function appendNew(state: RaftState, entries: readonly LogEntry[]): void {
   if (firstIndex <= log.lastIndex) {
     // 3. "If an existing entry conflicts with a new one (same index but different terms), delete the existing
     // entry and all that follow it".
-    assert(
-      firstIndex > state.commitIndex,
-      () => `the leader's entry ${firstIndex} conflicts with a committed one`,
-    );
+    assert(firstIndex > state.commitIndex, () => `the leader's entry ${firstIndex} conflicts with a committed one`);
     log.truncateSuffix(firstIndex);
     state.persistQueue.truncatedTo(firstIndex - 1);
     noteTruncated(state, firstIndex);

@@ -120,8 +120,7 @@ export const raftSettings = {
     min: 1,
     max: 1_000_000,
     unit: 'count',
-    description:
-      'pending ReadIndex requests on one node, including those from followers; further ones are rejected',
+    description: 'pending ReadIndex requests on one node, including those from followers; further ones are rejected',
   },
 } as const satisfies Settings;
 
@@ -137,15 +136,9 @@ export function validateRaftConfig(config: RaftConfig): void {
     throw new KvorumError('CONFIG', 'raft.electionTimeoutMsMax must not be below raft.electionTimeoutMsMin');
   }
   if (config.linkDownElectionMsMax < config.linkDownElectionMsMin) {
-    throw new KvorumError(
-      'CONFIG',
-      'raft.linkDownElectionMsMax must not be below raft.linkDownElectionMsMin',
-    );
+    throw new KvorumError('CONFIG', 'raft.linkDownElectionMsMax must not be below raft.linkDownElectionMsMin');
   }
   if (config.heartbeatIntervalMs > config.electionTimeoutMsMin / 3) {
-    throw new KvorumError(
-      'CONFIG',
-      'raft.heartbeatIntervalMs must be at most a third of raft.electionTimeoutMsMin',
-    );
+    throw new KvorumError('CONFIG', 'raft.heartbeatIntervalMs must be at most a third of raft.electionTimeoutMsMin');
   }
 }

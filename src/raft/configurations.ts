@@ -38,8 +38,7 @@ export class Configurations {
   append(index: LogIndex, configuration: Configuration): void {
     assert(
       index > this.latestIndex,
-      () =>
-        `the configuration at index ${index} is not newer than the latest one, at index ${this.latestIndex}`,
+      () => `the configuration at index ${index} is not newer than the latest one, at index ${this.latestIndex}`,
     );
     this.known.push({ index, configuration });
   }

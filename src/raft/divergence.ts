@@ -31,12 +31,7 @@ export function appendDiverges(state: RaftState, message: AppendEntries): boolea
 }
 
 /** On a follower: whether the committed entry at `index` has a different term than the leader's. */
-export function divergesFromCommitted(
-  state: RaftState,
-  leaderId: NodeId,
-  index: LogIndex,
-  leaderTerm: Term,
-): boolean {
+export function divergesFromCommitted(state: RaftState, leaderId: NodeId, index: LogIndex, leaderTerm: Term): boolean {
   const { log, currentTerm: term, nodeId: memberId } = state;
   if (index > state.commitIndex) return false;
   const memberTerm = log.termAt(index);

@@ -172,8 +172,7 @@ export function handleRequestVote(state: RaftState, message: RequestVote): void 
   // A member that is catching up after corruption cannot compare logs: it would not notice that the candidate
   // lacks a committed entry which the member itself acknowledged and lost ("the voter denies its vote if its
   // own log is more up-to-date", §3.6.1).
-  const voteGranted =
-    isFree && !state.isCatchingUp && isUpToDate(state, message.lastLogIndex, message.lastLogTerm);
+  const voteGranted = isFree && !state.isCatchingUp && isUpToDate(state, message.lastLogIndex, message.lastLogTerm);
   const result = {
     kind: 'requestVoteResult',
     from: state.nodeId,
@@ -288,11 +287,7 @@ function requestVote(state: RaftState, { leadershipTransfer }: Candidate, to: No
  * A grant is never overwritten: a later rejection responds to an older request, sent before this member's
  * current term.
  */
-function recordVote(
-  state: RaftState,
-  role: PreCandidate | Candidate,
-  result: PreVoteResult | RequestVoteResult,
-): void {
+function recordVote(state: RaftState, role: PreCandidate | Candidate, result: PreVoteResult | RequestVoteResult): void {
   state.voteRejections.responded(result.from, result.voteGranted, result.refusal);
   if (result.voteGranted || !role.votes.has(result.from)) role.votes.set(result.from, result.voteGranted);
 }

@@ -99,8 +99,7 @@ export function handleHeartbeat(state: RaftState, message: Heartbeat): void {
   assert(
     message.leaderCommit <= state.log.lastIndex,
     () =>
-      `entry ${message.leaderCommit} was acknowledged by this disk, ` +
-      `but its log ends at ${state.log.lastIndex}`,
+      `entry ${message.leaderCommit} was acknowledged by this disk, ` + `but its log ends at ${state.log.lastIndex}`,
   );
   commitThrough(state, message.leaderCommit);
   sendHeartbeatResult(state, message.from, message.round, makeLeasePromise(state));
@@ -198,12 +197,7 @@ export function sendAwaitedCommits(state: RaftState, leader: Leader): void {
   }
 }
 
-function sendHeartbeatResult(
-  state: RaftState,
-  to: NodeId,
-  round: number,
-  promisedMs: number | undefined,
-): void {
+function sendHeartbeatResult(state: RaftState, to: NodeId, round: number, promisedMs: number | undefined): void {
   const { nodeId, currentTerm, commitIndex, log } = state;
   sendResult(state, {
     kind: 'heartbeatResult',

@@ -67,11 +67,7 @@ export function checkInvariants(before: RaftSnapshot, after: RaftSnapshot): void
 function checkState(now: RaftSnapshot): void {
   check(now, now.appliedIndex <= now.applyingIndex, 'appliedIndex must not exceed applyingIndex');
   check(now, now.applyingIndex <= now.commitIndex, 'entries handed to the state machine must be committed');
-  check(
-    now,
-    now.applyingIndex <= now.durableIndex,
-    'entries handed to the state machine must be durable on this node',
-  );
+  check(now, now.applyingIndex <= now.durableIndex, 'entries handed to the state machine must be durable on this node');
   check(now, now.commitIndex <= now.lastIndex, 'commitIndex must not exceed the last log index');
   check(now, now.durableIndex <= now.lastIndex, 'durableIndex must not exceed the last log index');
   check(now, now.lastTerm <= now.currentTerm, 'no log entry may have a term above currentTerm');
@@ -79,11 +75,7 @@ function checkState(now: RaftSnapshot): void {
   const follows = now.role === 'follower';
   check(now, !now.isCatchingUp || follows, 'a member that is recovering from corruption must not campaign');
   const campaigns = now.role === 'candidate' || now.role === 'leader';
-  check(
-    now,
-    !campaigns || now.votedFor === now.raft.nodeId,
-    'a candidate or leader must have voted for itself',
-  );
+  check(now, !campaigns || now.votedFor === now.raft.nodeId, 'a candidate or leader must have voted for itself');
 }
 
 /** Checks the log only at its ends and at the applied and commit indexes. A full scan would be too slow. */
@@ -93,11 +85,7 @@ function checkLogEnds(now: RaftSnapshot): void {
   check(now, baseIndex <= now.durableIndex, 'the log must not be compacted beyond durableIndex');
   check(now, raft.termAt(baseIndex) === baseTerm, 'the term at baseIndex must be known');
   check(now, raft.termAt(lastIndex) === now.lastTerm, 'lastTerm must be the term of the last entry');
-  check(
-    now,
-    raft.termAt(baseIndex - 1) === undefined,
-    'the log must have no terms for indexes below baseIndex',
-  );
+  check(now, raft.termAt(baseIndex - 1) === undefined, 'the log must have no terms for indexes below baseIndex');
   let previous = baseTerm;
   for (const index of [baseIndex + 1, now.appliedIndex, now.commitIndex, lastIndex]) {
     if (index > lastIndex || index <= baseIndex) continue;
@@ -115,19 +103,9 @@ function checkLeader(now: RaftSnapshot): void {
   check(now, now.leaderId === now.raft.nodeId, "a leader's leaderId must be its own ID");
   for (const { peer, mode, matchIndex, nextIndex, inFlightMessages } of now.progress) {
     checkPeer(now, matchIndex >= 0 && matchIndex < nextIndex, '0 <= matchIndex < nextIndex', peer);
-    checkPeer(
-      now,
-      nextIndex <= now.lastIndex + 1,
-      'nextIndex must not exceed the last log index plus one',
-      peer,
-    );
+    checkPeer(now, nextIndex <= now.lastIndex + 1, 'nextIndex must not exceed the last log index plus one', peer);
     const sendsAhead = mode === 'replicate';
-    checkPeer(
-      now,
-      sendsAhead || inFlightMessages === 0,
-      'entries may be pipelined only in replicate mode',
-      peer,
-    );
+    checkPeer(now, sendsAhead || inFlightMessages === 0, 'entries may be pipelined only in replicate mode', peer);
     const isInLog = nextIndex > now.baseIndex;
     checkPeer(
       now,
@@ -144,11 +122,7 @@ function checkChange(before: RaftSnapshot, after: RaftSnapshot): void {
   // committed (…increases monotonically)"; "…applied to state machine (…increases monotonically)" (Figure 2).
   check(after, after.currentTerm >= before.currentTerm, 'currentTerm must not decrease');
   check(after, after.commitIndex >= before.commitIndex, 'commitIndex must not decrease');
-  check(
-    after,
-    after.applyingIndex >= before.applyingIndex,
-    'no entry may be handed to the state machine twice',
-  );
+  check(after, after.applyingIndex >= before.applyingIndex, 'no entry may be handed to the state machine twice');
   check(after, after.appliedIndex >= before.appliedIndex, 'appliedIndex must not decrease');
   const committedTerm = after.raft.termAt(before.commitIndex);
   check(after, committedTerm === before.commitTerm, 'a committed entry must not be replaced');
@@ -189,16 +163,8 @@ function checkLeaderChange(before: RaftSnapshot, after: RaftSnapshot): void {
   // "Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends new
   // entries".
   check(after, after.lastIndex >= before.lastIndex, 'a leader must not truncate its log');
-  check(
-    after,
-    after.raft.termAt(before.lastIndex) === before.lastTerm,
-    'a leader must not overwrite its log',
-  );
-  check(
-    after,
-    after.role === 'leader' || after.role === 'follower',
-    'a leader that steps down must become a follower',
-  );
+  check(after, after.raft.termAt(before.lastIndex) === before.lastTerm, 'a leader must not overwrite its log');
+  check(after, after.role === 'leader' || after.role === 'follower', 'a leader that steps down must become a follower');
   if (after.role !== 'leader') return;
   for (const [position, { peer, matchIndex, resetCount }] of before.progress.entries()) {
     // Peers keep their order unless the configuration changes.

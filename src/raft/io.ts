@@ -114,7 +114,10 @@ export type ProposalResult =
    * Nothing was appended. `uncommittedLimit`: uncommitted bytes would exceed `uncommittedBytesMax`. `changeInProgress`: a
    * configuration was proposed during another change, or before this leader committed an entry in its term.
    */
-  | { readonly accepted: false; readonly reason: 'notLeader' | 'transferring' | 'uncommittedLimit' | 'changeInProgress' };
+  | {
+      readonly accepted: false;
+      readonly reason: 'notLeader' | 'transferring' | 'uncommittedLimit' | 'changeInProgress';
+    };
 
 export interface ConfirmedRead {
   readonly requestId: number;

@@ -89,15 +89,8 @@ export class Log {
    * Returns at least one entry, from `firstIndex` (which must be cached) up to `lastIndex` and within the
    * limits. The array is new, and the payloads are shared.
    */
-  slice(
-    firstIndex: LogIndex,
-    lastIndex: LogIndex,
-    limits: { entriesMax: number; bytesMax: number },
-  ): LogEntry[] {
-    assert(
-      firstIndex >= this.cacheFirstIndex && firstIndex <= this.last,
-      () => `entry ${firstIndex} is not in memory`,
-    );
+  slice(firstIndex: LogIndex, lastIndex: LogIndex, limits: { entriesMax: number; bytesMax: number }): LogEntry[] {
+    assert(firstIndex >= this.cacheFirstIndex && firstIndex <= this.last, () => `entry ${firstIndex} is not in memory`);
     const start = this.head + firstIndex - this.cacheFirstIndex;
     const end = start + Math.min(limits.entriesMax, Math.min(lastIndex, this.last) - firstIndex + 1);
     let bytes = 0;
@@ -133,10 +126,7 @@ export class Log {
 
   /** Removes `firstIndex` and everything after it. */
   truncateSuffix(firstIndex: LogIndex): void {
-    assert(
-      firstIndex > this.baseIndex && firstIndex <= this.last,
-      () => `cannot truncate the log from ${firstIndex}`,
-    );
+    assert(firstIndex > this.baseIndex && firstIndex <= this.last, () => `cannot truncate the log from ${firstIndex}`);
     const kept = Math.max(0, firstIndex - this.cacheFirstIndex);
     for (let slot = this.head + kept; slot < this.cache.length; slot++) {
       this.cachedBytes -= this.cache[slot]?.payload.length ?? 0;
@@ -243,16 +233,10 @@ export class Log {
         position === 0
           ? run.firstIndex === this.baseIndex + 1 && run.term >= previous.term
           : run.firstIndex > previous.firstIndex && run.term > previous.term;
-      assert(
-        follows,
-        () => `the recovered run of same-term entries at index ${run.firstIndex} is out of order`,
-      );
+      assert(follows, () => `the recovered run of same-term entries at index ${run.firstIndex} is out of order`);
       previous = run;
     }
-    assert(
-      previous.firstIndex <= this.last,
-      'a recovered run of same-term entries begins after the end of the log',
-    );
+    assert(previous.firstIndex <= this.last, 'a recovered run of same-term entries begins after the end of the log');
     assert(
       (this.runs.length === 0) === (this.last === this.baseIndex),
       'the recovered terms do not cover every log entry',

@@ -43,12 +43,7 @@ export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
 /**
  * Stops replicating to a removed peer once its commit index covers its removal, or after `removedPeerGraceMs`.
  */
-export function dropRemovedPeer(
-  state: RaftState,
-  leader: Leader,
-  peer: NodeId,
-  peerCommitIndex: LogIndex,
-): void {
+export function dropRemovedPeer(state: RaftState, leader: Leader, peer: NodeId, peerCommitIndex: LogIndex): void {
   const removed = leader.removed.get(peer);
   if (removed === undefined) return;
   if (peerCommitIndex < removed.index && state.now - removed.sinceMs < removedPeerGraceMs) return;

@@ -2,14 +2,7 @@
 // small steps allocate little. Votes and entry acknowledgements always wait for the disk. Other messages are
 // sent immediately, but never before their term is durable.
 
-import type {
-  ConfirmedRead,
-  LogDivergence,
-  Output,
-  Persist,
-  ProposalResult,
-  ReadEntriesRequest,
-} from './io.js';
+import type { ConfirmedRead, LogDivergence, Output, Persist, ProposalResult, ReadEntriesRequest } from './io.js';
 import type { Message } from './messages.js';
 import type { HardState, LogEntry, LogIndex, NodeId, Term } from './types.js';
 import type { PersistQueue } from './persist-queue.js';

@@ -84,14 +84,8 @@ export class PersistQueue {
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (first.sequence > persisted.sequence) break;
       if (first.sequence === persisted.sequence) {
-        assert(
-          first.term === persisted.term,
-          () => `WAL write ${first.sequence} completed with a different term`,
-        );
-        assert(
-          first.index === persisted.index,
-          () => `WAL write ${first.sequence} completed with a different index`,
-        );
+        assert(first.term === persisted.term, () => `WAL write ${first.sequence} completed with a different term`);
+        assert(first.index === persisted.index, () => `WAL write ${first.sequence} completed with a different index`);
       }
       this.durable = first.term;
       this.idleSinceMs = nowMs;

@@ -98,22 +98,13 @@ export class Progress {
     if (this.currentMode === 'snapshot') return false;
     if (this.currentMode === 'probe') return !this.isProbePending;
     if (this.inFlight.count === 0) return true;
-    return (
-      this.inFlight.count < limits.inFlightMessagesMax &&
-      this.inFlight.bytes + bytes <= limits.inFlightBytesMax
-    );
+    return this.inFlight.count < limits.inFlightMessagesMax && this.inFlight.bytes + bytes <= limits.inFlightBytesMax;
   }
 
   /** Records that entries through `lastIndex` were sent. */
   sent(lastIndex: LogIndex, bytes: number): void {
-    assert(
-      this.currentMode !== 'snapshot',
-      () => `entries sent to ${this.peer}, which needs a snapshot first`,
-    );
-    assert(
-      lastIndex >= this.next,
-      () => `entries through ${lastIndex} were sent, but nextIndex is ${this.next}`,
-    );
+    assert(this.currentMode !== 'snapshot', () => `entries sent to ${this.peer}, which needs a snapshot first`);
+    assert(lastIndex >= this.next, () => `entries through ${lastIndex} were sent, but nextIndex is ${this.next}`);
     if (this.currentMode === 'probe') {
       this.isProbePending = true;
       return;

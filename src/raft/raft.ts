@@ -8,13 +8,7 @@ import { ApplyQueue } from './apply-queue.js';
 import { emitCommitted, noteApplied, receiveEntriesToApply } from './apply.js';
 import type { RaftConfig } from './config.js';
 import { Configurations } from './configurations.js';
-import {
-  resendVoteRequest,
-  countOwnVote,
-  electionTimeout,
-  noteGrantDurable,
-  noteLinkDown,
-} from './election.js';
+import { resendVoteRequest, countOwnVote, electionTimeout, noteGrantDurable, noteLinkDown } from './election.js';
 import { leaderTimeout, notePeerAwaitsCommits, openReadRound, sendAwaitedCommits } from './heartbeat.js';
 import { holdsLease } from './lease.js';
 import type { EntryReader, Input, Output, Persist } from './io.js';
@@ -115,14 +109,8 @@ export class Raft {
     const log = new Log(recovered.log);
     assert(configuration.voters.length > 0, 'a configuration needs a voter');
     assert(appliedIndex <= log.lastIndex, `applied ${appliedIndex} is beyond the log's end ${log.lastIndex}`);
-    assert(
-      appliedIndex >= log.baseIndex,
-      `applied ${appliedIndex} is before the log's start ${log.baseIndex}`,
-    );
-    assert(
-      log.lastTerm <= recovered.hardState.currentTerm,
-      'the log has entries of a term that was never recorded',
-    );
+    assert(appliedIndex >= log.baseIndex, `applied ${appliedIndex} is before the log's start ${log.baseIndex}`);
+    assert(log.lastTerm <= recovered.hardState.currentTerm, 'the log has entries of a term that was never recorded');
     const role: Role = {
       name: 'follower',
       leaderId: undefined,
@@ -179,10 +167,7 @@ export class Raft {
    */
   step(input: Input): Output {
     const { state } = this;
-    assert(
-      input.now >= state.now,
-      () => `the monotonic clock went backwards from ${state.now} to ${input.now}`,
-    );
+    assert(input.now >= state.now, () => `the monotonic clock went backwards from ${state.now} to ${input.now}`);
     state.now = input.now;
     switch (input.kind) {
       case 'message':
@@ -457,8 +442,7 @@ export class Raft {
   private takeOutput(): Output {
     const { state } = this;
     const { output } = state;
-    if (!state.hardStateChanged && !output.changesLog)
-      return output.take(undefined, undefined, this.deadlineMs);
+    if (!state.hardStateChanged && !output.changesLog) return output.take(undefined, undefined, this.deadlineMs);
     const isHardStateNew = state.hardStateChanged || state.commitIndex > state.lastOutputCommitIndex;
     const hardState = {
       currentTerm: state.currentTerm,

@@ -90,8 +90,7 @@ export function confirmRounds(state: RaftState, leader: Leader): void {
  */
 export function fastestQuorum({ configuration, nodeId }: RaftState, leader: Leader): Progress[] {
   const chosen: Progress[] = [];
-  const confirms = (node: NodeId) =>
-    Number(node === nodeId || chosen.some((progress) => progress.peer === node));
+  const confirms = (node: NodeId) => Number(node === nodeId || chosen.some((progress) => progress.peer === node));
   for (const progress of [...leader.progress.values()].sort(byResponsiveness)) {
     if (quorumValue(configuration, confirms) === 1) break;
     if (isVoter(configuration, progress.peer)) chosen.push(progress);

@@ -183,10 +183,7 @@ function isRemovedPeer({ role }: RaftState, node: NodeId): boolean {
 
 function checkMessage(state: RaftState, message: Message): void {
   if (message.to !== state.nodeId || message.from === state.nodeId) {
-    throw malformed(
-      message,
-      `is addressed from ${message.from} to ${message.to}, but arrived at ${state.nodeId}`,
-    );
+    throw malformed(message, `is addressed from ${message.from} to ${message.to}, but arrived at ${state.nodeId}`);
   }
   // The bound is absolute. With a bound on the difference, two members whose terms were far apart could never
   // reconverge.
@@ -225,10 +222,8 @@ function checkEntries(message: AppendEntries): void {
   let term = message.prevLogTerm;
   for (const entry of message.entries) {
     index++;
-    if (entry.index !== index)
-      throw malformed(message, `has entry ${entry.index} where ${index} was expected`);
-    if (entry.term < term)
-      throw malformed(message, `has entry ${index} of term ${entry.term} after term ${term}`);
+    if (entry.index !== index) throw malformed(message, `has entry ${entry.index} where ${index} was expected`);
+    if (entry.term < term) throw malformed(message, `has entry ${index} of term ${entry.term} after term ${term}`);
     term = entry.term;
   }
   if (term > message.term) throw malformed(message, `has an entry of term ${term}, above its own term`);

@@ -84,12 +84,7 @@ export function handleAppendEntriesResult(
  * terms. Up to that index the follower has no entry of a higher term, so the leader skips its own entries of
  * higher terms. One round trip therefore skips a whole term (§5.3).
  */
-function handleRejection(
-  state: RaftState,
-  leader: Leader,
-  progress: Progress,
-  message: AppendEntriesResult,
-): void {
+function handleRejection(state: RaftState, leader: Leader, progress: Progress, message: AppendEntriesResult): void {
   const agreeIndex = state.log.lastIndexAtOrBelow(message.hintIndex, message.hintTerm);
   const isNew = progress.rejected(message.matchIndex, agreeIndex);
   if (isNew && progress.mode === 'snapshot') requestSnapshot(state, leader, progress.peer);

@@ -46,8 +46,7 @@ function guardStore(store: OpenStore, runGuarded: ErrorBoundary): OpenStore {
     getSync: (key) => store.getSync(key),
     fetchRange: (range, done) => store.fetchRange(range, guarded(runGuarded, done)),
     fetchMany: (keys, done) => store.fetchMany(keys, guarded(runGuarded, done)),
-    writeBatch: (operations, done, isAwaited) =>
-      store.writeBatch(operations, guarded(runGuarded, done), isAwaited),
+    writeBatch: (operations, done, isAwaited) => store.writeBatch(operations, guarded(runGuarded, done), isAwaited),
     needsRebuild: store.needsRebuild === true,
     reclaimSpace: (freeBytes) => store.reclaimSpace?.(freeBytes),
     bytesOnDisk: () => store.bytesOnDisk(),
@@ -88,9 +87,6 @@ function guardFile(file: DiskFile, runGuarded: ErrorBoundary): DiskFile {
   };
 }
 
-function guarded<A extends unknown[]>(
-  runGuarded: ErrorBoundary,
-  done: (...values: A) => void,
-): (...values: A) => void {
+function guarded<A extends unknown[]>(runGuarded: ErrorBoundary, done: (...values: A) => void): (...values: A) => void {
   return (...values) => runGuarded(() => done(...values));
 }

@@ -130,7 +130,8 @@ export class Listeners {
 export function loadTls(options: ListenerOptions): LoadedTls | undefined {
   const { nodeId, listen, tls, isInsecure } = options;
   checkExposure(listen, tls !== undefined, isInsecure);
-  if (options.extraListenAddress !== undefined) checkExposure(options.extraListenAddress, tls !== undefined, isInsecure);
+  if (options.extraListenAddress !== undefined)
+    checkExposure(options.extraListenAddress, tls !== undefined, isInsecure);
   if (tls === undefined) return undefined;
   const version = tlsFilesVersion(tls, nodeId);
   return { policy: readTlsPolicy(options, tls, startupClockSkewMs), version };

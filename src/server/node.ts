@@ -491,8 +491,7 @@ export class ServerNode {
       rejected: (rejection) => this.lifecycle.rejected(rejection),
       removed: () => this.fail(removedError(this.options.nodeId)),
       bootstrapReceived: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
-      bootstrapFrameFor: (peer, instanceId, echoes) =>
-        this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
+      bootstrapFrameFor: (peer, instanceId, echoes) => this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
       currentTerm: () => this.raft?.currentTerm ?? 0,
       up: (peer) => this.replica?.peerUp(peer),
       down: (peer) => this.peerDown(peer),
@@ -515,8 +514,7 @@ export class ServerNode {
       onPeerDialed: (link, peer) => this.peers.dialed(link, peer),
       onPeerUnreachable: (peer) => this.replica?.peerDown(peer),
       onPeerAccepted: (link) => {
-        if (this.lifecycle.state.kind === 'opening')
-          this.env.network.close(link, 'the node is still opening its data');
+        if (this.lifecycle.state.kind === 'opening') this.env.network.close(link, 'the node is still opening its data');
         else this.peers.accepted(link);
       },
       onClientAccepted: (link) => this.clients.accept(link),

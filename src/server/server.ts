@@ -188,13 +188,7 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
 }
 
 /** Opens the audit log, unless it is off. Throws `CONFIG` if the audit file cannot be opened. */
-function openAuditLog({
-  audit,
-  cluster,
-  logLevel,
-  nodeId,
-  dataDirectory,
-}: ResolvedOptions): AuditLog | undefined {
+function openAuditLog({ audit, cluster, logLevel, nodeId, dataDirectory }: ResolvedOptions): AuditLog | undefined {
   const level = audit?.level ?? cluster.audit?.level;
   const file = audit?.file ?? cluster.audit?.file;
   if (logLevel === 'silent' && level === undefined && file === undefined) return undefined;
@@ -218,7 +212,15 @@ function allocateDescriptors({ members, node }: ClusterConfig, report: Report<No
   const { clientsMax, unauthenticatedMax, reserved } = plan;
   const { limit, source: limitFrom } = openFiles;
   const isWhole = clientsMax === node.limits.clientsMax;
-  report({ kind: 'descriptorsPlanned', clientsMax, isWhole, strangersMax: unauthenticatedMax, reserved, limit, limitFrom });
+  report({
+    kind: 'descriptorsPlanned',
+    clientsMax,
+    isWhole,
+    strangersMax: unauthenticatedMax,
+    reserved,
+    limit,
+    limitFrom,
+  });
   return plan;
 }
 
@@ -500,10 +502,7 @@ async function closeDataDir({ stores, disk, lock }: DataDir, report: Report<Node
 
 function findMember({ nodeId, cluster }: ServerOptions): Member {
   if (!isNodeId(nodeId)) {
-    throw new KvorumError(
-      'CONFIG',
-      `${JSON.stringify(nodeId)} is not a valid node id: it must be ${nodeIdRule}`,
-    );
+    throw new KvorumError('CONFIG', `${JSON.stringify(nodeId)} is not a valid node id: it must be ${nodeIdRule}`);
   }
   const own = cluster.members.find((member) => member.nodeId === nodeId);
   if (own !== undefined) return own;
@@ -529,10 +528,8 @@ function reload(
     node.moveMembers(cluster.members);
     const settings = changedSettings(started.cluster.node, cluster.node);
     const own = findMember({ ...started, cluster });
-    if (cluster.listenOf.get(started.nodeId) !== started.cluster.listenOf.get(started.nodeId))
-      settings.push('listen');
-    else if (started.listen === findMember(started).address && own.address !== started.listen)
-      settings.push('address');
+    if (cluster.listenOf.get(started.nodeId) !== started.cluster.listenOf.get(started.nodeId)) settings.push('listen');
+    else if (started.listen === findMember(started).address && own.address !== started.listen) settings.push('address');
     if (cluster.healthOf?.get(started.nodeId) !== started.cluster.healthOf?.get(started.nodeId))
       settings.push('health');
     if (cluster.name !== started.cluster.name) settings.push('name');

@@ -158,9 +158,7 @@ function createGate(
     observe: observeAccess,
     mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
     isLaggingLeader: () =>
-      raft.role === 'leader' &&
-      stateMachine.appliedTerm < raft.currentTerm &&
-      context.formatLevel >= accessLevel,
+      raft.role === 'leader' && stateMachine.appliedTerm < raft.currentTerm && context.formatLevel >= accessLevel,
     serve,
   });
 }

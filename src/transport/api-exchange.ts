@@ -94,8 +94,7 @@ export class ApiExchange implements ApiRequest {
     if (!this.hasBody) return Promise.resolve(noBytes);
     if (Number(this.headers['content-length']) > bytesMax) return Promise.reject(tooLarge(bytesMax));
     if (this.request.destroyed) return Promise.reject(disconnectedError());
-    if (this.headers['expect'] !== undefined && this.request.httpVersion === '1.1')
-      this.response.writeContinue();
+    if (this.headers['expect'] !== undefined && this.request.httpVersion === '1.1') this.response.writeContinue();
     return new Promise((resolve, reject) => this.readBody(bytesMax, resolve, reject));
   }
 
@@ -197,9 +196,7 @@ export class ApiExchange implements ApiRequest {
   }
 
   private get isBacklogged(): boolean {
-    return (
-      !this.request.socket.destroyed && (this.response.writableNeedDrain || this.queue?.isEmpty === false)
-    );
+    return !this.request.socket.destroyed && (this.response.writableNeedDrain || this.queue?.isEmpty === false);
   }
 
   private write(part: ApiContent): void {

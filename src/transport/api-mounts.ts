@@ -48,9 +48,7 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   get heldBytes(): number {
     if (this.socket.destroyed) return 0;
     const { writableLength } = this.socket;
-    return (
-      (this.exchange?.queue?.heldBytes(writableLength) ?? writableLength) + (this.exchange?.bodyBytes ?? 0)
-    );
+    return (this.exchange?.queue?.heldBytes(writableLength) ?? writableLength) + (this.exchange?.bodyBytes ?? 0);
   }
 
   get sharedParts(): readonly SharedPart[] | undefined {
@@ -99,19 +97,13 @@ export class ApiMounts {
 
   findHandler(path: string): ApiHandler | undefined {
     for (const { prefix, handler } of this.mounts) {
-      if (path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === '/'))
-        return handler;
+      if (path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === '/')) return handler;
     }
     return undefined;
   }
 
   /** Responds to one request. Never rejects. */
-  async serve(
-    handler: ApiHandler,
-    request: IncomingMessage,
-    response: ServerResponse,
-    path: string,
-  ): Promise<void> {
+  async serve(handler: ApiHandler, request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
     const connection = this.connectionFor(request.socket);
     const exchange = new ApiExchange(request, response, path, connection, this.options.limits);
     connection.exchange = exchange;
@@ -131,8 +123,7 @@ export class ApiMounts {
   /** Closes one connection that keeps a client slot without using it, and returns its socket. */
   evictIdle(): Socket | undefined {
     const sinceMs = performance.now() - this.options.limits.apiEvictableAfterMs;
-    for (const [socket, connection] of this.open)
-      if (connection.isIdleClient(sinceMs)) return socket.destroy();
+    for (const [socket, connection] of this.open) if (connection.isIdleClient(sinceMs)) return socket.destroy();
     return undefined;
   }
 

@@ -125,8 +125,7 @@ export class Dialer {
       // A system call error means that the peer is unreachable. Any other error comes from the remote
       // program.
       isRejected = error.code === 'EPROTO' || (error.syscall === undefined && error.code !== 'ECONNRESET');
-      reason =
-        error.code === 'EPROTO' ? 'the TLS handshake failed; check that both nodes use TLS' : error.message;
+      reason = error.code === 'EPROTO' ? 'the TLS handshake failed; check that both nodes use TLS' : error.message;
     });
     attempt.on('unexpected-response', (_request, response) => {
       const end = (body: string): void => {

@@ -100,11 +100,7 @@ function isSent(response: ServerResponse): boolean {
 }
 
 /** Responds to one request. Never rejects. */
-async function serveRequest(
-  options: HttpOptions,
-  request: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> {
+async function serveRequest(options: HttpOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const path = pathOf(request);
   const reply = (found: HttpResponse, headers?: Readonly<Record<string, string>>): void => {
     response.setTimeout(options.timeoutMs);
@@ -227,11 +223,7 @@ function text(status: number, line: string): HttpResponse {
   return { status, contentType: 'text/plain', body: `${line}\n` };
 }
 
-function respond(
-  response: ServerResponse,
-  reply: HttpResponse,
-  headers: Readonly<Record<string, string>> = {},
-): void {
+function respond(response: ServerResponse, reply: HttpResponse, headers: Readonly<Record<string, string>> = {}): void {
   if (response.destroyed) return;
   const body = Buffer.from(reply.body);
   const { contentType } = reply;

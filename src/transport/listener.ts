@@ -3,13 +3,7 @@
 // owner without reading their messages. Every connection gets a response or is closed, and the connection
 // limits are never exceeded.
 
-import {
-  createServer,
-  IncomingMessage,
-  type Server,
-  type ServerOptions,
-  type ServerResponse,
-} from 'node:http';
+import { createServer, IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http';
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
@@ -86,8 +80,7 @@ export class Listener {
       // How often Node checks the timeout of the headers.
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
-    const identityOf = (socket: Socket): Identity | undefined =>
-      this.secure?.verifiedPeerOf(socket)?.identity;
+    const identityOf = (socket: Socket): Identity | undefined => this.secure?.verifiedPeerOf(socket)?.identity;
     const admit = (socket: Socket): KvorumError | undefined => this.admit(socket, 'client');
     this.protocols = new ProtocolSwitch({ timeoutMs: limits.httpTimeoutMs, identityOf, admit });
     if (security !== undefined) {
@@ -212,11 +205,7 @@ export class Listener {
     // Browsers always send an Origin header. Without this check, any web page could write to a node on the
     // developer's machine.
     if (request.headers.origin !== undefined)
-      return rejectConnection(
-        duplex,
-        403,
-        'web pages may not connect to a node (the request has an Origin header)',
-      );
+      return rejectConnection(duplex, 403, 'web pages may not connect to a node (the request has an Origin header)');
     const kind = slotKindForPath(pathOf(request));
     if (kind === undefined) return rejectConnection(duplex, 404, 'connect to /client or /raft');
     const verified = this.secure?.verifiedPeerOf(duplex);
@@ -250,11 +239,7 @@ function slotKindForPath(path: string): SlotKind | undefined {
 }
 
 /** Builds the error for a client that gets no slot. The message must fit into a WebSocket close reason. */
-function clientLimitError(
-  reason: NoSlotReason,
-  limits: TransportLimits,
-  { remoteAddress }: Socket,
-): KvorumError {
+function clientLimitError(reason: NoSlotReason, limits: TransportLimits, { remoteAddress }: Socket): KvorumError {
   const { clientsMax, addressClientsMax } = limits;
   const message =
     reason === 'full'

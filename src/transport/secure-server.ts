@@ -48,10 +48,7 @@ export class SecureServer {
    */
   private readonly firstBytes = new WeakMap<Socket, Buffer>();
   /** The underlying TCP socket and the verified identity of each TLS socket. */
-  private readonly verifiedSockets = new WeakMap<
-    object,
-    { readonly tcpSocket: Socket; readonly peer: VerifiedPeer }
-  >();
+  private readonly verifiedSockets = new WeakMap<object, { readonly tcpSocket: Socket; readonly peer: VerifiedPeer }>();
   /** All open, verified sockets, whether HTTP or WebSocket. */
   private readonly openSockets = new Set<TLSSocket>();
 
@@ -113,8 +110,7 @@ export class SecureServer {
     // A socket joins the handshake queue only after it sends something, so idle ones delay no others.
     onFirstBytes(socket, (bytes) => {
       clearTimeout(idleTimer);
-      if (bytes[0] !== handshakeByte)
-        return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
+      if (bytes[0] !== handshakeByte) return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
       this.firstBytes.set(socket, bytes);
       this.handshakes.accept(socket.once('end', destroyOnEnd));
     });

@@ -88,8 +88,7 @@ export class TlsAuthenticator {
     }
     const identity = this.verifyClientCertificate(socket, leaf);
     if (kind === 'member') checkMember(socket, leaf, identity);
-    else if (identity.kind !== 'user')
-      throw certificateRejection(leaf, 'clients must present a user certificate');
+    else if (identity.kind !== 'user') throw certificateRejection(leaf, 'clients must present a user certificate');
     return { kind, identity };
   }
 
@@ -184,8 +183,7 @@ export class TlsAuthenticator {
 function checkMember(socket: TLSSocket, leaf: X509Certificate, { kind }: Identity): void {
   if (kind !== 'node') throw certificateRejection(leaf, 'members must present a node certificate');
   const version = socket.getProtocol();
-  if (version !== memberVersion)
-    throw certificateRejection(leaf, `members must use ${memberVersion}, not ${version}`);
+  if (version !== memberVersion) throw certificateRejection(leaf, `members must use ${memberVersion}, not ${version}`);
   if (socket.alpnProtocol === protocols.member) return;
   throw certificateRejection(leaf, `members must use ${protocols.member}, not ${socket.alpnProtocol}`);
 }

@@ -384,9 +384,7 @@ export class WebSocketNetwork implements Network {
     }, this.limits.stopTimeoutMs);
     await closed;
     await Promise.all(
-      [...this.webSockets].map(
-        (webSocket) => new Promise<void>((resolve) => webSocket.once('close', () => resolve())),
-      ),
+      [...this.webSockets].map((webSocket) => new Promise<void>((resolve) => webSocket.once('close', () => resolve()))),
     );
     clearTimeout(timer);
   }

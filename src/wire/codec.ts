@@ -93,11 +93,7 @@ export function packMessages(frames: readonly WireFrame[]): Uint8Array[] {
  * unknown frame number. If any frame is invalid, nothing is returned: it throws `PROTOCOL` with the frame's
  * index and the problem.
  */
-export function decodeFrames<T>(
-  bytes: Uint8Array,
-  name: string,
-  decode: (frame: WireArray) => T | undefined,
-): T[] {
+export function decodeFrames<T>(bytes: Uint8Array, name: string, decode: (frame: WireArray) => T | undefined): T[] {
   const frames = unpackArray(bytes);
   const decoded: T[] = [];
   for (let at = 0; at < frames.length; at++) decoded.push(decodeFrame(frames, at, name, decode));

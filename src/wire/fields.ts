@@ -88,8 +88,7 @@ export const message: Field<string> = text(fieldLimits.messageLengthMax);
 export function optional<T>(field: Field<T>): Field<T | undefined> {
   return {
     write: (given) => (given === undefined ? undefined : field.write(given)),
-    read: (frame, position, name) =>
-      frame[position] === null ? undefined : field.read(frame, position, name),
+    read: (frame, position, name) => (frame[position] === null ? undefined : field.read(frame, position, name)),
   };
 }
 

@@ -81,10 +81,7 @@ type Extended<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: Val
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
  * so older receivers can still read the frame without them.
  */
-export function extended<T extends HasKind, L extends Fields>(
-  declared: Frame<T>,
-  later: L,
-): Frame<Extended<T, L>> {
+export function extended<T extends HasKind, L extends Fields>(declared: Frame<T>, later: L): Frame<Extended<T, L>> {
   const names = Object.keys(later);
   const fields = Object.fromEntries(names.map((name) => [name, optional(later[name] as Field<unknown>)]));
   const { width, push } = row('', fields);
@@ -106,11 +103,7 @@ export function extended<T extends HasKind, L extends Fields>(
       const isExtended = positions.length === arity + width && positions.slice(arity).some(isPresent);
       if (!isExtended) return decode(positions) as unknown as Extended<T, L>;
       const first = decode(positions.slice(0, arity));
-      return read(
-        { ...first } as unknown as Record<string, unknown>,
-        positions,
-        arity,
-      ) as unknown as Extended<T, L>;
+      return read({ ...first } as unknown as Record<string, unknown>, positions, arity) as unknown as Extended<T, L>;
     },
   };
 }
@@ -128,8 +121,7 @@ export function extendedTwice<T extends HasKind, L extends Fields, M extends Fie
   const wide = extended(declared, { ...later, ...latest });
   const names = Object.keys(latest);
   const narrowArity = declared.arity + Object.keys(later).length;
-  const isWide = (given: Readonly<Record<string, unknown>>) =>
-    names.some((name) => given[name] !== undefined);
+  const isWide = (given: Readonly<Record<string, unknown>>) => names.some((name) => given[name] !== undefined);
   return {
     ...narrow,
     encode: (given) => (isWide(given) ? wide : narrow).encode(given),
@@ -166,8 +158,7 @@ export function hello<F extends Fields, L extends Fields = Record<never, never>>
       const values = given as Readonly<Record<string, unknown>>;
       const isLonger = tail.some(([name]) => values[name] !== undefined);
       if (isLonger)
-        for (const [name, field] of tail)
-          positions.push(values[name] === undefined ? null : field.write(values[name]));
+        for (const [name, field] of tail) positions.push(values[name] === undefined ? null : field.write(values[name]));
       return positions;
     },
     decode: (positions) =>

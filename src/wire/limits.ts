@@ -90,7 +90,6 @@ export const entryLimits = {
   /** The total size of its commands and their principal tags. A single command may exceed it. */
   bytesMax: 256 * 1_024,
   /** The largest payload: one command of maximum size with its principal tag. */
-  payloadBytesMax:
-    entryHeaderBytes + commandHeaderBytes + principalTagBytesMax + authorizationBytes + commandBytesMax,
+  payloadBytesMax: entryHeaderBytes + commandHeaderBytes + principalTagBytesMax + authorizationBytes + commandBytesMax,
   bootstrapBytesMax: 64 * 1_024,
 } as const;

@@ -27,9 +27,7 @@ export function encodeMessage<T extends HasKind>(frames: readonly T[], codec: Fr
  * large.
  */
 export function encodeMessages<T extends HasKind>(frames: readonly T[], codec: FrameCodec<T>): Uint8Array[] {
-  return (
-    writeMessages(frames, codec, wireLimits.messageBytesTarget) ?? packMessages(frames.map(codec.encode))
-  );
+  return writeMessages(frames, codec, wireLimits.messageBytesTarget) ?? packMessages(frames.map(codec.encode));
 }
 
 /** The frames of a message; binaries in them are views into `bytes`. Throws `PROTOCOL` if it is malformed. */
@@ -45,11 +43,7 @@ export interface OpenMessage<T> {
 }
 
 /** Throws `PROTOCOL` if the message is not an array. */
-export function openMessage<T extends HasKind>(
-  bytes: Uint8Array,
-  name: string,
-  codec: FrameCodec<T>,
-): OpenMessage<T> {
+export function openMessage<T extends HasKind>(bytes: Uint8Array, name: string, codec: FrameCodec<T>): OpenMessage<T> {
   const read = readMessage(bytes, codec);
   if (read !== undefined) return { length: read.length, frameAt: (at) => read[at] as T };
   const frames = unpackArray(bytes);

@@ -38,8 +38,7 @@ export function validateMsgpack(bytes: Uint8Array): void {
       offset++;
       continue;
     }
-    const children =
-      token < 0xc0 ? shortArrayLength(token, offset) : longArrayLength(bytes, token, offset, end);
+    const children = token < 0xc0 ? shortArrayLength(token, offset) : longArrayLength(bytes, token, offset, end);
     if (children < 0) {
       const next = offset + (token < 0xc0 ? 1 + (token & 0x1f) : scalarBytes(bytes, token, offset, end));
       if (next > end) reject(`a value extends ${next - end} bytes beyond the end of the input`, offset);

@@ -8,10 +8,7 @@ describe('the switch', () => {
     const { cluster, admin, user } = await accessWorld({ nodes: 1, isEnabled: false });
     const guest = cluster.client();
     const { kv } = await user('ada');
-    expect([await codeOf(guest.access.enable()), await codeOf(kv.access.enable())]).toEqual([
-      'DENIED',
-      'DENIED',
-    ]);
+    expect([await codeOf(guest.access.enable()), await codeOf(kv.access.enable())]).toEqual(['DENIED', 'DENIED']);
     await guest.put('a', '1');
     await admin.access.enable();
     await expect(guest.get('a')).rejects.toThrow('this client has no credentials');
@@ -93,10 +90,7 @@ describe('users and roles', () => {
       [role({ prefix: 'a' }), 'allows nothing'],
       [role({ start: 'a', ned: 'b', read: true }), 'unknown field "ned"'],
       [role({ start: 'b', end: 'a', read: true }), 'is an empty range'],
-      [
-        () => access.putRole({ name: 'r', grants: Array(101).fill({ key: 'a', read: true }) }),
-        'the limit is 100',
-      ],
+      [() => access.putRole({ name: 'r', grants: Array(101).fill({ key: 'a', read: true }) }), 'the limit is 100'],
       [() => access.removeUser('none'), 'the user "none" does not exist'],
       [() => access.createToken('anonymous'), 'has no password or token'],
       [() => access.createToken('admin', { note: 'é'.repeat(128) }), 'the limit is 255'],
@@ -157,10 +151,7 @@ describe('tokens', () => {
       token: (await admin.access.createToken('ada', { note: 'second' })).token,
     });
     await second.put('a/1', '', { lease });
-    expect((await admin.access.tokens({ user: 'ada' })).map(({ note }) => note).sort()).toEqual([
-      '',
-      'second',
-    ]);
+    expect((await admin.access.tokens({ user: 'ada' })).map(({ note }) => note).sort()).toEqual(['', 'second']);
     await admin.access.removeUser('ada');
     await admin.access.putUser({ name: 'ada', roles: ['ada'] });
     expect(await codeOf(second.get('a/1'))).toBe('DENIED');
@@ -173,17 +164,12 @@ test('a login makes a token that ends with the password, and failures look alike
   await admin.access.putUser({ name: 'ada', password: 'secret' });
   const guest = cluster.client();
   const failure = (name: string): Promise<unknown> =>
-    guest.access
-      .login(name, 'wrong')
-      .catch(({ code, message }: { code: string; message: string }) => [code, message]);
+    guest.access.login(name, 'wrong').catch(({ code, message }: { code: string; message: string }) => [code, message]);
   const wrong = await failure('ada');
   expect(wrong).toEqual(['DENIED', expect.stringContaining('the user name or the password is wrong')]);
   expect(await failure('eve')).toEqual(wrong);
 
-  const [first, second] = [
-    await guest.access.login('ada', 'secret'),
-    await guest.access.login('ada', 'secret'),
-  ];
+  const [first, second] = [await guest.access.login('ada', 'secret'), await guest.access.login('ada', 'secret')];
   const ada = cluster.client({ token: first.token });
   expect(await ada.access.whoami()).toMatchObject({ user: 'ada', expiresMs: first.expiresMs });
   expect(await codeOf(admin.access.logout(second.id))).toBe('INVALID_ARGUMENT');

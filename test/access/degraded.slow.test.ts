@@ -20,8 +20,7 @@ const users: Readonly<Record<string, readonly Need[]>> = {
 
 async function prepare(isEnabled = true): Promise<World> {
   const world = await accessWorld({ isEnabled });
-  for (const [name, has] of Object.entries(tableUsers))
-    await (await world.user(name, roleOf(has))).kv.close();
+  for (const [name, has] of Object.entries(tableUsers)) await (await world.user(name, roleOf(has))).kv.close();
   await world.admin.put('t/key', '1');
   return world;
 }
@@ -32,11 +31,7 @@ async function tokensOf({ admin }: Pick<World, 'admin'>): Promise<Map<string, st
   return tokens;
 }
 
-async function targetOf(
-  { cluster }: World,
-  tokens: Map<string, string>,
-  node = followerOf(cluster),
-): Promise<Target> {
+async function targetOf({ cluster }: World, tokens: Map<string, string>, node = followerOf(cluster)): Promise<Target> {
   const leader = new EtcdNode(cluster, cluster.leader);
   const status = await leader.call('Maintenance.Status', {}, { token: tokens.get('admin') });
   return { cluster, node, leaderId: status.leader };
@@ -63,8 +58,7 @@ async function expectExact(
   for (const { name, isAllowed, run } of calls) {
     const result = await run();
     results.add(result);
-    if (isAllowed ? !allowedResults.includes(result) : result !== 'denied')
-      violations.push(`${name}: ${result}`);
+    if (isAllowed ? !allowedResults.includes(result) : result !== 'denied') violations.push(`${name}: ${result}`);
   }
   expect(violations).toEqual([]);
   return results;

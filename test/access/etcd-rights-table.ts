@@ -13,11 +13,7 @@ export interface EtcdRow {
   readonly isDestructive?: true;
 }
 
-const row = <Name extends MethodName>(
-  method: Name,
-  needs: readonly Need[],
-  request: Given<Name> = {},
-): EtcdRow => ({
+const row = <Name extends MethodName>(method: Name, needs: readonly Need[], request: Given<Name> = {}): EtcdRow => ({
   method,
   needs,
   request,
@@ -89,9 +85,7 @@ export function etcdRightsTable(leaderId: bigint): readonly EtcdRow[] {
     row('Auth.RoleAdd', ['root'], { name: 'root' }),
     row('Auth.RoleList', ['root']),
     row('Auth.UserChangePassword', ['root'], { ...absent, password: 'p' }),
-    ...(['Get', 'Delete', 'GrantRole', 'RevokeRole'] as const).map((call) =>
-      row(`Auth.User${call}`, ['root'], absent),
-    ),
+    ...(['Get', 'Delete', 'GrantRole', 'RevokeRole'] as const).map((call) => row(`Auth.User${call}`, ['root'], absent)),
     ...(['Get', 'Delete', 'GrantPermission', 'RevokePermission'] as const).map((call) =>
       row(`Auth.Role${call}`, ['root'], absent),
     ),

@@ -105,8 +105,7 @@ class Run {
     const version = async () => (await this.world.admin.get(key, longWait))?.version;
     const before = await version();
     await this.pause(2 * staleGraceMs);
-    if ((await version()) !== before)
-      this.violations.push(`a write without a right by ${this.world.cluster.now}`);
+    if ((await version()) !== before) this.violations.push(`a write without a right by ${this.world.cluster.now}`);
   }
 
   isExplained({ kind, code, timeline, fromMs, toMs }: Request): boolean {
@@ -166,10 +165,7 @@ test.each(Array.from({ length: seeds }, (_, at) => at + 1))(
         run.work(kv, ada, kind),
         run.work(guestClient, guest, kind),
       ]),
-      ...cluster.nodes.flatMap((node) => [
-        run.readOn(node, principal, ada),
-        run.readOn(node, anonymous, guest),
-      ]),
+      ...cluster.nodes.flatMap((node) => [run.readOn(node, principal, ada), run.readOn(node, anonymous, guest)]),
     ]);
     await changeAccess(run, ada, guest, id).finally(() => (run.isOver = true));
     await background;

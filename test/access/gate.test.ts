@@ -107,11 +107,7 @@ test('a node without a recent confirmation serves no stale reads and ends its wa
   const late = watch();
   expect(running).toEqual(['opened', 'UNAVAILABLE']);
   advance(1_000);
-  expect([served.length, late, caller.responses]).toMatchObject([
-    1,
-    ['UNAVAILABLE'],
-    [{ code: 'UNAVAILABLE' }],
-  ]);
+  expect([served.length, late, caller.responses]).toMatchObject([1, ['UNAVAILABLE'], [{ code: 'UNAVAILABLE' }]]);
 });
 
 test('a node that is catching up serves no keys by a table that predates enable', () => {

@@ -55,9 +55,7 @@ test('decisions about HTTP and etcd requests name the address of their client', 
     keys.flatMap(({ right, start }) => (start.startsWith('a/') ? [`${address} ${right} ${start}`] : [])),
   );
   const requests = ['write a/http', 'read a/http', 'write a/etcd', 'read a/etcd'];
-  expect([...new Set(seen)]).toEqual(
-    addresses.flatMap((address) => requests.map((one) => `${address} ${one}`)),
-  );
+  expect([...new Set(seen)]).toEqual(addresses.flatMap((address) => requests.map((one) => `${address} ${one}`)));
 });
 
 test('writes from many addresses share an engine instead of filling the pool', async () => {
@@ -67,10 +65,7 @@ test('writes from many addresses share an engine instead of filling the pool', a
   const writes = Array.from({ length: addressEnginesMax + 10 }, (_, at) =>
     codeOf(backend.execute(put('a/1'), { principal: { ...principal, address: `2001:db8:0:${at}::/64` } })),
   );
-  expect([new Set(await Promise.all(writes)), backend.engineCount]).toEqual([
-    new Set(['OK']),
-    addressEnginesMax + 1,
-  ]);
+  expect([new Set(await Promise.all(writes)), backend.engineCount]).toEqual([new Set(['OK']), addressEnginesMax + 1]);
 });
 
 test('a write-only user counts no keys by reusing a sequence number', async () => {
@@ -116,11 +111,7 @@ test('failed logins delay only the same user at the same address', async () => {
   await admin.access.setPassword('admin', 'secret');
   const backend = backendOf(cluster, 'n1');
   const guesses = Array.from({ length: 7 }, () => codeOf(backend.login('admin', 'guess', '192.0.2.1')));
-  expect((await Promise.all(guesses)).sort()).toEqual([
-    ...Array<string>(5).fill('DENIED'),
-    'OVERLOADED',
-    'OVERLOADED',
-  ]);
+  expect((await Promise.all(guesses)).sort()).toEqual([...Array<string>(5).fill('DENIED'), 'OVERLOADED', 'OVERLOADED']);
   expect(await codeOf(backend.login('admin', 'secret', '192.0.2.2'))).toBe('OK');
   await cluster.advance(1_000);
   expect(await codeOf(backend.login('admin', 'secret', '192.0.2.1'))).toBe('OK');

@@ -82,22 +82,12 @@ const table: readonly (readonly [string, string, readonly User[], number])[] = [
   ['GET /v1/locks', 'GET /locks', users, 200],
   ['GET /v1/locks', 'GET /locks?name=a/lock', readers, 200],
   ['GET /v1/kit/followers', 'GET /kit/followers?prefix=a/log/', readers, 200],
-  [
-    'POST /v1/kit/followers',
-    'POST /kit/followers {"prefix":"a/log/","follower":"f","skip":"1"}',
-    readers,
-    409,
-  ],
+  ['POST /v1/kit/followers', 'POST /kit/followers {"prefix":"a/log/","follower":"f","skip":"1"}', readers, 409],
   ['GET /v1/kit/tasks', 'GET /kit/tasks?prefix=a/tasks/&state=dead', readers, 200],
   ['GET /v1/kit/task', 'GET /kit/task?prefix=a/tasks/&id=1', readers, 404],
   ['POST /v1/kit/task', 'POST /kit/task {"prefix":"a/tasks/","id":"1","action":"retry"}', readers, 409],
   ['GET /v1/kit/dead-letters', 'GET /kit/dead-letters?prefix=a/tasks/', readers, 200],
-  [
-    'POST /v1/kit/dead-letters',
-    'POST /kit/dead-letters {"prefix":"a/tasks/","action":"retry"}',
-    readers,
-    200,
-  ],
+  ['POST /v1/kit/dead-letters', 'POST /kit/dead-letters {"prefix":"a/tasks/","action":"retry"}', readers, 200],
   ['GET /v1/kit/services', 'GET /kit/services?prefix=a/', readers, 200],
   ['GET /v1/status', 'GET /status', users, 200],
   ['GET /v1/whoami', 'GET /whoami', users, 200],
@@ -122,8 +112,7 @@ test('the table has every route that needs a user', () => {
 
 test.each(table)('%s is open only to users with its rights: %s', async (_route, request, allowed, status) => {
   const ended = new AbortController();
-  const statusOf = async (options: Options) =>
-    (await send(request, { ...options, signal: ended.signal })).status;
+  const statusOf = async (options: Options) => (await send(request, { ...options, signal: ended.signal })).status;
   for (const user of users)
     expect([user, await statusOf(as(user))]).toEqual([user, allowed.includes(user) ? status : 403]);
   expect(await statusOf({})).toBe(401);
@@ -137,8 +126,7 @@ test("a reader sees a dead letter's input, and only an editor changes it", async
   await expect((await jobs.start('secret', { id: '1' })).result()).rejects.toThrow('broken');
   await worker.close();
   const show = (user: User) => send('GET /kit/task?prefix=a/jobs/&id=1', as(user));
-  const discard = (user: User) =>
-    send('POST /kit/dead-letters {"prefix":"a/jobs/","action":"discard"}', as(user));
+  const discard = (user: User) => send('POST /kit/dead-letters {"prefix":"a/jobs/","action":"discard"}', as(user));
   expect([(await show('writer')).status, (await discard('reader')).status]).toEqual([403, 403]);
   expect((await show('reader')).json).toMatchObject({ task: { state: 'dead' }, input: { text: '"secret"' } });
   expect((await discard('editor')).json).toMatchObject({ changed: 1 });
@@ -146,9 +134,7 @@ test("a reader sees a dead letter's input, and only an editor changes it", async
 
 test('a route that the node serves by itself needs a user', async () => {
   expect((await http.get('/whoami')).json['code']).toBe('UNAUTHENTICATED');
-  expect((await http.get('/whoami', certificate('unknown'))).json['detail']).toContain(
-    '"unknown" does not exist',
-  );
+  expect((await http.get('/whoami', certificate('unknown'))).json['detail']).toContain('"unknown" does not exist');
 });
 
 test('a bad bearer token never falls back to the certificate', async () => {

@@ -88,17 +88,14 @@ test('a range is allowed exactly if every key in it has a grant', () => {
       bench.change(one);
       if (one.kind === 'putRole') roles.set(one.name, one.grants);
       if (one.kind === 'putUser' && one.roles.every((name) => roles.has(name))) assigned = one.roles;
-      if (one.kind === 'removeRole' && roles.delete(one.name))
-        assigned = assigned?.filter((name) => name !== one.name);
+      if (one.kind === 'removeRole' && roles.delete(one.name)) assigned = assigned?.filter((name) => name !== one.name);
       const permissions = bench.machine.access.permissions.of(principalNamed('ada'));
       expect(permissions?.user.roles).toEqual(assigned);
       if (permissions === undefined) continue;
       const grants = (assigned ?? []).flatMap((name) => roles.get(name) ?? []);
       for (const right of ['read', 'write'] as const) {
         const closed = keys.filter(
-          (key) =>
-            !key.startsWith('kvorum/requests/ada/') &&
-            !grants.some((each) => each[right] && covers(each, key)),
+          (key) => !key.startsWith('kvorum/requests/ada/') && !grants.some((each) => each[right] && covers(each, key)),
         );
         for (const start of bounds) {
           for (const stop of [...bounds, `${start}\0`, undefined]) {
@@ -108,8 +105,7 @@ test('a range is allowed exactly if every key in it has a grant', () => {
               keys: [{ right, start, end: stop, isKey: stop === `${start}\0` }],
             });
             const isAllowed = !closed.some((key) => within(key, start, stop));
-            if (isAllowed !== (rejection === undefined))
-              expect.fail(JSON.stringify({ right, start, stop, isAllowed }));
+            if (isAllowed !== (rejection === undefined)) expect.fail(JSON.stringify({ right, start, stop, isAllowed }));
           }
         }
       }

@@ -15,9 +15,7 @@ async function metricsStatus(cluster: Cluster, node: ServerNode): Promise<number
   const request = { path: '/metrics', query: '', headers: {}, body: new Uint8Array(), identity: undefined };
   const handle = createRoutes(node, metrics)['/metrics']?.GET ?? expect.fail();
   let status = 0;
-  void Promise.resolve(handle({ ...request, method: 'GET', remote })).then(
-    (found) => (status = found.status),
-  );
+  void Promise.resolve(handle({ ...request, method: 'GET', remote })).then((found) => (status = found.status));
   return cluster.waitFor(() => Promise.resolve(status));
 }
 

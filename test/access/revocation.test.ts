@@ -28,11 +28,7 @@ test('a watch ends when it loses its right, before any later change, and others 
       { prefix: 'b/', read: true },
     ],
   });
-  const watches = [
-    await watching(cluster.client(), 'a/'),
-    await watching(kv, 'a/'),
-    await watching(kv, 'b/'),
-  ];
+  const watches = [await watching(cluster.client(), 'a/'), await watching(kv, 'a/'), await watching(kv, 'b/')];
   await admin.access.enable();
   await admin.put('a/1', '');
   await cluster.advance(200);

@@ -41,16 +41,12 @@ const step = (name: string, needs: readonly Need[], one: Step): Row =>
 
 export const rightsTable: readonly Row[] = [
   row('get', ['read'], (kv) => kv.get(key)),
-  row('serializable get', ['read'], (kv) =>
-    kv.get(key, { consistency: 'serializable', readFrom: 'nearest' }),
-  ),
+  row('serializable get', ['read'], (kv) => kv.get(key, { consistency: 'serializable', readFrom: 'nearest' })),
   row('getMany', ['read'], (kv) => kv.getMany([key])),
   row('range', ['read'], (kv) => kv.range({ prefix }).all()),
   row('count', ['read'], (kv) => kv.count({ prefix })),
   row('history', ['read'], (kv) => kv.history(key)),
-  row('diff', ['read'], async (kv) =>
-    kv.diff((await kv.getWithRevision('\0')).revision, undefined, { prefix }),
-  ),
+  row('diff', ['read'], async (kv) => kv.diff((await kv.getWithRevision('\0')).revision, undefined, { prefix })),
   row('watch', ['read'], async (kv) => {
     await using watch = kv.watch({ prefix });
     await watch.started;
@@ -69,9 +65,7 @@ export const rightsTable: readonly Row[] = [
   step('nested get', ['read', 'write'], { transaction: { success: [put], failure: [{ get: key }] } }),
   row('range step', ['read', 'write'], (kv) => kv.txn({ success: [put, { range: { prefix } }] })),
   row('compare', ['read', 'write'], (kv) => kv.txn({ compare: [{ key, exists: true }], success: [put] })),
-  row('write in the branch not taken', ['read', 'write'], (kv) =>
-    kv.txn({ success: [{ get: key }], failure: [put] }),
-  ),
+  row('write in the branch not taken', ['read', 'write'], (kv) => kv.txn({ success: [{ get: key }], failure: [put] })),
   row('lock', ['read', 'write'], (kv) => kv.withLock('t', () => undefined)),
   row('grantLease', [], (kv) => kv.grantLease({ ttlMs: 1_000 })),
   row('leases', [], (kv) => kv.leases()),

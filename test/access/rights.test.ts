@@ -27,10 +27,7 @@ async function callersOf({ cluster, admin, user }: World): Promise<Caller[]> {
 const permitted = ['OK', 'CONFLICT', 'GUARD_FAILED', 'COMPACTED'];
 
 /** Returns the calls whose result contradicts the table. `alsoPermitted` lists the errors of the degraded state. */
-async function violationsOf(
-  callers: readonly Caller[],
-  alsoPermitted: readonly string[] = [],
-): Promise<string[]> {
+async function violationsOf(callers: readonly Caller[], alsoPermitted: readonly string[] = []): Promise<string[]> {
   const violations: string[] = [];
   for (const { name, kv, has } of callers) {
     for (const row of rightsTable) {
@@ -102,9 +99,7 @@ test('without a quorum a node serves nothing of the table, but still reports its
   for (const node of cluster.nodes) if (node !== survivor) cluster.kill(node);
   await cluster.advance(5_000);
   const rows = rightsTable.filter(({ name }) => name !== 'watch');
-  const codes = await Promise.all(
-    callers.slice(0, 3).flatMap(({ kv }) => rows.map(({ call }) => codeOf(call(kv)))),
-  );
+  const codes = await Promise.all(callers.slice(0, 3).flatMap(({ kv }) => rows.map(({ call }) => codeOf(call(kv)))));
   expect(codes.filter((code) => !['UNAVAILABLE', 'TIMEOUT', 'DENIED'].includes(code))).toEqual([]);
   const revisionsSeenBy = async (kv: KvorumClient): Promise<unknown[]> =>
     kv.status().then(

@@ -48,11 +48,7 @@ describe('a write', () => {
       bench.change(userWith('bob'), enable);
       const write = bench.commandOf('ada', put('a', '1'));
       expect(bench.change(...changes)).toBe('OK');
-      expect([changes, bench.one(write).code, bench.machine.get('a')]).toEqual([
-        changes,
-        'UNAVAILABLE',
-        undefined,
-      ]);
+      expect([changes, bench.one(write).code, bench.machine.get('a')]).toEqual([changes, 'UNAVAILABLE', undefined]);
       const authorization = { accessRevision: bench.machine.access.state.accessRevision, isRoot: false };
       expect(bench.one({ ...write, authorization } as typeof write).code).toBe('OK');
     }
@@ -96,23 +92,25 @@ describe('with access control on', () => {
       'DENIED',
     ]);
     expect(bench.one(bench.commandOf('ada', { kind: 'keepLeases', leaseIds: [1] })).count).toBe(1);
-    expect([
-      bench.as('anonymous', revoke(2)),
-      bench.as('anonymous', revoke(1)),
-      bench.as('admin', revoke(2)),
-    ]).toEqual(['DENIED', 'OK', 'OK']);
+    expect([bench.as('anonymous', revoke(2)), bench.as('anonymous', revoke(1)), bench.as('admin', revoke(2))]).toEqual([
+      'DENIED',
+      'OK',
+      'OK',
+    ]);
   });
 
   test('a shared lease needs write access to all its keys', () => {
     const bench = benchWithAda();
     bench.change(enable);
-    for (const leaseId of [1, 2])
-      bench.as('admin', { kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true });
+    for (const leaseId of [1, 2]) bench.as('admin', { kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true });
     bench.as('admin', attach('a1', 1));
     bench.as('admin', attach('b', 2));
-    expect(
-      [attach('a2', 2), revoke(2), attach('a2', 1), revoke(1)].map((one) => bench.as('ada', one)),
-    ).toEqual(['DENIED', 'DENIED', 'OK', 'OK']);
+    expect([attach('a2', 2), revoke(2), attach('a2', 1), revoke(1)].map((one) => bench.as('ada', one))).toEqual([
+      'DENIED',
+      'DENIED',
+      'OK',
+      'OK',
+    ]);
   });
 
   test('a user gets only its share of sessions and leases, also after a restart', () => {
@@ -133,8 +131,7 @@ describe('with access control on', () => {
 
   test("a shared lease counts only against its grantor's share, also after a restart", () => {
     const bench = benchWithAda();
-    const shared = (leaseId: number) =>
-      ({ kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true }) as const;
+    const shared = (leaseId: number) => ({ kind: 'grantLease', leaseId, ttlMs: 10_000, shared: true }) as const;
     bench.change({ kind: 'putUser', name: 'ada', roles: [], limits: { leases: 2 } }, enable);
     for (const leaseId of [1, 2, 3]) bench.as('admin', shared(leaseId));
     expect([bench.as('ada', shared(4)), bench.as('ada', grant(5))]).toEqual(['OK', 'OK']);
@@ -157,19 +154,13 @@ describe('with access control on', () => {
       'DENIED',
       'DENIED',
     ]);
-    expect([by(ada, keep).count, by(ada, attach('a', 1)).code, by(ada, revoke(1)).code]).toEqual([
-      1,
-      'OK',
-      'OK',
-    ]);
+    expect([by(ada, keep).count, by(ada, attach('a', 1)).code, by(ada, revoke(1)).code]).toEqual([1, 'OK', 'OK']);
   });
 
   test('the default share is a quarter of the sessions', () => {
     const bench = benchWithAda();
     bench.change(enable);
-    const results = bench.entry(
-      ...Array.from({ length: 2_501 }, (_, i) => bench.commandOf('ada', revoke(1), `s${i}`)),
-    );
+    const results = bench.entry(...Array.from({ length: 2_501 }, (_, i) => bench.commandOf('ada', revoke(1), `s${i}`)));
     expect(results.findIndex(({ code }) => code === 'SESSION_LIMIT')).toBe(2_500);
   });
 });
@@ -178,9 +169,9 @@ describe('a login', () => {
   test('fails if the password has changed since it was checked', () => {
     const bench = benchWithAda();
     bench.change(password('q'.repeat(hash.length)));
-    expect(
-      bench.one({ kind: 'login', token: tokenOf('ada', 3, { isLogin: true }), passwordHash: hash }).code,
-    ).toBe('DENIED');
+    expect(bench.one({ kind: 'login', token: tokenOf('ada', 3, { isLogin: true }), passwordHash: hash }).code).toBe(
+      'DENIED',
+    );
     expect([...bench.machine.access.tokens.keys()]).toEqual([tokenOf('ada', 1).id]);
   });
 
@@ -265,9 +256,7 @@ describe('the table', () => {
 
 test('a token that is given as a name is not repeated in the error', () => {
   const token = `kvt_${'0'.repeat(16)}_${'a'.repeat(64)}`;
-  expect(() => checkAccessName(token, 'user')).toThrow(
-    /^the user name is an access token; give a name instead$/,
-  );
+  expect(() => checkAccessName(token, 'user')).toThrow(/^the user name is an access token; give a name instead$/);
 });
 
 test('access commands survive encoding, and every truncation is rejected', () => {

@@ -53,13 +53,9 @@ test('limits apply only while access control is on, to connections that were ope
   await Promise.all([1, 2, 3].map(() => kv.get('a/1', soon)));
   await admin.access.enable();
   const second = cluster.client({ name: 'second', token });
-  const error = (await second
-    .get('a/1', { timeoutMs: 1_000 })
-    .catch((found: unknown) => found)) as KvorumError;
+  const error = (await second.get('a/1', { timeoutMs: 1_000 }).catch((found: unknown) => found)) as KvorumError;
   expect(error).toMatchObject(overloaded('connections (1)'));
-  expect(connectError(error, 1_000, { description: '', endpoints: {} })).toMatchObject(
-    overloaded('connections (1)'),
-  );
+  expect(connectError(error, 1_000, { description: '', endpoints: {} })).toMatchObject(overloaded('connections (1)'));
   await kv.close();
   expect(await codeOf(second.get('a/1'))).toBe('OK');
 });

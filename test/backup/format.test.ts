@@ -59,24 +59,19 @@ function verdictOf(backup: Uint8Array): string {
 
 describe('a backup', () => {
   test('round-trips however its bytes are chunked', () => {
-    const property = fc.property(
-      versionsOf,
-      fc.nat(20),
-      fc.integer({ min: 1, max: 700 }),
-      (all, cut, slice) => {
-        const parts: SavedPart[] = [
-          { kind: 'versions', versions: all.slice(0, cut) },
-          { kind: 'versions', versions: all.slice(cut) },
-          { kind: 'revisionTimes', revisionTimes },
-        ];
-        const found = partsOf(backupOf(parts), slice);
-        expect(found[0]).toEqual({ kind: 'header', header });
-        expect(versionsIn(found)).toEqual(all.map((one) => ({ ...one, value: new Uint8Array(one.value) })));
-        expect(found.at(-2)).toEqual({ kind: 'revisionTimes', revisionTimes });
-        const deletions = all.filter(({ deleted }) => deleted).length;
-        expect(found.at(-1)).toMatchObject({ totals: { versions: all.length - deletions, deletions } });
-      },
-    );
+    const property = fc.property(versionsOf, fc.nat(20), fc.integer({ min: 1, max: 700 }), (all, cut, slice) => {
+      const parts: SavedPart[] = [
+        { kind: 'versions', versions: all.slice(0, cut) },
+        { kind: 'versions', versions: all.slice(cut) },
+        { kind: 'revisionTimes', revisionTimes },
+      ];
+      const found = partsOf(backupOf(parts), slice);
+      expect(found[0]).toEqual({ kind: 'header', header });
+      expect(versionsIn(found)).toEqual(all.map((one) => ({ ...one, value: new Uint8Array(one.value) })));
+      expect(found.at(-2)).toEqual({ kind: 'revisionTimes', revisionTimes });
+      const deletions = all.filter(({ deleted }) => deleted).length;
+      expect(found.at(-1)).toMatchObject({ totals: { versions: all.length - deletions, deletions } });
+    });
     fc.assert(property, { numRuns: 200 });
   });
 
@@ -88,9 +83,7 @@ describe('a backup', () => {
   });
 
   test('keeps its frame order when concurrent compressions finish out of order', async () => {
-    const versions = Array.from({ length: 20 }, (_, at) =>
-      put(at + 1, 'k', 'x'.repeat([5_000, 300, 1][at % 3] ?? 0)),
-    );
+    const versions = Array.from({ length: 20 }, (_, at) => put(at + 1, 'k', 'x'.repeat([5_000, 300, 1][at % 3] ?? 0)));
     const plain = backupOf(versions.map((version) => ({ kind: 'versions', versions: [version] })));
     expect(versionsIn(partsOf(await packedOf(plain)))).toEqual(versionsIn(partsOf(plain)));
   });

@@ -81,8 +81,6 @@ export function partsOf(backup: Uint8Array, sliceBytes = Infinity): BackupPart[]
 
 export function versionsIn(parts: readonly BackupPart[]): SavedVersion[] {
   return parts.flatMap((part) =>
-    part.kind === 'versions'
-      ? part.versions.map((one) => ({ ...one, value: new Uint8Array(one.value) }))
-      : [],
+    part.kind === 'versions' ? part.versions.map((one) => ({ ...one, value: new Uint8Array(one.value) })) : [],
   );
 }

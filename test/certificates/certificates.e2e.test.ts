@@ -70,8 +70,7 @@ describe('an issued certificate', () => {
       hosts: ['db1.shop'],
       addresses: ['10.0.0.1', '2001:db8::7:1', '::1'],
     });
-    for (const host of ['10.0.0.1', '2001:db8::7:1', '::1'])
-      expect(certificate.checkIP(host), host).toBe(host);
+    for (const host of ['10.0.0.1', '2001:db8::7:1', '::1']) expect(certificate.checkIP(host), host).toBe(host);
     expect(certificate.checkHost('db1.shop')).toBe('db1.shop');
     expect(certificate.checkIP('10.0.0.2')).toBeUndefined();
     expect(certificate.verify(authority.certificate.publicKey)).toBe(true);
@@ -97,9 +96,7 @@ test('a certificate without a subject is accepted, and can be described in error
   const credentials = new Credentials({ ...texts, key: { source: 'key', text: keyText(key) } }, nowMs);
   expect(verifyCertificate(credentials.certificate ?? certificate, rules)).toEqual(node);
   const denied = new Set(['kvorum://shop/node/n1']);
-  expect(() => verifyCertificate(certificate, { ...rules, denied })).toThrow(
-    'kvorum://shop/node/n1 is denied',
-  );
+  expect(() => verifyCertificate(certificate, { ...rules, denied })).toThrow('kvorum://shop/node/n1 is denied');
 });
 
 describe('the identity of a certificate', () => {
@@ -147,10 +144,7 @@ describe('the identity of a certificate', () => {
   });
 
   test.each<[string, () => [X509Certificate, IdentityRules]]>([
-    [
-      'belongs to the cluster warehouse',
-      () => [leafOf({ ...node, cluster: 'warehouse' }).certificate, rules],
-    ],
+    ['belongs to the cluster warehouse', () => [leafOf({ ...node, cluster: 'warehouse' }).certificate, rules]],
     ['it is a CA certificate', () => [authority.certificate, rules]],
     [
       'its fingerprint is denied',
@@ -202,18 +196,8 @@ describe('the identity of a certificate', () => {
   });
 
   test('is not read from a non-canonical URI', () => {
-    const others = [
-      'KVORUM://shop/node/n1',
-      'kvorum://shop/node/n1/',
-      'kvorum://shop/node/',
-      'kvorum://shop/nodes/n1',
-    ];
-    for (const uri of [
-      ...others,
-      'kvorum:///node/n1',
-      'kvorum://shop/node/n1?x',
-      'kvorum://shop/node/%6e1',
-    ]) {
+    const others = ['KVORUM://shop/node/n1', 'kvorum://shop/node/n1/', 'kvorum://shop/node/', 'kvorum://shop/nodes/n1'];
+    for (const uri of [...others, 'kvorum:///node/n1', 'kvorum://shop/node/n1?x', 'kvorum://shop/node/%6e1']) {
       expect(parseIdentityUri(uri), uri).toBeUndefined();
     }
     expect(parseIdentityUri(identityUri(node))).toEqual(node);
@@ -242,10 +226,7 @@ describe('a set of credentials', () => {
 
   test.each([
     ['other.key does not belong to node.crt', { ca, certificate, key: other }],
-    [
-      'node.key is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE',
-      { ca, certificate, key: locked },
-    ],
+    ['node.key is encrypted: its passphrase is needed (KVORUM_KEY_PASSPHRASE', { ca, certificate, key: locked }],
     ['node.key cannot be decrypted: wrong passphrase', { ca, certificate, key: locked, passphrase: 'y' }],
     ['node.crt cannot be used without its key', { ca, certificate }],
     ['ca.crt has no certificate in PEM', { ca: { ...ca, text: 'hello' } }],
@@ -305,9 +286,7 @@ test('altered certificates match no CA, or are rejected with an error', () => {
       // The CA's signature no longer matches, so the names may differ, but they must be well-formed.
       expect(isName(name)).toBe(true);
       expect(['node', 'user']).toContain(kind);
-      expect(buildChain(changed, [], [authority.certificate]).isTrusted).toBe(
-        changed.raw.equals(certificate.raw),
-      );
+      expect(buildChain(changed, [], [authority.certificate]).isTrusted).toBe(changed.raw.equals(certificate.raw));
       verdicts.named++;
     } catch (error) {
       if (!KvorumError.is(error, 'IDENTITY')) throw error;

@@ -35,9 +35,7 @@ async function handshakeSucceeds(material: TlsMaterial): Promise<boolean> {
 
 function permutations<T>(items: readonly T[]): T[][] {
   if (items.length === 0) return [[]];
-  return items.flatMap((item) =>
-    permutations(items.filter((other) => other !== item)).map((rest) => [item, ...rest]),
-  );
+  return items.flatMap((item) => permutations(items.filter((other) => other !== item)).map((rest) => [item, ...rest]));
 }
 
 describe('the local chain', () => {
@@ -50,9 +48,7 @@ describe('the local chain', () => {
 
   test('is completed from the CA file, and drops duplicates and unrelated certificates', () => {
     const file = pemOf(makeCa('unrelated'), lower, node, lower);
-    expect(credentialsOf(pemOf(upper, root), file, node.keyPem).toTlsMaterial().cert).toBe(
-      pemOf(node, lower, upper),
-    );
+    expect(credentialsOf(pemOf(upper, root), file, node.keyPem).toTlsMaterial().cert).toBe(pemOf(node, lower, upper));
   });
 
   test('uses the valid one of a certificate and its renewal', () => {
@@ -90,11 +86,7 @@ describe('the local chain', () => {
   const plainLower = certify('lower', { by: upper, key: lower.key, extensions: [pki.usage('client')] });
 
   test.each([
-    [
-      'but by CN=upper: add that CA to ca.crt or, if it is an intermediate, to tls.crt',
-      [root],
-      [node, lower],
-    ],
+    ['but by CN=upper: add that CA to ca.crt or, if it is an intermediate, to tls.crt', [root], [node, lower]],
     ['but by CN=root: add that root to ca.crt', [makeCa('other')], [node, lower, upper, root]],
     ['but by CN=upper, a different CA with the same name', [makeCa('upper')], [node, lower]],
     ['but by CN=lower, which may not sign others', [root], [node, plainLower, upper]],
@@ -118,9 +110,7 @@ describe('an intermediate that is trusted without its root', () => {
     const ca = trusting();
     expect(await handshakeSucceeds({ ca, ...peer(lower, upper, root) })).toBe(true);
     expect(await handshakeSucceeds({ ca, ...peer(upper, root) })).toBe(false);
-    expect(await handshakeSucceeds({ ca, ...peer(makeCa('sibling', { by: upper }), upper, root) })).toBe(
-      false,
-    );
+    expect(await handshakeSucceeds({ ca, ...peer(makeCa('sibling', { by: upper }), upper, root) })).toBe(false);
   });
 
   test('is still bound by its extended key usage', async () => {
@@ -169,10 +159,7 @@ describe('constraints on the certificate of a node', () => {
     ['a path length that is just enough', below(1)],
     ['a permitted domain', ofCa(nameConstraints('permitted', dns('other.test'), dns('DB.example')))],
     ['permitted subdomains', ofCa(nameConstraints('permitted', dns('.example')))],
-    [
-      'a permitted URI and network',
-      ofCa(nameConstraints('permitted', uri('shop'), ip('127.0.0.0', '255.0.0.0'))),
-    ],
+    ['a permitted URI and network', ofCa(nameConstraints('permitted', uri('shop'), ip('127.0.0.0', '255.0.0.0')))],
     ['another excluded domain', ofCa(nameConstraints('excluded', dns('b.example')))],
     ['a common name that is no host', withCommonName('n1')],
   ])('allow %s', async (_name, make) => {

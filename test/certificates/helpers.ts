@@ -50,9 +50,7 @@ export function issued(
 export function foreign(commonName: string, by?: TestCa, uri?: string): TestCa {
   const { key, certificate: model } = caOf();
   const inside = (bytes: Uint8Array | undefined): Uint8Array[] =>
-    parseElements(bytes ?? new Uint8Array()).flatMap(({ content }) =>
-      parseElements(content).map((one) => one.bytes),
-    );
+    parseElements(bytes ?? new Uint8Array()).flatMap(({ content }) => parseElements(content).map((one) => one.bytes));
   const text = element(tags.utf8String, Buffer.from(commonName));
   const subject = sequence(element(tags.set, sequence(objectId('2.5.4.3'), text)));
   const [id, value] =

@@ -67,8 +67,7 @@ export function certify(commonName: string, profile: Profile = {}): Issued {
 }
 
 export function makeCa(name: string, profile: Profile & { readonly pathLength?: number } = {}): Issued {
-  const limit =
-    profile.pathLength === undefined ? [] : [element(tags.integer, Buffer.of(profile.pathLength))];
+  const limit = profile.pathLength === undefined ? [] : [element(tags.integer, Buffer.of(profile.pathLength))];
   const isCa = extension(extensionIds.basicConstraints, sequence(yes, ...limit), true);
   return certify(name, { ...profile, extensions: [isCa, ...(profile.extensions ?? [])] });
 }

@@ -44,10 +44,7 @@ describe('a leader change', () => {
     ['a cut between the leader and all others', { kind: 'isolate', ...links(['n1', 'n2'], ['n1', 'n3']) }],
     ['slow links of the leader', { kind: 'slow', ...links(['n1', 'n2'], ['n1', 'n3']) }],
     ['both followers paused', { kind: 'pause', nodes: ['n2', 'n3'] }],
-    [
-      'a cut that ended a second before',
-      { kind: 'isolate', ...links(['n1', 'n2'], ['n1', 'n3']), toNs: at(3) },
-    ],
+    ['a cut that ended a second before', { kind: 'isolate', ...links(['n1', 'n2'], ['n1', 'n3']), toNs: at(3) }],
   ] as const)('is explained by %s', (_, part) => {
     expect(explainedBy({ faults: [fault({ ...during, fromNs: at(2.5), ...part })] })).toEqual([1]);
   });
@@ -87,22 +84,15 @@ describe('a leader change', () => {
   });
 
   test("without an explaining fault shows the old leader's warning, or that it did not respond", () => {
-    const reason = (part: Partial<ChaosEvidence>): string =>
-      analyzeLeadership(changed(part)).changes[0]?.reason ?? '';
+    const reason = (part: Partial<ChaosEvidence>): string => analyzeLeadership(changed(part)).changes[0]?.reason ?? '';
     const message = 'the disk is slow: a sync took 900 ms';
     const warnings = [
       { node: 'n1', message: 'no leader: n2 has not answered', fromNs: at(-5), toNs: at(-1.5) },
       { node: 'n1', message, fromNs: at(2), toNs: at(4) },
     ];
     expect(reason({ warnings })).toBe(`no fault was active on n1; n1 reported: ${message}`);
-    const phases = [
-      phase('n1', 'leader', -1, 2.9),
-      phase('n1', 'down', 2.9, 4),
-      phase('n2', 'follower', -1, 9),
-    ];
-    expect(reason({ phases })).toMatch(
-      /it did not respond for 1\.1 s, which suggests an overloaded machine$/,
-    );
+    const phases = [phase('n1', 'leader', -1, 2.9), phase('n1', 'down', 2.9, 4), phase('n2', 'follower', -1, 9)];
+    expect(reason({ phases })).toMatch(/it did not respond for 1\.1 s, which suggests an overloaded machine$/);
     expect(reason({})).toMatch(/it reported no warning$/);
   });
 });
@@ -156,9 +146,7 @@ describe('coverage', () => {
     expect(enough).toMatchObject({ unexplainedLeaderChanges: 0, leaderChanges: [{ from: 'n1', to: 'n2' }] });
     const little = computeCoverage(evidence());
     expect(little.isEnough).toBe(false);
-    expect(little.words).toMatch(
-      /^Coverage is too low to rely on the result: 4 writes \(minimum 32\), 2 reads /,
-    );
+    expect(little.words).toMatch(/^Coverage is too low to rely on the result: 4 writes \(minimum 32\), 2 reads /);
     const { plan } = evidence();
     const longer = busyEvidence({ plan: { ...plan, durationMs: 60_000 }, loadToNs: at(60) });
     expect(computeCoverage(longer).words).toMatch(

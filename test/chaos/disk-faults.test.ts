@@ -2,15 +2,7 @@
 // touches a synced byte, corruption touches only synced bytes, and a full disk rejects only new files.
 
 import fc from 'fast-check';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -18,13 +10,7 @@ import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { heldSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
-import {
-  corruptLog,
-  holdSyncs,
-  corruptTable,
-  setDiskFull,
-  tearTail,
-} from '../../src/chaos/faults/disk-faults.js';
+import { corruptLog, holdSyncs, corruptTable, setDiskFull, tearTail } from '../../src/chaos/faults/disk-faults.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { aWhile } from '../waiting.js';
 
@@ -157,14 +143,12 @@ test('a full disk rejects new files, allows writes to existing ones, and recover
   const { disk } = world;
   const file = disk.openSync('wal/a.wal', { create: true });
   setDiskFull(world, true);
-  const isFull = (error: unknown): boolean =>
-    KvorumError.is(error, 'DISK') && error.details['errno'] === 'ENOSPC';
+  const isFull = (error: unknown): boolean => KvorumError.is(error, 'DISK') && error.details['errno'] === 'ENOSPC';
   expect(() => disk.openSync('wal/b.wal', { create: true })).toThrow(
     expect.toSatisfy(isFull) as unknown as KvorumError,
   );
   await expect(createZeroed(disk, 'wal/c.wal', 10)).rejects.toSatisfy(isFull);
-  const free = (): Promise<number> =>
-    new Promise((resolve) => disk.freeBytes((_error, bytes) => resolve(bytes)));
+  const free = (): Promise<number> => new Promise((resolve) => disk.freeBytes((_error, bytes) => resolve(bytes)));
   expect(await free()).toBe(0);
   await write(file, 0, ones(10));
   await sync(file);
@@ -179,10 +163,7 @@ describe('disk faults', () => {
   const segmentBytes = 131_072;
 
   /** Creates a segment with known content and its sync note. */
-  function prepare(
-    syncedBytes: number,
-    writtenBytes: number,
-  ): { world: World; path: string; before: Buffer } {
+  function prepare(syncedBytes: number, writtenBytes: number): { world: World; path: string; before: Buffer } {
     const world = makeWorld();
     const path = join(world.dataDirectory, segment);
     const before = Buffer.alloc(segmentBytes);

@@ -36,10 +36,7 @@ describe('the lease check', () => {
   });
 
   it.each<[Partial<LeaseRecord>, string]>([
-    [
-      { reads: [alive, { found: 0, isAlive: true }] },
-      'had 0 of its 3 keys while its holder considered it alive',
-    ],
+    [{ reads: [alive, { found: 0, isAlive: true }] }, 'had 0 of its 3 keys while its holder considered it alive'],
     [{ reads: [{ found: 2, isAlive: true }] }, 'had 2 of its 3 keys while its holder considered it alive'],
     [{ reads: [{ found: 1, isAlive: false }] }, 'had 1 of its 3 keys, but must have all or none'],
     [{ afterRevoke: 3 }, 'had 3 keys after it was revoked'],

@@ -8,11 +8,7 @@ import {
   type OrderRecord,
 } from '../../src/chaos/order-check.js';
 
-function record(
-  op: OrderRecord['op'],
-  out: OrderRecord['out'],
-  part: Partial<OrderRecord> = {},
-): OrderRecord {
+function record(op: OrderRecord['op'], out: OrderRecord['out'], part: Partial<OrderRecord> = {}): OrderRecord {
   return { c: 'c1', op, call: 5e6, ret: 6e6, out, ...part };
 }
 
@@ -66,9 +62,7 @@ describe('the order check', () => {
   test('reports a read during the run whose totals do not add up', () => {
     const seen = { left: [20, 20, 20, 20], orders: 1 };
     const [problem] = checkOrders([record('look', 'done', { seen })], shelves());
-    expect(problem).toBe(
-      'c1 read at 5 ms: 20, 20, 20, 20 items in stock and 1 ordered: the total is 81, expected 80',
-    );
+    expect(problem).toBe('c1 read at 5 ms: 20, 20, 20, 20 items in stock and 1 ordered: the total is 81, expected 80');
     expect(checkOrders([record('look', 'done', { seen })], undefined)).toHaveLength(1);
   });
 });

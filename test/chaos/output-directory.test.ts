@@ -9,14 +9,7 @@ import { ChaosOutput } from '../../src/cli/commands/chaos-output.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import { until } from '../waiting.js';
-import {
-  busyEvidence,
-  evidence,
-  loadFromNs,
-  operation,
-  validOperations,
-  staleOperations,
-} from './evidence.js';
+import { busyEvidence, evidence, loadFromNs, operation, validOperations, staleOperations } from './evidence.js';
 
 let root: string;
 
@@ -101,9 +94,7 @@ describe.runIf(existsSync('/dev/full'))('on a full disk', () => {
     const verdict = evaluateRun(cutShort);
     const file = await directory.finish(cutShort, verdict);
     expect(file).toMatchObject({ verdict: 'interrupted', incomplete: directory.incomplete });
-    expect(directory.summary(cutShort, verdict).join('\n')).toMatch(
-      /the files in .* are not complete: ENOSPC/,
-    );
+    expect(directory.summary(cutShort, verdict).join('\n')).toMatch(/the files in .* are not complete: ENOSPC/);
     expect(onIncomplete).toHaveBeenCalledTimes(1);
     expect(exitCodeFor(verdict, false, false)).toBe(exitCodes.failure);
     const violated = evaluateRun(evidence({ operations: staleOperations() }));

@@ -60,17 +60,7 @@ test('contains only one fatal fault', () => {
 
 describe('a network fault', () => {
   const clients = ['c1', 'c2'];
-  const kinds: NetworkFault[] = [
-    'one-way',
-    'isolate',
-    'split',
-    'ring',
-    'flapping',
-    'slow',
-    'lossy',
-    'drop',
-    'clients',
-  ];
+  const kinds: NetworkFault[] = ['one-way', 'isolate', 'split', 'ring', 'flapping', 'slow', 'lossy', 'drop', 'clients'];
 
   test.each(kinds)('%s affects at least one link in the way that its name describes', (kind) => {
     fc.assert(
@@ -80,9 +70,7 @@ describe('a network fault', () => {
         const prng = new Prng(seed);
         const { rule, words: message } = networkFault(kind, { nodes, clients, victims: [victim], prng });
         const cut = (from: string, to: string): boolean => rule.flow?.(from, to)?.mode === 'hold';
-        const pairs = nodes.flatMap((from) =>
-          nodes.filter((to) => to !== from).map((to) => [from, to] as const),
-        );
+        const pairs = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to) => [from, to] as const));
         expect(message.length).toBeGreaterThan(5);
         for (const [from, to] of pairs) {
           const touched = from === victim || to === victim;

@@ -86,13 +86,10 @@ describe('the report', () => {
   });
 
   test('shows a green pass only when coverage is sufficient', () => {
-    const head = (seen: ChaosEvidence): string =>
-      renderReport(seen, evaluateRun(seen)).replace(/<dl[^]*/, '');
+    const head = (seen: ChaosEvidence): string => renderReport(seen, evaluateRun(seen)).replace(/<dl[^]*/, '');
     expect(head(busyEvidence())).toMatch(/class="verdict holds">\s*<p class="sign">✓ passed</);
     expect(head(busyEvidence())).not.toContain('"verdict undecided"');
-    expect(head(evidence())).toMatch(
-      /class="verdict undecided">\s*<p class="sign">– passed with low coverage/,
-    );
+    expect(head(evidence())).toMatch(/class="verdict undecided">\s*<p class="sign">– passed with low coverage/);
     expect(head(evidence())).not.toContain('"verdict holds"');
   });
 
@@ -168,9 +165,7 @@ describe('a timeline with too many operations', () => {
     // The gaps between consecutive operations, in microseconds, stay small.
     expect(lane.reduce((longest, [since = 0]) => Math.max(longest, since), 0)).toBeLessThan(1_000);
     const both = shownOf({ ok: 200_000, fail: 260_000, unknown: 0 });
-    expect(both.note).toBe(
-      ` It shows one in 2 successful operations and ${others}; history.jsonl has them all.`,
-    );
+    expect(both.note).toBe(` It shows one in 2 successful operations and ${others}; history.jsonl has them all.`);
     expect(both.lane.length).toBeLessThanOrEqual(250_003);
   });
 });

@@ -25,7 +25,6 @@ test.each([
   [1, ['get stock/book', 'put stock/book 0', 'put orders/7 book']],
   [20, ['get stock/book', 'put stock/book 19', 'put orders/7 book']],
 ])('with %i books left, an order writes only if the book is in stock', async (left, steps) => {
-  const ofShop: Transaction = (scope) =>
-    orderInScope(scope, { stock: 'stock/book', order: 'orders/7' }, 'book');
+  const ofShop: Transaction = (scope) => orderInScope(scope, { stock: 'stock/book', order: 'orders/7' }, 'book');
   expect(await stepsOf(ofShop, left)).toEqual(steps);
 });

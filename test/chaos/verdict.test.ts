@@ -30,9 +30,7 @@ describe('a verdict', () => {
     expect(verdict.result).toBe('holds');
     expect(named(verdict, 'holds')).toHaveLength(verdict.checks.length);
     expect(verdict.words).toBe('No violation was found, but coverage is low: 9 operations through 2 faults.');
-    expect(evaluateRun(busyEvidence()).words).toMatch(
-      /^Every guarantee held: 129 operations through 2 faults/,
-    );
+    expect(evaluateRun(busyEvidence()).words).toMatch(/^Every guarantee held: 129 operations through 2 faults/);
   });
 
   test('a run in which nothing succeeded is undecided', () => {
@@ -60,12 +58,8 @@ describe('a verdict', () => {
     const one = evidence().leaderships.slice(0, 1);
     expect(one).toHaveLength(1);
     expect(message({ leaderships: one }, 'replicas agree')).toMatch(/; one leader, in one term$/);
-    expect(message({ leaderships: [...one, ...one] }, 'replicas agree')).toMatch(
-      /; one leader in each of 2 terms$/,
-    );
-    expect(message({ finalRevision: 12_345 }, 'exactly once')).toMatch(
-      /the final revision implies 12,345 writes/,
-    );
+    expect(message({ leaderships: [...one, ...one] }, 'replicas agree')).toMatch(/; one leader in each of 2 terms$/);
+    expect(message({ finalRevision: 12_345 }, 'exactly once')).toMatch(/the final revision implies 12,345 writes/);
     expect(message({ leaderships: [] }, 'replicas agree')).toBe('no leader was seen');
     expect(message({ unreadKeys: [key] }, 'recovers')).toMatch(/^1 key could not/);
     const stale = message({ operations: staleOperations() }, 'revisions');
@@ -114,9 +108,7 @@ describe('a verdict', () => {
     const lockRecords = [first, { ...first, c: 'c2.holder', token: first.token + 2, from: first.until - 1e6 }];
     const verdict = verdictOf({ lockRecords, finalRevision: 10 });
     expect(named(verdict, 'violated')).toEqual(['locks']);
-    expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(
-      /c2\.holder acquired the lock/,
-    );
+    expect(verdict.checks.find(({ name }) => name === 'locks')?.words).toMatch(/c2\.holder acquired the lock/);
   });
 
   test('a lease that ended early or never ended is found', () => {
@@ -144,18 +136,14 @@ describe('a verdict', () => {
   });
 
   test('diverging replicas, failure to converge and an unexpected exit are found', () => {
-    expect(named(verdictOf({ problems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual([
-      'replicas agree',
-    ]);
+    expect(named(verdictOf({ problems: ['n1 and n2 both lead in term 3'] }), 'violated')).toEqual(['replicas agree']);
     const apart = verdictOf({ convergence: { kind: 'not', reason: 'no leader' }, finalRevision: undefined });
     expect(named(apart, 'violated')).toEqual(['recovers']);
     // The keys that could be read are still compared.
     expect(named(apart, 'skipped')).toEqual([]);
     const unread = { convergence: { kind: 'not', reason: 'no leader' }, unreadKeys: [key] } as const;
     const operations = validOperations().slice(0, -1);
-    expect(named(verdictOf({ ...unread, operations, finalRevision: undefined }), 'skipped')).toEqual([
-      'durable',
-    ]);
+    expect(named(verdictOf({ ...unread, operations, finalRevision: undefined }), 'skipped')).toEqual(['durable']);
     expect(named(verdictOf({ unreadKeys: [key] }), 'violated')).toEqual(['recovers']);
     const exit = { nodeId: 'n1', exitDescription: 'code 1', lastLine: 'INTERNAL: a bug' };
     expect(named(verdictOf({ exits: [exit] }), 'violated')).toEqual(['nodes stay up']);
@@ -175,7 +163,9 @@ describe('a verdict', () => {
     const corruption = fault({ kind: 'damage', words: 'bit 3 of byte 9 flipped' });
     const noticed = (atNs: number): ChaosEvidence['detectedCorruptions'] => [{ nodeId: 'n1', atNs }];
     expect(named(verdictOf({ faults: [corruption] }), 'violated')).toEqual(['damage is noticed']);
-    expect(named(verdictOf({ faults: [corruption], detectedCorruptions: noticed(loadFromNs) }), 'violated')).toHaveLength(1);
+    expect(
+      named(verdictOf({ faults: [corruption], detectedCorruptions: noticed(loadFromNs) }), 'violated'),
+    ).toHaveLength(1);
     expect(verdictOf({ faults: [corruption], detectedCorruptions: noticed(corruption.toNs + 1) }).result).toBe('holds');
     const again = { ...corruption, id: 2, fromNs: corruption.toNs + 5, toNs: corruption.toNs + 9 };
     const both = verdictOf({ faults: [corruption, again], detectedCorruptions: noticed(corruption.toNs + 1) });

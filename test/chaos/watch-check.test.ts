@@ -23,13 +23,9 @@ describe('the watch check', () => {
     const [begun, one, two, ...rest] = watcherRecords as [WatcherRecord, WatcherRecord, WatcherRecord];
     expect(problemsOf([begun, one, ...rest])).toBe('c1.watcher missed revision 2 (cas chaos/x/0/1)');
     expect(problemsOf([begun, one, two, two, ...rest])).toMatch(/received revision 2 of \S+ twice/);
-    expect(problemsOf([begun, two, one, ...rest])).toMatch(
-      /received revision 1 of chaos\/x\/0\/1 after revision 2/,
-    );
+    expect(problemsOf([begun, two, one, ...rest])).toMatch(/received revision 1 of chaos\/x\/0\/1 after revision 2/);
     const other = { ...two, v: 'z' } as WatcherRecord;
-    expect(problemsOf([begun, one, other, ...rest])).toMatch(
-      /value z for chaos\/x\/0\/1 at revision 2, expected b/,
-    );
+    expect(problemsOf([begun, one, other, ...rest])).toMatch(/value z for chaos\/x\/0\/1 at revision 2, expected b/);
   });
 
   it('does not require writes from before the start, after the end, or in a compacted range', () => {

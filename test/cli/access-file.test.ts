@@ -48,10 +48,7 @@ test.each([
   [withGrant('prefix:'), 'line 6, column 9: prefix is empty'],
   [withGrant('start: a\n        end: ~'), 'line 7, column 9: end is empty'],
   [withGrant('prefixBase64: "?"'), 'must be base64'],
-  [
-    withGrant('start: a\n        ende: b'),
-    'line 3, column 5: grant 1 of the role "r" has the unknown field "ende"',
-  ],
+  [withGrant('start: a\n        ende: b'), 'line 3, column 5: grant 1 of the role "r" has the unknown field "ende"'],
   ['roles: []\nusers:\n', 'to remove them all, write "users: []"'],
   ['roles: []\nusers: [{ name: a, roles: [b] }]', 'the role "b", which is not in the table'],
   ['roles: []\nusers: [{ name: a, password: b }]', 'unknown field "password"'],

@@ -104,9 +104,7 @@ test('a backup that cannot be restored keeps the previous backup, and does not v
   const source = Object.assign(Readable.from([withoutKeys]), { header });
   const { signal } = new AbortController();
   const rejected = { code: 'CORRUPT', message: expect.stringContaining('content hash') as string };
-  await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject(
-    rejected,
-  );
+  await expect(save(source, { file, rateLimit: undefined, json: true, signal })).rejects.toMatchObject(rejected);
   expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['daily.backup'], 'of yesterday']);
   writeFileSync(file, withoutKeys);
   await expect(verify([file], { json: true })).rejects.toMatchObject(rejected);

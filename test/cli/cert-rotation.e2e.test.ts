@@ -262,9 +262,7 @@ describe('kvorum cert rotate', () => {
     initCa(directory, 'shop', 3_650, nowMs);
     make('node', 'n1');
     Object.assign(process.stdin, { isTTY: false });
-    expect(await rotate()).toMatch(
-      /^step 1 of 3 is done: .*\n(  CA .*\n){2}Copy .*ca\.crt to every node and client, /,
-    );
+    expect(await rotate()).toMatch(/^step 1 of 3 is done: .*\n(  CA .*\n){2}Copy .*ca\.crt to every node and client, /);
     const error: unknown = await rotate().catch((thrown: unknown) => thrown);
     expect(exitCodeForError(error)).toBe(exitCodes.usage);
     expect((error as Error).message).toMatch(/^before step 2 of 3, every node .*: add --yes to confirm$/);
@@ -272,9 +270,7 @@ describe('kvorum cert rotate', () => {
     typed.response = 'what?';
     expect(await rotate()).toBe('nothing was changed\n');
     typed.response = 'Yes';
-    expect(await rotate()).toMatch(
-      /^step 2 of 3 is done: .*\n {2}.*node-n1\.crt: kvorum:\/\/shop\/node\/n1 at /,
-    );
+    expect(await rotate()).toMatch(/^step 2 of 3 is done: .*\n {2}.*node-n1\.crt: kvorum:\/\/shop\/node\/n1 at /);
     expect(JSON.parse(await rotate('--yes', '--json'))).toMatchObject({ step: 3, renewed: [] });
     expectTrust([textOf('ca.crt')], shownBy());
   });

@@ -169,10 +169,7 @@ describe('nodes and users', () => {
     expect(first).toMatchObject({ identity: 'kvorum://shop/node/n1', certificate: 'certs/node-n1.crt' });
     const certificate = certificateAt('certs/node-n2.crt');
     expect(verifyCertificate(certificate, rules)).toEqual({ cluster: 'shop', kind: 'node', name: 'n2' });
-    expect([certificate.checkIP('fd00::2'), certificate.checkHost('localhost')]).toEqual([
-      'fd00::2',
-      'localhost',
-    ]);
+    expect([certificate.checkIP('fd00::2'), certificate.checkHost('localhost')]).toEqual(['fd00::2', 'localhost']);
     await cert('user', 'orders', 'ann', '--days', '7');
     expect(verifyCertificate(certificateAt('certs/user-ann.crt'), rules)).toMatchObject({
       kind: 'user',
@@ -275,15 +272,9 @@ describe('when the CA is on another machine', () => {
       writeFileSync(at, text);
       await expectRejection(message, 'sign', at);
     };
-    const asks = (
-      identity: { cluster?: string; kind?: 'node' | 'user'; name?: string },
-      hosts: string[] = [],
-    ) => {
+    const asks = (identity: { cluster?: string; kind?: 'node' | 'user'; name?: string }, hosts: string[] = []) => {
       const key = createPrivateKey(readFileSync('far/certs/node-n1.key'));
-      return createRequest(
-        { identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts },
-        key,
-      );
+      return createRequest({ identity: { cluster: 'shop', kind: 'node', name: 'n1', ...identity }, hosts }, key);
     };
     const changed = 'has an invalid signature';
     await refuse(request.replace('node/n1', 'node/n2'), changed, 'far/certs/node-n2.request');
@@ -317,11 +308,7 @@ describe('when the CA is on another machine', () => {
     expect(certificateAt('far/certs/node-n1.crt').serialNumber).not.toBe(earlier.serialNumber);
     const stolen = certificateAt('far/certs/node-n1.crt').fingerprint256;
     writeFileSync('certs/denied', stolen);
-    await expectRejection(
-      'cannot be signed: the certificate of kvorum://shop/node/n1 is denied',
-      'sign',
-      path,
-    );
+    await expectRejection('cannot be signed: the certificate of kvorum://shop/node/n1 is denied', 'sign', path);
     rmSync('certs/denied');
     for (const name of ['node-n1.key', 'node-n1.request']) rmSync(`far/certs/${name}`);
     rmSync('far/certs/node-n1.crt');
@@ -353,14 +340,7 @@ describe('when the CA is on another machine', () => {
       hosts: [],
       request: 'far/certs/user-ann.request',
     });
-    await expectRejection(
-      'user-ann.request already exists',
-      'user',
-      'ann',
-      ...far,
-      '--cluster',
-      'cluster.json',
-    );
+    await expectRejection('user-ann.request already exists', 'user', 'ann', ...far, '--cluster', 'cluster.json');
     await expectRejection('ca.key does not exist', 'sign', 'far/certs/user-ann.request', ...far);
     await expectRejection('far/certs/ca.key does not exist', 'rotate', ...far);
   });
@@ -394,9 +374,7 @@ describe('certificates are renewed', () => {
 
   test('also after expiry, by name, or with --all', async () => {
     const before = serials();
-    expect(await certJson('renew', 'ann')).toMatchObject([
-      { kind: 'renewed', certificate: 'certs/user-ann.crt' },
-    ]);
+    expect(await certJson('renew', 'ann')).toMatchObject([{ kind: 'renewed', certificate: 'certs/user-ann.crt' }]);
     expect(renewed(before)).toEqual([false, false, true]);
     await cert('renew', '--all');
     expect(renewed(before)).toEqual([true, true, true]);
@@ -404,11 +382,7 @@ describe('certificates are renewed', () => {
     expect(() => credentialsOf('node-n1')).toThrow('has expired');
     await cert('renew');
     credentialsOf('node-n1');
-    await expectRejection(
-      'certs has no certificate for n9; it has certificates for n1, n2, ann',
-      'renew',
-      'n9',
-    );
+    await expectRejection('certs has no certificate for n9; it has certificates for n1, n2, ann', 'renew', 'n9');
     await cert('renew', 'n1', '--host', 'db7', '--host', '10.0.0.7');
     expect((await certJson('show', 'certs/node-n1.crt'))[0]).toMatchObject({
       hosts: ['db7', 'localhost', '10.0.0.7', '127.0.0.1', '::1'],
@@ -454,17 +428,10 @@ describe('certificates are renewed', () => {
   test('not by an expired CA, and with a warning if the CA expires first', async () => {
     await cert('init', 'shop', '--days', '5', '--folder', 'short');
     const { messages: message } = await cert('user', 'ann', '--folder', 'short');
-    expect(message).toMatch(
-      /^warning: the CA expires before this certificate, .* rotate --folder short replaces it$/m,
-    );
+    expect(message).toMatch(/^warning: the CA expires before this certificate, .* rotate --folder short replaces it$/m);
     expect((await cert('user', 'bob', '--folder', 'short', '--days', '4')).messages).toBe('');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
-    await expectRejection(
-      /the CA in short\/ca.crt has expired .* create a new one/,
-      'renew',
-      '--folder',
-      'short',
-    );
+    await expectRejection(/the CA in short\/ca.crt has expired .* create a new one/, 'renew', '--folder', 'short');
     writeFileSync('short/ca.key', readFileSync('certs/ca.key'));
     await expectRejection('short/ca.key does not match any CA in short/ca.crt', 'renew', '--folder', 'short');
   });
@@ -495,11 +462,7 @@ describe('cert show', () => {
     expect(out).toMatch(/\n  valid +\d{4}-\d\d-\d\d to \d{4}-\d\d-\d\d, 40 days left\n/);
     const reports = await certJson('show', 'certs');
     expect(reports).toMatchObject([{ file: 'certs/ca.crt' }, { file: 'certs/node-n1.crt', fingerprint }]);
-    await expectRejection(
-      'certs/node-n1.key is a key, and a certificate is needed',
-      'show',
-      'certs/node-n1.key',
-    );
+    await expectRejection('certs/node-n1.key is a key, and a certificate is needed', 'show', 'certs/node-n1.key');
     mkdirSync('empty');
     await expectRejection('empty has no certificate', 'show', 'empty');
     writeFileSync('large.crt', Buffer.alloc(1_048_577));
@@ -514,8 +477,7 @@ describe('cert show', () => {
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     try {
       const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-      const signerAt = async (path: string): Promise<unknown> =>
-        (await certJson('show', path))[0]?.['signedBy'];
+      const signerAt = async (path: string): Promise<unknown> => (await certJson('show', path))[0]?.['signedBy'];
       const before = fingerprintOf(certificateAt('certs/ca.crt'));
       const [step] = await certJson('rotate', '--yes');
       const [old, next] = (step?.['authorities'] as { fingerprint: string }[]).map((one) => one.fingerprint);
@@ -530,9 +492,7 @@ describe('cert show', () => {
     } finally {
       server.close();
     }
-    await expect(cert('show', '127.0.0.1:1')).rejects.toThrow(
-      'certificate from 127.0.0.1:1: connect ECONNREFUSED',
-    );
+    await expect(cert('show', '127.0.0.1:1')).rejects.toThrow('certificate from 127.0.0.1:1: connect ECONNREFUSED');
   });
 
   test('warns about certificates that have expired or expire within 30 days', async () => {

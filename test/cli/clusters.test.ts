@@ -105,16 +105,8 @@ describe('an invalid clusters.json', () => {
     ['a wrong port', /: shop.endpoints is invalid: "a:0" is not/, { shop: { endpoints: ['a:1', 'a:0'] } }],
     ['a number', /: shop.ca must be a non-empty string$/, { shop: { ...shop, ca: 1 } }],
     ['a key itself', /: shop.key must be the path of a file/, { shop: { ...shop, key } }],
-    [
-      'a user without a proof',
-      /: shop.user requires the field cert/,
-      { shop: { endpoints: ['a:1'], user: 'orders' } },
-    ],
-    [
-      'a proof that is not there',
-      /: shop.cert cannot be read: ENOENT/,
-      { shop: { ...shop, user: 'orders' } },
-    ],
+    ['a user without a proof', /: shop.user requires the field cert/, { shop: { endpoints: ['a:1'], user: 'orders' } }],
+    ['a proof that is not there', /: shop.cert cannot be read: ENOENT/, { shop: { ...shop, user: 'orders' } }],
   ])('is rejected: %s', async (_what, message, content) => {
     save(content);
     const failed = flagsOf('--cluster-name', 'shop');
@@ -124,9 +116,7 @@ describe('an invalid clusters.json', () => {
   });
 
   test('is reported with an example if it is missing', async () => {
-    await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(
-      /clusters.json does not exist: .*endpoints/,
-    );
+    await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(/clusters.json does not exist: .*endpoints/);
   });
 
   test.skipIf(process.getuid?.() !== 0)('is rejected if another account owns it', async () => {
@@ -138,9 +128,7 @@ describe('an invalid clusters.json', () => {
   test.skipIf(process.getuid === undefined)('is rejected if other users can write to it', async () => {
     for (const mode of [0o664, 0o646]) {
       save({ shop }, mode);
-      await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(
-        /writable by other users.* chmod go-w /,
-      );
+      await expect(flagsOf('--cluster-name', 'shop')).rejects.toThrow(/writable by other users.* chmod go-w /);
     }
   });
 });

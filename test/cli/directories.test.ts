@@ -45,9 +45,7 @@ describe('a directory', () => {
 
   // Node's recursive mkdir never returns for this path.
   test.runIf(existsSync('/proc/self'))('is rejected where it cannot be created', () => {
-    expect(() => makeDirectory('--out', '/proc/xx/yy')).toThrow(
-      /--out \/proc\/xx\/yy cannot be created: ENOENT/,
-    );
+    expect(() => makeDirectory('--out', '/proc/xx/yy')).toThrow(/--out \/proc\/xx\/yy cannot be created: ENOENT/);
     expect(() => checkDirectory('--out', '/proc/xx')).toThrow(/--out \/proc\/xx cannot be written: ENOENT/);
   });
 });

@@ -123,16 +123,8 @@ test.each<[string, Changes, RegExp[]]>([
   ['a store below its warning', { node: quotaWith(79) }, []],
   ['one sync without a probe', { metrics: syncs(1e6 + 1, 1_000.2, 1), rest: { probe: { writes: 0 } } }, []],
   ['a log that was replaced', { metrics: syncs(5, 1, 5) }, [/^warning fsync n1 .* 200 ms/]],
-  [
-    'no space for a snapshot',
-    { node: { diskFreeBytes: 2e9 } },
-    [/^warning disk-space n1 the disk is nearly full/],
-  ],
-  [
-    'a full disk',
-    { node: { diskFreeBytes: 1e8, spaceShortage: 'full' } },
-    [/^critical disk-space n1 .*Free space/],
-  ],
+  ['no space for a snapshot', { node: { diskFreeBytes: 2e9 } }, [/^warning disk-space n1 the disk is nearly full/]],
+  ['a full disk', { node: { diskFreeBytes: 1e8, spaceShortage: 'full' } }, [/^critical disk-space n1 .*Free space/]],
   ['a log at its quota', { node: { spaceShortage: 'full' } }, [/^critical disk-space n1 .*wal\.quotaBytes/]],
   ['a store near its quota', { node: quotaWith(80) }, [/^warning quota n1/]],
   ['a store at its quota', { node: { ...quotaWith(100), spaceShortage: 'quota' } }, [/^critical quota n1/]],
@@ -142,37 +134,17 @@ test.each<[string, Changes, RegExp[]]>([
     { metrics: { ...hourly, kvorum_backup_age_seconds: 9_000, kvorum_backup_failing: 1 } },
     [/^critical backups n1/, /^warning backups n1/],
   ],
-  [
-    'a low file limit',
-    { metrics: { process_max_fds: 1_024 } },
-    [/^warning file-limits n1 .*LimitNOFILE=65536/],
-  ],
+  ['a low file limit', { metrics: { process_max_fds: 1_024 } }, [/^warning file-limits n1 .*LimitNOFILE=65536/]],
   ['many open files', { metrics: { process_open_fds: 60_000 } }, [/^warning file-limits n1 60000 of 65536/]],
-  [
-    'descriptor shortages',
-    { metrics: { kvorum_descriptor_shortages_total: 1 } },
-    [/^warning file-limits n1/],
-  ],
+  ['descriptor shortages', { metrics: { kvorum_descriptor_shortages_total: 1 } }, [/^warning file-limits n1/]],
   ['one wrong clock', { node: minuteAhead }, [/^warning clocks n1 its clock is 60\.0 s ahead/]],
-  [
-    'a wrong local clock',
-    { all: minuteAhead },
-    [/^warning clocks null the clock of this machine is 60\.0 s behind/],
-  ],
+  ['a wrong local clock', { all: minuteAhead }, [/^warning clocks null the clock of this machine is 60\.0 s behind/]],
   ['an imprecise clock', { node: { clock: { minMs: 0, maxMs: 5_000 } } }, []],
   ['a long round trip', { metrics: roundTrip }, [/^warning round-trips n2 .*electionTimeoutMsMin to 4000/]],
-  [
-    'a round trip that the timeout allows',
-    { metrics: { ...roundTrip, kvorum_raft_election_timeout_seconds: 4 } },
-    [],
-  ],
+  ['a round trip that the timeout allows', { metrics: { ...roundTrip, kvorum_raft_election_timeout_seconds: 4 } }, []],
   ['mixed versions', { node: { formatLevelMax: 6 } }, [/^warning versions null the nodes run different/]],
   ['an unfinished upgrade', { all: { formatLevel: 6 } }, [/^warning versions null .*kvorum upgrade/]],
-  [
-    'an expiring certificate',
-    { metrics: left('node', 10) },
-    [/^warning certificates n1 .* 10 days.*cert renew/],
-  ],
+  ['an expiring certificate', { metrics: left('node', 10) }, [/^warning certificates n1 .* 10 days.*cert renew/]],
   [
     'an expired CA',
     { metrics: left('ab12', -3) },
@@ -189,11 +161,7 @@ test.each<[string, Changes, RegExp[]]>([
     { node: down, status: { leader: 'n2', ...ofOldNodes } },
     [/^critical failure-tolerance/, /^warning members n1 .*down/],
   ],
-  [
-    'a member that only this machine cannot reach',
-    { node: down },
-    [/^warning members n1 .*from this machine/],
-  ],
+  ['a member that only this machine cannot reach', { node: down }, [/^warning members n1 .*from this machine/]],
   [
     'a lost quorum',
     { status: { leader: undefined, hasQuorum: false, unavailable: ['n2', 'n3'] } },
@@ -256,9 +224,7 @@ test('a check without data is skipped, not passed', () => {
 });
 
 test("a node's text cannot add lines or terminal codes", () => {
-  const lines = diagnosisLines(
-    diagnose(observationWith({ node: { version: 'a\nb', trouble: '\u001b[2J' } })),
-  );
+  const lines = diagnosisLines(diagnose(observationWith({ node: { version: 'a\nb', trouble: '\u001b[2J' } })));
   expect(lines.filter((line) => line.includes('\n') || line.includes('\u001b[2J'))).toEqual([]);
 });
 

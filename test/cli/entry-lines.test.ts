@@ -20,11 +20,7 @@ test('every key and value round-trips exactly, on one line', () => {
     const line = toJsonLine({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
     expect(line).not.toMatch(/[\n\r]/);
     const parsed = parseEntryLine(line);
-    expect([[...parsed.key], [...parsed.value], parsed.modRevision]).toEqual([
-      [...key],
-      [...value],
-      modRevision,
-    ]);
+    expect([[...parsed.key], [...parsed.value], parsed.modRevision]).toEqual([[...key], [...value], modRevision]);
   });
   fc.assert(property, { numRuns: iterations(500) });
 });

@@ -20,22 +20,7 @@ const anyBytes = fc.oneof(
   anyText.map((text) => Buffer.from(text)),
   // Characters that shells and option parsers treat specially, at both ends.
   fc
-    .array(
-      fc.constantFrom(
-        '-',
-        '--',
-        ' ',
-        '\\',
-        'x41',
-        '\n',
-        'ä',
-        '\ufeff',
-        '\ufffd',
-        '\u202e',
-        '\u00a0',
-        '\u3000',
-      ),
-    )
+    .array(fc.constantFrom('-', '--', ' ', '\\', 'x41', '\n', 'ä', '\ufeff', '\ufffd', '\u202e', '\u00a0', '\u3000'))
     .map((parts) => {
       return Buffer.from(parts.join(''));
     }),
@@ -78,9 +63,7 @@ describe('an argument', () => {
   });
 
   test('with any other text is accepted', () => {
-    fc.assert(
-      fc.property(anyText, (text) => text.includes('\ufffd') || checkArguments([text]) === undefined),
-    );
+    fc.assert(fc.property(anyText, (text) => text.includes('\ufffd') || checkArguments([text]) === undefined));
   });
 });
 

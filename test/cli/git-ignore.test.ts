@@ -8,8 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { initCa } from '../../src/cli/certificates/ca.js';
 import { issueCertificates } from '../../src/cli/certificates/issue.js';
 
-const git = (cwd: string, ...args: string[]): string =>
-  execFileSync('git', args, { cwd, stdio: 'pipe' }).toString();
+const git = (cwd: string, ...args: string[]): string => execFileSync('git', args, { cwd, stdio: 'pipe' }).toString();
 const untrackedIn = (project: string): string[] =>
   git(project, 'ls-files', '--others', '--exclude-per-directory=.gitignore').trim().split('\n');
 

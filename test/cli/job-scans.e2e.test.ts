@@ -32,12 +32,7 @@ vi.mock('node:fs', () => ({
       return loadingReads > 0 ? '' : environment;
     }
     const addresses = loadingReads > 0 ? {} : { 23: 1, 47: 1000, 48: 1000 + environment.length };
-    const fields = Object.assign(
-      Array<number>(50).fill(0),
-      ['S', 1, session, session],
-      { 20: 4096 },
-      addresses,
-    );
+    const fields = Object.assign(Array<number>(50).fill(0), ['S', 1, session, session], { 20: 4096 }, addresses);
     return `${pid} (sh) ${fields.join(' ')}`;
   },
 }));

@@ -11,7 +11,9 @@ describe('the program', () => {
       const name = fullCommandName(command);
       const alone = await createProgram(name.split(' '));
       expect(runnableCommands(alone).map(fullCommandName), name).toContain(name);
-      const others = runnableCommands(alone).filter((other) => !fullCommandName(other).startsWith(`${name.split(' ')[0]} `));
+      const others = runnableCommands(alone).filter(
+        (other) => !fullCommandName(other).startsWith(`${name.split(' ')[0]} `),
+      );
       expect(others.length, name).toBeLessThan(10);
     }
   });

@@ -162,11 +162,7 @@ async function change(source: Kvorum, times: number, name: string): Promise<numb
   for (let i = 0; i < times; i++) {
     const value = `${name} ${i}`;
     const others = [{ delete: `k${i * 7}` }, { put: `new ${i % 5}`, value }];
-    ({ revision } = await source.batch([
-      { put: `k${i % 3}x`, value },
-      { put: `k${i % 10}y`, value },
-      ...others,
-    ]));
+    ({ revision } = await source.batch([{ put: `k${i % 3}x`, value }, { put: `k${i % 10}y`, value }, ...others]));
   }
   return revision;
 }
@@ -227,9 +223,9 @@ test('a write whose response is lost is applied once', async () => {
   await pair.bring({ target: client });
   expect(lost).toBeGreaterThan(1);
   expect(await stateOf(target)).toEqual(await stateOf(source));
-  expect(
-    (await target.range({ prefix: 'k', end: undefined, limit: 5 }).all()).map(({ version }) => version),
-  ).toEqual([1, 1, 1, 1, 1]);
+  expect((await target.range({ prefix: 'k', end: undefined, limit: 5 }).all()).map(({ version }) => version)).toEqual([
+    1, 1, 1, 1, 1,
+  ]);
 });
 
 test('waits while a cluster has no majority', async () => {
@@ -256,9 +252,7 @@ async function changeAtRandom({ from }: Pair, random: Prng, isOver: () => boolea
   const kv = from.client({ timeoutMs: 500 });
   for (let i = 0; !isOver(); i++) {
     const keys = new Set([1, 2, 3].map(() => `k${random.integer(0, 12)}`));
-    const steps = [...keys].map((key) =>
-      random.chance(0.2) ? { delete: key } : { put: key, value: `${i}` },
-    );
+    const steps = [...keys].map((key) => (random.chance(0.2) ? { delete: key } : { put: key, value: `${i}` }));
     await kv.batch(steps).catch((error: unknown) => {
       if (!KvorumError.is(error)) throw error;
     });
@@ -306,9 +300,7 @@ test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
     expect(await stateOf(target)).toEqual(await stateOf(source));
     expect(await pair.compare()).toBeGreaterThan(0);
     for (let i = 0; i <= 12; i++) {
-      const values = (await target.history(`k${i}`, { limit: 10_000 })).flatMap(
-        ({ entry }) => entry?.text() ?? [],
-      );
+      const values = (await target.history(`k${i}`, { limit: 10_000 })).flatMap(({ entry }) => entry?.text() ?? []);
       expect(new Set(values).size, `k${i}`).toBe(values.length);
     }
     from.check();
@@ -497,8 +489,7 @@ test('a target below format level 7 is released with a warning that says how to 
   await using pair = await Pair.start();
   const refuse = (): Promise<never> => Promise.reject(new KvorumError('UNSUPPORTED', 'format level 6'));
   const older = new Proxy(pair.target, {
-    get: (of, name): unknown =>
-      name === 'raiseRevision' ? refuse : (Reflect.get(of, name) as () => void).bind(of),
+    get: (of, name): unknown => (name === 'raiseRevision' ? refuse : (Reflect.get(of, name) as () => void).bind(of)),
   });
   const advice = /kvorum upgrade.*kvorum raise-revision \d{16}/;
   await pair.source.put('a', '1');
@@ -506,9 +497,7 @@ test('a target below format level 7 is released with a warning that says how to 
   expect(await running.ended).toBeUndefined();
   expect(running.mirror.warning).toMatch(advice);
   await pair.bring({ overwrite: true });
-  expect((await takeOver(older, new AbortController().signal)).warnings).toEqual([
-    expect.stringMatching(advice),
-  ]);
+  expect((await takeOver(older, new AbortController().signal)).warnings).toEqual([expect.stringMatching(advice)]);
 });
 
 test('a target whose first copy is incomplete does not take over', async () => {
@@ -517,9 +506,7 @@ test('a target whose first copy is incomplete does not take over', async () => {
   await fill(source, 600);
   const dying = failing(target, (call) => (call === 3 ? Promise.reject(new Error('killed')) : undefined));
   await pair.mirror({ target: dying }).ended;
-  await expect(takeOver(target, new AbortController().signal)).rejects.toThrow(
-    'never finished its first copy',
-  );
+  await expect(takeOver(target, new AbortController().signal)).rejects.toThrow('never finished its first copy');
 });
 
 test('does not resume over what clients wrote to the target while it was stopped', async () => {

@@ -8,12 +8,7 @@ import { choosePorts } from '../../src/cli/commands/dev.js';
 import { parseAddresses, parseEndpoints } from '../../src/cli/terminal/endpoints.js';
 import { exitCodeForError, UsageError } from '../../src/cli/terminal/exit-codes.js';
 import { errorFromResponse } from '../../src/client/engine/retry-policy.js';
-import {
-  integerListParser,
-  integerParser,
-  parseConsistency,
-  parseDuration,
-} from '../../src/cli/terminal/options.js';
+import { integerListParser, integerParser, parseConsistency, parseDuration } from '../../src/cli/terminal/options.js';
 import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { findClusterProblem, assessHealth, statusLines } from '../../src/cli/commands/status.js';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
@@ -21,11 +16,7 @@ import { errorCodes, KvorumError, type ErrorCode } from '../../src/base/errors.j
 
 describe('parsing', () => {
   test('endpoints', () => {
-    expect(parseEndpoints('a:1, b.example:7401,[::1]:65535')).toEqual([
-      'a:1',
-      'b.example:7401',
-      '[::1]:65535',
-    ]);
+    expect(parseEndpoints('a:1, b.example:7401,[::1]:65535')).toEqual(['a:1', 'b.example:7401', '[::1]:65535']);
     for (const wrong of ['', ',', 'a', 'a:', 'a:0', 'a:65536', 'a:1:2', 'http://a:1', 'a b:1', '::1:80']) {
       expect(() => parseEndpoints(wrong), wrong).toThrow();
     }
@@ -44,9 +35,7 @@ describe('parsing', () => {
   });
 
   test('durations', () => {
-    expect(['250ms', '2.5s', '1m', '2h', '1d'].map(parseDuration)).toEqual([
-      250, 2_500, 60_000, 7_200_000, 86_400_000,
-    ]);
+    expect(['250ms', '2.5s', '1m', '2h', '1d'].map(parseDuration)).toEqual([250, 2_500, 60_000, 7_200_000, 86_400_000]);
     for (const wrong of ['', '0', '0.4', '-1', '25d', '1w', '1e3', 's', '5 s', '99999999999', 'NaN']) {
       expect(() => parseDuration(wrong), wrong).toThrow();
     }
@@ -129,8 +118,7 @@ describe('parsing', () => {
       'bench',
     ]);
     for (const [name, { flags, description }] of options) {
-      if (/<time>|<duration>/.test(flags))
-        expect(description, `${name} ${flags}`).toContain('ms, s, m, h or d');
+      if (/<time>|<duration>/.test(flags)) expect(description, `${name} ${flags}`).toContain('ms, s, m, h or d');
     }
   });
 
@@ -214,9 +202,7 @@ describe('cluster health', () => {
   const status = (...nodes: NodeReport[]): ClusterStatus => ({ nodes, term: 1 }) as unknown as ClusterStatus;
 
   test('serving needs a majority and a leader', () => {
-    expect(assessHealth(status(node(true, 'leader'), node(true, 'follower'), node(false))).serving).toBe(
-      true,
-    );
+    expect(assessHealth(status(node(true, 'leader'), node(true, 'follower'), node(false))).serving).toBe(true);
     expect(assessHealth(status(node(true, 'leader'), node(false), node(false)))).toMatchObject({
       serving: false,
     });
@@ -228,8 +214,7 @@ describe('cluster health', () => {
 });
 
 describe('a problem that status finds', () => {
-  const node = (facts: object): NodeReport =>
-    ({ id: 'n', address: 'a:1', reachable: true, ...facts }) as never;
+  const node = (facts: object): NodeReport => ({ id: 'n', address: 'a:1', reachable: true, ...facts }) as never;
   const found = (...nodes: NodeReport[]): unknown => {
     const finding = findClusterProblem({ nodes, term: 1 } as unknown as ClusterStatus);
     return finding === undefined ? undefined : [exitCodeForError(finding), finding.message];

@@ -12,14 +12,9 @@ describe('entryToJson', () => {
   test('round-trips any bytes, as text if they are UTF-8', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 50 }), fc.uint8Array({ maxLength: 50 }), (key, value) => {
-        const json = JSON.parse(JSON.stringify(entryToJson({ key, value, ...facts }))) as Record<
-          string,
-          string
-        >;
+        const json = JSON.parse(JSON.stringify(entryToJson({ key, value, ...facts }))) as Record<string, string>;
         const back = (name: string): Buffer =>
-          json[name] === undefined
-            ? Buffer.from(json[`${name}Base64`] ?? '', 'base64')
-            : Buffer.from(json[name]);
+          json[name] === undefined ? Buffer.from(json[`${name}Base64`] ?? '', 'base64') : Buffer.from(json[name]);
         expect(back('key').equals(Buffer.from(key))).toBe(true);
         expect(back('value').equals(Buffer.from(value))).toBe(true);
       }),

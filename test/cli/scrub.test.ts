@@ -43,9 +43,7 @@ test('a node that does not support scrubbing is reported with advice', async () 
       return { close: () => undefined };
     },
   };
-  await expect(
-    scrubNode(engine as unknown as ClientEngine, 'n2', 1_000, () => undefined),
-  ).rejects.toMatchObject({
+  await expect(scrubNode(engine as unknown as ClientEngine, 'n2', 1_000, () => undefined)).rejects.toMatchObject({
     code: 'UNSUPPORTED',
     message: 'node n2 runs a version of kvorum that cannot scrub: upgrade it',
   });

@@ -176,14 +176,7 @@ describe('the help', () => {
     const sim = (await createProgram(['sim'])).commands.find((command) => command.name() === 'sim');
     let text = '';
     sim?.configureOutput({ writeOut: (part) => (text += part) }).outputHelp();
-    for (const message of [
-      '--seeds',
-      '--replay',
-      '--no-shrink',
-      'partition',
-      'clientPause',
-      '10 a safety invariant',
-    ]) {
+    for (const message of ['--seeds', '--replay', '--no-shrink', 'partition', 'clientPause', '10 a safety invariant']) {
       expect(text).toContain(message);
     }
     for (const line of text.split('\n')) expect(line).not.toMatch(/undefined/);

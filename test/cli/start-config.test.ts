@@ -14,9 +14,7 @@ const { signal } = new AbortController();
 async function clusterOf(flags: StartConfigFlags): Promise<unknown> {
   const dataDir = mkdtempSync(join(tmpdir(), 'kvorum-start-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
-  return (
-    await resolveStartConfig({ node: 'n3', address: '127.0.0.1:7403', dataDir, ...flags }, signal)
-  ).readCluster();
+  return (await resolveStartConfig({ node: 'n3', address: '127.0.0.1:7403', dataDir, ...flags }, signal)).readCluster();
 }
 
 test('an empty data directory bootstraps no cluster without a cluster file', async () => {
@@ -25,15 +23,12 @@ test('an empty data directory bootstraps no cluster without a cluster file', asy
   );
 });
 
-test.each(['127.0.0.1', '127.0.0.1:0', 'http://127.0.0.1:7401', ','])(
-  '--join %s is a usage error',
-  async (text) => {
-    await expect(clusterOf({ join: text, token: 't' })).rejects.toMatchObject({
-      name: 'UsageError',
-      message: expect.stringMatching(/^--join .* is invalid.*host:port/),
-    });
-  },
-);
+test.each(['127.0.0.1', '127.0.0.1:0', 'http://127.0.0.1:7401', ','])('--join %s is a usage error', async (text) => {
+  await expect(clusterOf({ join: text, token: 't' })).rejects.toMatchObject({
+    name: 'UsageError',
+    message: expect.stringMatching(/^--join .* is invalid.*host:port/),
+  });
+});
 
 describe('a join that is retried with another address', () => {
   /** What is done and printed when the cluster has the node at `old:1`, and it was started at `new:1`. */
@@ -74,9 +69,7 @@ describe('a join that is retried with another address', () => {
   });
 
   test('prints why the address is rejected', async () => {
-    expect(await retry({ refusal: 'taken' })).toEqual([
-      'warning: the cluster keeps the address old:1 for n2: taken',
-    ]);
+    expect(await retry({ refusal: 'taken' })).toEqual(['warning: the cluster keeps the address old:1 for n2: taken']);
   });
 });
 

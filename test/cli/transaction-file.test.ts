@@ -59,11 +59,7 @@ test('keys and compared values are text, and amounts and revisions are numbers',
       - delete: { prefix: 2024 }`;
   expect(parse(text)).toEqual({
     compare: [{ key: '007', value: { '!=': '1.0' }, version: { '>': 2 } }],
-    success: [
-      { increment: '1', by: 9007199254740993n },
-      { max: '2', value: 5 },
-      { delete: { prefix: '2024' } },
-    ],
+    success: [{ increment: '1', by: 9007199254740993n }, { max: '2', value: 5 }, { delete: { prefix: '2024' } }],
   });
 });
 
@@ -74,10 +70,7 @@ test('anchors, comments and binary values work', () => {
 
 test.each([
   [fileWith('!!binary not base64!'), 'line 3, column 21: !!binary must be followed by base64'],
-  [
-    '&self\nsuccess:\n  - transaction: *self',
-    'line 3, column 18: the YAML alias *self is inside its own anchor',
-  ],
+  ['&self\nsuccess:\n  - transaction: *self', 'line 3, column 18: the YAML alias *self is inside its own anchor'],
   [`${fileWith('a')}---\n${fileWith('b')}`, 'line 4, column 1: the file must hold one YAML document'],
 ])('%j is rejected', (text, message) => {
   expect(() => parse(text)).toThrow(message);
@@ -95,8 +88,6 @@ describe('the encoding', () => {
   });
 
   test('must not be Windows-1252', () => {
-    expect(() => parseTransaction(Buffer.from(text, 'latin1'), 'txn.yaml')).toThrow(
-      'txn.yaml is not valid UTF-8 text',
-    );
+    expect(() => parseTransaction(Buffer.from(text, 'latin1'), 'txn.yaml')).toThrow('txn.yaml is not valid UTF-8 text');
   });
 });

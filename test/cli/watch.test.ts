@@ -12,11 +12,7 @@ function partOfSet(keys: string, revision: number, isFirst: boolean, more: boole
 }
 
 test('an interrupted resync is followed by the start of a new one', () => {
-  const batches = [
-    partOfSet('ab', 7, true, true),
-    partOfSet('a', 9, true, true),
-    partOfSet('', 9, false, false),
-  ];
+  const batches = [partOfSet('ab', 7, true, true), partOfSet('a', 9, true, true), partOfSet('', 9, false, false)];
   const notices = batches.flatMap((batch) => [...toNotices(batch)]);
   expect(notices.map(formatNotice)).toEqual([
     '7\t\\resync\tcompacted',

@@ -13,18 +13,15 @@ test('permits and places share one semaphore', () =>
     expect(await kv.withLock('printers', (lock) => lock.isHeld, { permits: 3 })).toBe(true);
   }));
 
-test.each([
-  { permits: 2, places: 3 },
-  { permits: 1, places: 2 },
-  { permits: 0 },
-  { permits: 2, shared: true },
-])('a lock with %j is rejected, and the error names permits', (options) =>
-  withCluster(async (kv) => {
-    const error = await errorOf(kv.lock('printers', options));
-    expect(error.code).toBe('INVALID_ARGUMENT');
-    expect(error.message).toContain('permits');
-    expect(await kv.count()).toBe(0);
-  }),
+test.each([{ permits: 2, places: 3 }, { permits: 1, places: 2 }, { permits: 0 }, { permits: 2, shared: true }])(
+  'a lock with %j is rejected, and the error names permits',
+  (options) =>
+    withCluster(async (kv) => {
+      const error = await errorOf(kv.lock('printers', options));
+      expect(error.code).toBe('INVALID_ARGUMENT');
+      expect(error.message).toContain('permits');
+      expect(await kv.count()).toBe(0);
+    }),
 );
 
 test('keepAlive keeps a key beyond its TTL until the registration is closed', () =>

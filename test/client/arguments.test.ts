@@ -293,16 +293,10 @@ const hostile: readonly (readonly [words: string, value: () => unknown, ...right
   ['bytes whose memory was given away', () => detached(new Uint8Array(4))],
   ['a DataView whose memory was given away', () => detached(new DataView(new ArrayBuffer(4)))],
   ['bytes whose memory was cut off', cutOff],
-  [
-    'bytes of a length that throws',
-    () => Object.defineProperty(new Uint8Array(4), 'byteLength', { get: throwing }),
-  ],
+  ['bytes of a length that throws', () => Object.defineProperty(new Uint8Array(4), 'byteLength', { get: throwing })],
   ['an AbortController', () => new AbortController(), 'options'],
   ['a half AbortSignal', () => ({ aborted: false, addEventListener: () => undefined })],
-  [
-    'an AbortSignal that throws',
-    () => ({ aborted: false, addEventListener: throwing, removeEventListener: throwing }),
-  ],
+  ['an AbortSignal that throws', () => ({ aborted: false, addEventListener: throwing, removeEventListener: throwing })],
 ];
 
 /** The code of the error that the call ends with; `undefined`: it succeeded. */

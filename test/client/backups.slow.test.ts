@@ -182,9 +182,7 @@ test('ends when it is aborted or abandoned, and frees its slot', async () => {
 });
 
 test('skips nodes of an older version, and reports it when all are older', async () => {
-  const { harness, requested } = providers((nodeId) =>
-    nodeId === 'n3' ? [backupOf([], emptyHeader)] : 'UNSUPPORTED',
-  );
+  const { harness, requested } = providers((nodeId) => (nodeId === 'n3' ? [backupOf([], emptyHeader)] : 'UNSUPPORTED'));
   const backup = await after(harness, openBackup(harness.engine, {}, 10_000));
   expect(backup).toMatchObject({ header: emptyHeader });
   expect(requested.at(-1)).toBe('n3');

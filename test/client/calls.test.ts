@@ -1,14 +1,7 @@
 // Paging, revisions and previous values, tested through the public API on a cluster in virtual time.
 
 import { describe, expect, test } from 'vitest';
-import {
-  ConflictError,
-  keyAfter,
-  makeEntry,
-  prefixEnd,
-  type Entry,
-  type Keys,
-} from '../../src/client/index.js';
+import { ConflictError, keyAfter, makeEntry, prefixEnd, type Entry, type Keys } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 
 const texts = (entries: readonly Entry[]): string[] => entries.map(({ keyText }) => keyText);

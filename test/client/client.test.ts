@@ -113,12 +113,7 @@ describe('arguments are checked before anything is sent', () => {
     ['empty key', (c) => c.put('', 'v'), 'INVALID_ARGUMENT', /key must not be empty.*4096/],
     ['no key', (c) => c.get(undefined as never), 'INVALID_ARGUMENT', /key must be a string/],
     ['long key', (c) => c.get('é'.repeat(2_049)), 'TOO_LARGE', /key has 4098 bytes, its limit is 4096/],
-    [
-      'lone surrogate in a key',
-      (c) => c.get('a\ud800'),
-      'INVALID_ARGUMENT',
-      /key contains an unpaired surrogate/,
-    ],
+    ['lone surrogate in a key', (c) => c.get('a\ud800'), 'INVALID_ARGUMENT', /key contains an unpaired surrogate/],
     [
       'lone surrogate in a value',
       (c) => c.put('k', '\udc00'),
@@ -128,56 +123,21 @@ describe('arguments are checked before anything is sent', () => {
     ['no value', (c) => c.put('k', 5 as never), 'INVALID_ARGUMENT', /value must be a string or a Uint8Array/],
     ['large value', (c) => c.put('k', new Uint8Array(1_048_577)), 'TOO_LARGE', /value has 1048577.*1048576/],
     ['negative ifRevision', (c) => c.put('k', 'v', { ifRevision: -1 }), 'INVALID_ARGUMENT', /ifRevision.*-1/],
-    [
-      'both conditions',
-      (c) => c.put('k', 'v', { ifRevision: 1, ifAbsent: true }),
-      'INVALID_ARGUMENT',
-      /exclude/,
-    ],
+    ['both conditions', (c) => c.put('k', 'v', { ifRevision: 1, ifAbsent: true }), 'INVALID_ARGUMENT', /exclude/],
     ['ifAbsent', (c) => c.put('k', 'v', { ifAbsent: 1 as never }), 'INVALID_ARGUMENT', /ifAbsent/],
     ['ifRevision 0 of a delete', (c) => c.delete('k', { ifRevision: 0 }), 'INVALID_ARGUMENT', /at least 1/],
-    [
-      'ifRevision of a range',
-      (c) => c.delete({ prefix: 'a' }, { ifRevision: 1 }),
-      'INVALID_ARGUMENT',
-      /single/,
-    ],
+    ['ifRevision of a range', (c) => c.delete({ prefix: 'a' }, { ifRevision: 1 }), 'INVALID_ARGUMENT', /single/],
     ['delete of nothing', (c) => c.delete({}), 'INVALID_ARGUMENT', /every key give/],
-    [
-      'delete of an empty prefix',
-      (c) => c.delete({ prefix: '' }),
-      'INVALID_ARGUMENT',
-      /prefix must not be empty/,
-    ],
+    ['delete of an empty prefix', (c) => c.delete({ prefix: '' }), 'INVALID_ARGUMENT', /prefix must not be empty/],
     ['delete of null', (c) => c.delete(null as never), 'INVALID_ARGUMENT', /delete takes a key/],
     ['prefix and start', (c) => c.count({ prefix: 'a', start: 'b' }), 'INVALID_ARGUMENT', /prefix cannot be/],
-    [
-      'start after end',
-      (c) => c.count({ start: 'b', end: 'a' }),
-      'INVALID_ARGUMENT',
-      /start must sort before/,
-    ],
-    [
-      'fractional revision',
-      (c) => c.get('k', { revision: 1.5 }),
-      'INVALID_ARGUMENT',
-      /revision must be.*1\.5/,
-    ],
+    ['start after end', (c) => c.count({ start: 'b', end: 'a' }), 'INVALID_ARGUMENT', /start must sort before/],
+    ['fractional revision', (c) => c.get('k', { revision: 1.5 }), 'INVALID_ARGUMENT', /revision must be.*1\.5/],
     ['minRevision', (c) => c.get('k', { minRevision: -1 }), 'INVALID_ARGUMENT', /minRevision/],
     ['consistency', (c) => c.get('k', { consistency: 'x' as never }), 'INVALID_ARGUMENT', /consistency must/],
-    [
-      'staleness',
-      (c) => c.get('k', { consistency: { maxStalenessMs: -1 } }),
-      'INVALID_ARGUMENT',
-      /maxStalenessMs/,
-    ],
+    ['staleness', (c) => c.get('k', { consistency: { maxStalenessMs: -1 } }), 'INVALID_ARGUMENT', /maxStalenessMs/],
     ['readFrom', (c) => c.get('k', { readFrom: 'x' as never }), 'INVALID_ARGUMENT', /readFrom must/],
-    [
-      'timeoutMs 0',
-      (c) => c.get('k', { timeoutMs: 0 }),
-      'INVALID_ARGUMENT',
-      /timeoutMs must be 1 \.\. 2147483647/,
-    ],
+    ['timeoutMs 0', (c) => c.get('k', { timeoutMs: 0 }), 'INVALID_ARGUMENT', /timeoutMs must be 1 \.\. 2147483647/],
     ['timeoutMs 2^31', (c) => c.status({ timeoutMs: 2 ** 31 }), 'INVALID_ARGUMENT', /timeoutMs/],
     ['limit', (c) => Promise.resolve().then(() => c.range({ limit: 0 })), 'INVALID_ARGUMENT', /limit must/],
   ];
@@ -203,19 +163,8 @@ describe('arguments are checked before anything is sent', () => {
     }
     expect(checkEndpoints(endpoints, true)).toEqual({ endpoints, isSecure: true });
     expect(() => checkEndpoints(plain, true)).toThrow(/^endpoints\[1\] begins with ws:.* but tls is given/);
-    expect(() => checkEndpoints(['wss://a:1', 'ws://b:1'], false)).toThrow(
-      /^endpoints\[1\] .* another endpoint/,
-    );
-    const wrong = [
-      'localhost',
-      'localhost:0',
-      'localhost:65536',
-      'http://localhost:1',
-      ':1',
-      'a:1/x',
-      '::1:7401',
-      5,
-    ];
+    expect(() => checkEndpoints(['wss://a:1', 'ws://b:1'], false)).toThrow(/^endpoints\[1\] .* another endpoint/);
+    const wrong = ['localhost', 'localhost:0', 'localhost:65536', 'http://localhost:1', ':1', 'a:1/x', '::1:7401', 5];
     for (const endpoint of wrong) {
       await expect(connect({ endpoints: ['ok:1', endpoint as string] })).rejects.toMatchObject({
         code: 'INVALID_ARGUMENT',
@@ -236,9 +185,7 @@ describe('arguments are checked before anything is sent', () => {
         message: expect.stringMatching(/^limits must be an object, not (null|5|fast|an array)$/) as string,
       });
     }
-    await expect(connect({ endpoints: ['a:1'], limits: { pingAfterMs: 0 } })).rejects.toThrow(
-      /limits.pingAfterMs/,
-    );
+    await expect(connect({ endpoints: ['a:1'], limits: { pingAfterMs: 0 } })).rejects.toThrow(/limits.pingAfterMs/);
   });
 });
 
@@ -248,19 +195,11 @@ describe('options', () => {
   const read = `consistency, revision, minRevision, readFrom, ${call}`;
   const selection = 'prefix, start, end';
   const calls: [string, (client: KvorumClient, options: never) => unknown, string][] = [
-    [
-      'put',
-      (c, options) => c.put('k', 'v', options),
-      `ifRevision, ifAbsent, previous, lease, ttlMs, ${write}`,
-    ],
+    ['put', (c, options) => c.put('k', 'v', options), `ifRevision, ifAbsent, previous, lease, ttlMs, ${write}`],
     ['get', (c, options) => c.get('k', options), read],
     ['delete', (c, options) => c.delete('k', options), `ifRevision, previous, ${write}`],
     ['update', (c, options) => c.update('k', () => 'v', options), write],
-    [
-      'range',
-      (c, options) => c.range(options).all(),
-      `${selection}, after, limit, reverse, keysOnly, ${read}`,
-    ],
+    ['range', (c, options) => c.range(options).all(), `${selection}, after, limit, reverse, keysOnly, ${read}`],
     ['count', (c, options) => c.count(options), `${selection}, ${read}`],
     ['status', (c, options) => c.status(options), call],
     [
@@ -353,9 +292,7 @@ describe('ranges', () => {
       })(),
     );
     expect(seen).toEqual(keys);
-    const pages = harness.cluster.nodes
-      .flatMap((node) => node.received)
-      .filter((frame) => frame.kind === 'range');
+    const pages = harness.cluster.nodes.flatMap((node) => node.received).filter((frame) => frame.kind === 'range');
     expect(pages.map(({ revision }) => revision)).toEqual([0, 2_500, 2_500]);
     expect(pages.map(({ minRevision }) => minRevision)).toEqual([0, 2_500, 2_500]);
     expect(pages[0]?.consistency).toEqual({ kind: 'linearizable' });
@@ -436,10 +373,7 @@ describe('signals, status, close', () => {
     const { signal } = other;
     const add = signal.addEventListener.bind(signal);
     const remove = signal.removeEventListener.bind(signal);
-    signal.addEventListener = ((...given: Parameters<typeof add>) => (
-      listeners++,
-      add(...given)
-    )) as typeof add;
+    signal.addEventListener = ((...given: Parameters<typeof add>) => (listeners++, add(...given))) as typeof add;
     signal.removeEventListener = ((...given: Parameters<typeof remove>) => (
       listeners--,
       remove(...given)

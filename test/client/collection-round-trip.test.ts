@@ -47,12 +47,7 @@ describe('a schema that changes its own output', () => {
       'n is written as 2 and read as 3',
     ],
     ['arktype', type('string').pipe((text) => `${text}!`), 'a', '"a!" and read as "a!!"'],
-    [
-      'in place',
-      z.preprocess(double, z.object({ n: z.number() })),
-      { n: 1 },
-      'n is written as 2 and read as 4',
-    ],
+    ['in place', z.preprocess(double, z.object({ n: z.number() })), { n: 1 }, 'n is written as 2 and read as 4'],
     ['reordered', z.array(z.number()).transform((list) => list.toReversed()), [1, 2], '0 is written as 2'],
   ])('is refused by put, update and transact: %s', async (_name, schema, value, text) => {
     const values = kv.collection('changed/', schema as StandardSchema);

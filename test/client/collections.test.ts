@@ -106,9 +106,7 @@ describe('a value', () => {
         'amounts/',
         z.instanceof(Amount).transform((amount) => ({ ...amount })),
       );
-      expect((await errorOf(() => amounts.put('1', new Amount()))).message).toContain(
-        'would not read back as written',
-      );
+      expect((await errorOf(() => amounts.put('1', new Amount()))).message).toContain('would not read back as written');
       expect(await kv.count()).toBe(0);
 
       const coerced = kv.collection('dates/', z.object({ at: z.coerce.date() }));
@@ -163,9 +161,7 @@ describe('the codec', () => {
   test('that cannot encode a value reports the key', () =>
     withClient(async (kv) => {
       const anything = kv.collection('any/', z.any());
-      expect((await errorOf(() => anything.put('1', 5n))).message).toMatch(
-        /^put any\/1: .*encoded: .*BigInt/,
-      );
+      expect((await errorOf(() => anything.put('1', 5n))).message).toMatch(/^put any\/1: .*encoded: .*BigInt/);
       expect((await errorOf(() => anything.put('1', undefined))).message).toMatch(/^put any\/1: .*undefined/);
       const large = await errorOf(() => anything.put('1', 'x'.repeat(1_048_576)));
       expect(large).toMatchObject({ code: 'TOO_LARGE', details: { bytesMax: 1_048_576 } });
@@ -234,12 +230,7 @@ describe('an id', () => {
       await using some = await users.live({ ranges: [{ prefix: 'b' }, { start: 'a2', end: 'a3' }] });
       expect(idsOf(some)).toBe('a2 b1 b2');
       await using one = await users.live({ key: 'a1' });
-      expect([one.size, one.has('a1'), one.has('a2'), one.get('a1')?.value.name]).toEqual([
-        1,
-        true,
-        false,
-        'Ada',
-      ]);
+      expect([one.size, one.has('a1'), one.has('a2'), one.get('a1')?.value.name]).toEqual([1, true, false, 'Ada']);
 
       expect(await users.delete('a1')).toMatchObject({ deleted: 1 });
       expect(await users.delete({ prefix: 'b' })).toMatchObject({ deleted: 2 });
@@ -389,8 +380,7 @@ describe('a value of an earlier version', () => {
       await second.put('2', ['Grace', 'Hopper']);
       await people.put('3', { first: 'Alan', last: 'Turing' });
       const before = (await kv.get('people/1'))?.text();
-      const values = async (): Promise<unknown[]> =>
-        (await people.range().all()).map(({ value }) => value.last);
+      const values = async (): Promise<unknown[]> => (await people.range().all()).map(({ value }) => value.last);
       expect(await values()).toEqual(['Lovelace', 'Hopper', 'Turing']);
       expect((await kv.get('people/1'))?.text()).toBe(before);
 

@@ -155,14 +155,7 @@ test('the runs cover every kind of outcome', () => {
   for (let seed = 1; seed <= 60; seed++) {
     for (const { call } of runSeed(seed).writes) seen.add(call.verdict);
   }
-  for (const verdict of [
-    'OK',
-    'CONFLICT',
-    'TIMEOUT unknown',
-    'TIMEOUT none',
-    'UNAVAILABLE none',
-    'NO_SPACE none',
-  ]) {
+  for (const verdict of ['OK', 'CONFLICT', 'TIMEOUT unknown', 'TIMEOUT none', 'UNAVAILABLE none', 'NO_SPACE none']) {
     expect([...seen]).toContain(verdict);
   }
 });

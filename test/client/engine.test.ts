@@ -71,9 +71,7 @@ describe('sessions', () => {
     harness.world.run(50);
     // Sequence 2 stays open, 3 and 4 get responses.
     harness.cluster.refuse = (_node, frame) =>
-      frame.kind === 'write' && decodeClientCommand(frame.command).session.sequence === 2
-        ? 'drop'
-        : undefined;
+      frame.kind === 'write' && decodeClientCommand(frame.command).session.sequence === 2 ? 'drop' : undefined;
     const open = harness.put('b', 'b', 1_000);
     harness.put('c', 'c');
     harness.put('d', 'd');
@@ -425,9 +423,7 @@ describe('connections', () => {
     read();
     const nearest = readsAt().indexOf(1);
     cluster.refuse = (requested, { kind }) =>
-      kind === 'get' && requested === cluster.nodes[nearest]
-        ? { code: 'UNAVAILABLE', outcome: 'none' }
-        : undefined;
+      kind === 'get' && requested === cluster.nodes[nearest] ? { code: 'UNAVAILABLE', outcome: 'none' } : undefined;
     for (let i = 0; i < 10; i++) read();
     expect(readsAt()[nearest]).toBe(2);
     // Stale reads still go there.

@@ -136,8 +136,7 @@ export class FakeCluster {
     if (opening === undefined) throw new Error(`no session has the epoch ${slot.epochIndex}`);
     const id = Buffer.from(opening.sessionId, 'latin1');
     const isOwn = id.readInt32BE(0) === firstIdWord && id.readInt32BE(4) === secondIdWord;
-    if (!isOwn || !isDeepStrictEqual(slot, this.slotOf(opening)))
-      throw new Error('a write names a wrong slot');
+    if (!isOwn || !isDeepStrictEqual(slot, this.slotOf(opening))) throw new Error('a write names a wrong slot');
     return { ...opening, sequence, acknowledgedThrough };
   }
 
@@ -219,10 +218,7 @@ export class FakeCluster {
   }
 }
 
-export type StreamRequestFrame = Extract<
-  ClientFrame,
-  { kind: 'openStream' | 'streamCredit' | 'closeStream' }
->;
+export type StreamRequestFrame = Extract<ClientFrame, { kind: 'openStream' | 'streamCredit' | 'closeStream' }>;
 
 export class ClusterNode implements FakeNode {
   readonly nodeId: string;
@@ -387,9 +383,7 @@ export class ClusterNode implements FakeNode {
     }
     if (frame.reverse) found.reverse();
     const records = found.slice(0, Math.min(frame.limit, this.pageRecordsMax));
-    const shown = frame.keysOnly
-      ? records.map((record) => ({ ...record, value: new Uint8Array(0) }))
-      : records;
+    const shown = frame.keysOnly ? records.map((record) => ({ ...record, value: new Uint8Array(0) })) : records;
     const more = records.length < found.length;
     this.respond(link, { kind: 'page', requestId, revision: asOf, records: shown, more });
   }
@@ -449,8 +443,7 @@ function writtenFrame(
   { operation }: ClientCommand,
 ): ServerFrame {
   if (result.code !== 'OK' && result.code !== 'CONFLICT') return errorFrame(requestId, result.code, 'none');
-  const current =
-    result.code === 'CONFLICT' && 'key' in operation ? cluster.store.get(operation.key) : undefined;
+  const current = result.code === 'CONFLICT' && 'key' in operation ? cluster.store.get(operation.key) : undefined;
   const { code, revision, count } = result;
   return { kind: 'written', requestId, code, revision, count, current };
 }

@@ -50,10 +50,7 @@ export class FakeLink {
   /** Sends from the node to the client. */
   reply(...frames: ServerFrame[]): void {
     const message = encodeServerFrames(frames);
-    this.lastToClientMs = Math.max(
-      this.lastToClientMs,
-      this.world.nowMs + this.world.latencyMs(this.address),
-    );
+    this.lastToClientMs = Math.max(this.lastToClientMs, this.world.nowMs + this.world.latencyMs(this.address));
     this.world.at(this.lastToClientMs, () => {
       if (this.isOpen && this.dead === undefined) this.world.handler?.onMessage(this.id, message);
     });

@@ -6,8 +6,7 @@ import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
 test('returns the entries in the order of the keys, with one request', () =>
   withCluster(async (kv, cluster) => {
     await kv.batch(['a', 'b'].map((put) => ({ put, value: put.toUpperCase() })));
-    const requests = (): number =>
-      cluster.trace().filter((line) => /c1.* (transaction|get "\w*")$/.test(line)).length;
+    const requests = (): number => cluster.trace().filter((line) => /c1.* (transaction|get "\w*")$/.test(line)).length;
     const before = requests();
     const entries = await kv.getMany(['b', 'none', Buffer.from('a'), 'b']);
     expect(entries.map((entry) => entry?.text())).toEqual(['B', undefined, 'A', 'B']);

@@ -42,9 +42,7 @@ export class Harness {
   readonly cluster: FakeCluster;
   readonly engine: ClientEngine;
 
-  constructor(
-    options: { seed?: number; size?: number; endpoints?: string[]; limits?: Partial<ClientLimits> } = {},
-  ) {
+  constructor(options: { seed?: number; size?: number; endpoints?: string[]; limits?: Partial<ClientLimits> } = {}) {
     this.world = new FakeWorld(options.seed ?? 1);
     this.cluster = new FakeCluster(this.world, options.size ?? 3);
     this.engine = new ClientEngine(this.world.env, {
@@ -77,8 +75,7 @@ export class Harness {
 }
 
 export function putRequest(key: string, value: string, ifRevision?: number): EngineRequest {
-  const condition =
-    ifRevision === undefined ? {} : { condition: { kind: 'modRevision', revision: ifRevision } };
+  const condition = ifRevision === undefined ? {} : { condition: { kind: 'modRevision', revision: ifRevision } };
   return {
     kind: 'write',
     operation: { kind: 'put', key, value: Buffer.from(value), ...condition },

@@ -37,9 +37,7 @@ describe('history', () => {
   it('goes far back, and ends where it was compacted', async () => {
     for (let i = 1; i <= 150; i++) await kv.put('a', String(i));
     const all = await kv.history('a', { limit: 10_000 });
-    expect(all.map(({ entry }) => entry?.text())).toEqual(
-      Array.from({ length: 150 }, (_, i) => String(150 - i)),
-    );
+    expect(all.map(({ entry }) => entry?.text())).toEqual(Array.from({ length: 150 }, (_, i) => String(150 - i)));
     await kv.compact(100);
     const kept = await kv.history('a', { limit: 10_000 });
     expect(kept.at(-1)?.revision).toBe(100);
@@ -67,11 +65,7 @@ describe('diff and undo', () => {
   it('report and revert the changes of a revision', async () => {
     await kv.put('a', '1');
     await kv.put('b', '1');
-    const { revision } = await kv.batch([
-      { delete: 'a' },
-      { put: 'b', value: '2' },
-      { put: 'c', value: '1' },
-    ]);
+    const { revision } = await kv.batch([{ delete: 'a' }, { put: 'b', value: '2' }, { put: 'c', value: '1' }]);
     const message = (await kv.diff(revision - 1)).map(({ keyText, before, after }) => [
       keyText,
       before?.text(),
@@ -86,10 +80,7 @@ describe('diff and undo', () => {
     expect(await kv.diff(revision)).toEqual([]);
     expect(await kv.diff(0)).toHaveLength(2);
     expect(await kv.undo(revision)).toEqual({ revision: revision + 1, keys: 3 });
-    expect((await kv.range().all()).map((entry) => `${entry.keyText}=${entry.text()}`)).toEqual([
-      'a=1',
-      'b=1',
-    ]);
+    expect((await kv.range().all()).map((entry) => `${entry.keyText}=${entry.text()}`)).toEqual(['a=1', 'b=1']);
     // It was written over: by the undo.
     const refused = kv.undo(revision);
     await expect(refused).rejects.toMatchObject({ code: 'CONFLICT', outcome: 'none' });

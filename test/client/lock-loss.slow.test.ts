@@ -20,28 +20,26 @@ describe('a function whose signal is aborted', () => {
     { by: 'close', call: 'lead', cleanupMs: 3_000, code: 'CLOSED' },
     { by: 'close', call: 'lead', cleanupMs: 8_000, code: 'CLOSED' },
     { by: 'close', call: 'withLock', cleanupMs: 3_000, code: 'LOCK_LOST' },
-  ] as const)(
-    '$call, $by, $cleanupMs ms: has no successor until it returns',
-    ({ by, call, cleanupMs, code }) =>
-      withCluster(async (kv, cluster) => {
-        const [first, shutdown] = [cluster.client(), new AbortController()];
-        let isWorking = false;
-        const work = async (term: Term): Promise<void> => {
-          isWorking = true;
-          await once(term.signal, 'abort');
-          await cluster.advance(cleanupMs);
-          isWorking = false;
-        };
-        const ended = errorOf(first[call](name, work, { signal: shutdown.signal }));
-        await cluster.waitFor(() => isWorking);
-        const successor = kv.lead(name, () => isWorking);
-        if (by === 'close') await first.close();
-        else shutdown.abort();
-        // Only a function that outlasts the grace period of `close` leaves its lease to expire.
-        if (cleanupMs === 3_000) expect((await kv.leases()).length).toBeLessThan(2);
-        expect(await successor).toBe(false);
-        expect((await ended).code).toBe(code);
-      }),
+  ] as const)('$call, $by, $cleanupMs ms: has no successor until it returns', ({ by, call, cleanupMs, code }) =>
+    withCluster(async (kv, cluster) => {
+      const [first, shutdown] = [cluster.client(), new AbortController()];
+      let isWorking = false;
+      const work = async (term: Term): Promise<void> => {
+        isWorking = true;
+        await once(term.signal, 'abort');
+        await cluster.advance(cleanupMs);
+        isWorking = false;
+      };
+      const ended = errorOf(first[call](name, work, { signal: shutdown.signal }));
+      await cluster.waitFor(() => isWorking);
+      const successor = kv.lead(name, () => isWorking);
+      if (by === 'close') await first.close();
+      else shutdown.abort();
+      // Only a function that outlasts the grace period of `close` leaves its lease to expire.
+      if (cleanupMs === 3_000) expect((await kv.leases()).length).toBeLessThan(2);
+      expect(await successor).toBe(false);
+      expect((await ended).code).toBe(code);
+    }),
   );
 
   test('is not waited for by a close inside it, and its watch ends with a close outside', () =>
@@ -108,9 +106,7 @@ describe('withLock', () => {
   test('warns once when it waits inside itself, and keeps waiting; concurrent callers get no warning', () =>
     withCluster(async (kv, cluster) => {
       const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-      await Promise.all(
-        [1, 2, 3].map(() => kv.withLock(name, () => kv.withLock('locks/b', () => cluster.advance(5)))),
-      );
+      await Promise.all([1, 2, 3].map(() => kv.withLock(name, () => kv.withLock('locks/b', () => cluster.advance(5)))));
       await kv.withLock(name, () => kv.withLock(name, () => kv.tryLock(name), { shared: true }), {
         shared: true,
       });
@@ -146,9 +142,7 @@ describe('closing a client', () => {
       for (let afterMs = 0; afterMs < 3; afterMs += 0.25) {
         const closing = cluster.client();
         await closing.put('started', '').then(() => closing.delete('started'));
-        const ended = call(closing).catch((error: unknown) =>
-          expect(error).toMatchObject({ code: 'CLOSED' }),
-        );
+        const ended = call(closing).catch((error: unknown) => expect(error).toMatchObject({ code: 'CLOSED' }));
         await cluster.advance(afterMs);
         await closing.close();
         await ended;

@@ -8,11 +8,7 @@ import type { TestCluster } from '../../src/sim/index.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
 
 /** Increments from 1 to 2, and retries that write after `meanwhile`. */
-async function countAgain(
-  kv: Kvorum,
-  c: TestCluster,
-  meanwhile?: () => Promise<void>,
-): Promise<IncrementResult> {
+async function countAgain(kv: Kvorum, c: TestCluster, meanwhile?: () => Promise<void>): Promise<IncrementResult> {
   const deaf = c.client({ name: 'deaf', timeoutMs: 10 * kvLimits.sessionTtlMs });
   await deaf.put('count', '1');
   for (const node of nodes) c.cut(node, 'deaf');

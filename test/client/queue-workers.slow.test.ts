@@ -6,8 +6,7 @@ import { testCluster } from '../../src/sim/index.js';
 import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
 import { RequestCounts } from './request-counts.js';
 
-const times = <T>(length: number, make: (at: number) => T): T[] =>
-  Array.from({ length }, (_, at) => make(at));
+const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
 const fill = (kv: Kvorum, count: number): Promise<unknown> =>
   kv.batch(times(count, (at) => ({ putStamped: 'mail/items/', value: `${at}` })));
 
@@ -28,8 +27,7 @@ describe('transactions per job', () => {
       }
     };
     const workers = queues.flatMap((queue) => times(workersEach, () => errorOf(work(queue))));
-    for (let at = 0; at < jobs && !hasBacklog; at++)
-      await c.advance(5).then(() => kv.queue('mail').push(`${at}`));
+    for (let at = 0; at < jobs && !hasBacklog; at++) await c.advance(5).then(() => kv.queue('mail').push(`${at}`));
     await c.waitFor(() => done.length >= jobs);
     expect(done.sort()).toEqual(times(jobs, String).sort());
     const { transactions } = counts;

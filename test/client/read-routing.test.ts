@@ -60,12 +60,9 @@ test('a follower that is clearly quicker gets the reads, and nodes that are far 
   expect(withFollower().read(1_000)).toEqual([0, 1_000, 0]);
 });
 
-test.each<ReadOptions>([
-  { readFrom: 'leader' },
-  { consistency: 'serializable' },
-  { consistency: 'leaderLease' },
-])('reads with %o stay with the leader', (options) =>
-  expect(withFollower().read(300, options)).toEqual([300, 0, 0]),
+test.each<ReadOptions>([{ readFrom: 'leader' }, { consistency: 'serializable' }, { consistency: 'leaderLease' }])(
+  'reads with %o stay with the leader',
+  (options) => expect(withFollower().read(300, options)).toEqual([300, 0, 0]),
 );
 
 test.each([0, 50])('among equally near nodes none is tried, when the leader takes %i ms', (getMs) => {
@@ -122,8 +119,7 @@ test('a follower that has become slow loses the reads', () => {
 
 test('a follower that is behind loses the reads', () => {
   const reader = withFollower();
-  reader.cluster.refuse = (node) =>
-    node === reader.near ? { code: 'UNAVAILABLE', outcome: 'none' } : undefined;
+  reader.cluster.refuse = (node) => (node === reader.near ? { code: 'UNAVAILABLE', outcome: 'none' } : undefined);
   expect(reader.read(100)).toEqual([100, 1, 0]);
 });
 

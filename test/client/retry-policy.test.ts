@@ -28,11 +28,7 @@ interface Case {
 }
 
 /** How a call ends that meets the case. */
-function verdictOf(
-  { code, outcome, sentBefore, once }: Case,
-  kind: 'put' | 'get',
-  firstOfSession = false,
-): string {
+function verdictOf({ code, outcome, sentBefore, once }: Case, kind: 'put' | 'get', firstOfSession = false): string {
   const harness = firstOfSession ? new Harness() : opened();
   if (firstOfSession) harness.world.run(50);
   const { world, cluster } = harness;

@@ -83,8 +83,7 @@ test('after close nothing of the client is left running', async () => {
   const server = await startServer();
   // What the process waits for, without this test's own server.
   const count = (): number =>
-    process.getActiveResourcesInfo().filter((name) => /Timeout|TCPSocketWrap|TCPWrap|Immediate/.test(name))
-      .length;
+    process.getActiveResourcesInfo().filter((name) => /Timeout|TCPSocketWrap|TCPWrap|Immediate/.test(name)).length;
   const before = count();
   {
     await using client = await connect({ endpoints: [server.endpoint], timeoutMs: waitTimeoutMs });

@@ -438,9 +438,7 @@ function checkRun({ seed, windowBytes, sizes, consumers }: Run): void {
   for (const reader of readers) {
     expect(reader.ends, label).toEqual([undefined]);
     expect(reader.payloads.map(({ length }) => length)).toEqual(sizes);
-    expect(reader.payloads.every((payload, i) => payload.every((byte) => byte === ((i + 1) & 0xff)))).toBe(
-      true,
-    );
+    expect(reader.payloads.every((payload, i) => payload.every((byte) => byte === ((i + 1) & 0xff)))).toBe(true);
     expect(reader.heldBytesMax, label).toBeLessThanOrEqual(Math.max(0, windowBytes - 1) + frameMax);
   }
   expect(sources.size).toBe(consumers);

@@ -74,10 +74,7 @@ describe('a client with a certificate of the cluster', () => {
     expect(socket?.authorized).toBe(true);
     expect(socket?.getPeerX509Certificate()?.subjectAltName).toBe('URI:kvorum://shop/user/orders');
     expect(socket?.alpnProtocol).toBe('http/1.1');
-    await until(
-      () => other.secured.length > 0 && other.connections > 0,
-      'the connection to the other member',
-    );
+    await until(() => other.secured.length > 0 && other.connections > 0, 'the connection to the other member');
   });
 
   test.each<[string, RegExp, () => ServerTls]>([
@@ -110,9 +107,7 @@ describe('a client with a certificate of the cluster', () => {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const { endpoint, received } = await startListener({ ...shown(), maxVersion });
       const reason = await reasonOf(endpoint, { tls: user });
-      expect(reason).toMatch(
-        /; certificate: .*(node n1|user stock), issued by .*authority, valid until .* GMT$/,
-      );
+      expect(reason).toMatch(/; certificate: .*(node n1|user stock), issued by .*authority, valid until .* GMT$/);
       expect(reason).toMatch(message);
       expect(received).toEqual([]);
     }
@@ -123,9 +118,7 @@ describe('a client with a certificate of the cluster', () => {
     for (const tls of [user, () => user]) {
       expect(await errorOf(connect({ endpoints: [endpoint], tls, timeoutMs: 5_000 }))).toMatchObject({
         code: 'UNAVAILABLE',
-        message: expect.stringMatching(
-          /^no endpoint presented a certificate that .*CA is not trusted here/,
-        ) as string,
+        message: expect.stringMatching(/^no endpoint presented a certificate that .*CA is not trusted here/) as string,
       });
     }
     const good = await startServer(node);
@@ -290,24 +283,12 @@ describe('certificates and keys', () => {
 
   const bare = key.replace(/-----.*-----\n/g, '');
   test.each<[string, RegExp, () => unknown]>([
-    [
-      'a file that is not there',
-      /^tls.ca: \/none\/ca.crt is not PEM.*ENOENT$/,
-      () => ({ ca: '/none/ca.crt' }),
-    ],
+    ['a file that is not there', /^tls.ca: \/none\/ca.crt is not PEM.*ENOENT$/, () => ({ ca: '/none/ca.crt' })],
     ['a folder', /EISDIR$/, () => ({ ca: directory })],
-    [
-      'a file that is too long',
-      /more than 1048576 bytes/,
-      () => ({ ca: file('long', Buffer.alloc(1_048_577)) }),
-    ],
+    ['a file that is too long', /more than 1048576 bytes/, () => ({ ca: file('long', Buffer.alloc(1_048_577)) })],
     ['a file of something else', /other has no certificate/, () => ({ ca: file('other', 'x') })],
     ['bytes that are no PEM', /^tls.ca has no certificate/, () => ({ ca: Buffer.from([1, 2]) })],
-    [
-      'a certificate without its key',
-      /^tls.cert cannot be used without its key/,
-      () => ({ ca: shop.pem, cert }),
-    ],
+    ['a certificate without its key', /^tls.cert cannot be used without its key/, () => ({ ca: shop.pem, cert })],
     ['one without its authority', /^tls.cert cannot be used without the CA/, () => ({ cert, key })],
     ['one of another authority', /^tls.cert was not issued by/, () => ({ ca: outsider.pem, cert, key })],
     ['a key of another one', /does not belong to tls.cert$/, () => ({ ca: shop.pem, cert, key: local.key })],

@@ -12,11 +12,7 @@ import {
   type ContextManager,
   type Tracer,
 } from '@opentelemetry/api';
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base';
+import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RequestTrace } from '../../src/client/index.js';
 import { isTraced } from '../../src/client/tracing.js';
@@ -76,9 +72,7 @@ test('messages contain no values and no tokens', () =>
     await kv.access.putUser({ name: 'ada', roles: [] });
     await kv.access.createToken('ada');
     expect(traces.length).toBeGreaterThan(5);
-    expect(inspect(traces, { depth: null, getters: true })).not.toMatch(
-      /classified|kvt_|Buffer|Uint8Array|Entry/,
-    );
+    expect(inspect(traces, { depth: null, getters: true })).not.toMatch(/classified|kvt_|Buffer|Uint8Array|Entry/);
   }));
 
 test('a store that is bound to start reaches the later events, but not the caller', () =>

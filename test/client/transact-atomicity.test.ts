@@ -105,9 +105,7 @@ describe('the end of the call', () => {
   test('by a signal that is already aborted does not run the function', () =>
     withCluster(async (kv) => {
       let runs = 0;
-      expect((await errorOf(kv.transact(() => runs++, { signal: AbortSignal.abort() }))).code).toBe(
-        'ABORTED',
-      );
+      expect((await errorOf(kv.transact(() => runs++, { signal: AbortSignal.abort() }))).code).toBe('ABORTED');
       expect(runs).toBe(0);
     }));
 
@@ -172,9 +170,7 @@ test('a function that blocks the event loop beyond the deadline commits nothing'
     scope.put('a', '1');
     world.nowMs += 2_000;
   };
-  const error = await errorOf(
-    transact(block, engine, calls, { timeoutMs: 1_000, attemptsMax: 1, signal: undefined }),
-  );
+  const error = await errorOf(transact(block, engine, calls, { timeoutMs: 1_000, attemptsMax: 1, signal: undefined }));
   expect([error.code, error.outcome, commits]).toEqual(['TIMEOUT', 'none', 0]);
 });
 

@@ -124,9 +124,7 @@ describe('the clock of a client', () => {
       clock.setTimer(1_000, () => fired.push('cancelled'))();
       await clock.sleep(2_000);
       expect(fired).toEqual(['kept']);
-      expect([clock.nowMs() - start, clock.wallMs() - wall].map((ms) => Math.round(ms / 100))).toEqual([
-        20, 20,
-      ]);
+      expect([clock.nowMs() - start, clock.wallMs() - wall].map((ms) => Math.round(ms / 100))).toEqual([20, 20]);
       expect(clock.randomBytes(16)).not.toEqual(clock.randomBytes(16));
       expect(Math.floor(clock.random())).toBe(0);
     }));

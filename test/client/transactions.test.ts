@@ -82,11 +82,7 @@ describe('txn', () => {
       { compare: [{ key: 'a', version: { '>=': 1 } }] },
       /version in compare\[0\].*relations are/,
     ],
-    [
-      'two steps in one',
-      { success: [{ get: 'a', put: 'a', value: '' }] },
-      /success\[0\] .* must have one of/,
-    ],
+    ['two steps in one', { success: [{ get: 'a', put: 'a', value: '' }] }, /success\[0\] .* must have one of/],
     ['a value without a put', { failure: [{ get: 'a', value: '' }] }, /failure\[0\] .* has a value/],
     [
       'a fault deep inside',
@@ -238,10 +234,7 @@ describe('transact', () => {
     });
     const looks = (async () => {
       for (let poll = 0; poll < 30; poll++) {
-        const { results } = await first.txn(
-          { success: [{ range: { prefix: 'account/' } }] },
-          { timeoutMs: 60_000 },
-        );
+        const { results } = await first.txn({ success: [{ range: { prefix: 'account/' } }] }, { timeoutMs: 60_000 });
         const sum = results[0]?.entries?.reduce((total, entry) => total + Number(entry.text()), 0);
         expect(sum).toBe(400);
       }

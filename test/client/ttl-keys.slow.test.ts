@@ -43,21 +43,18 @@ describe('shared leases', () => {
     ['a fixed date', 250, (_random, elapsedMs) => 20 * dayMs - elapsedMs],
   ];
 
-  test.each(patterns)(
-    '%s: few leases, no key early, none more than a twentieth late',
-    async (_, max, ttlOf) => {
-      const { world, leases, write } = model();
-      const keys = [];
-      for (let at = 0; at < 10_000; at++) {
-        world.nowMs += at % 100 === 0 ? 3 * 3_600_000 : world.random.fraction() < 0.5 ? 0 : 7;
-        keys.push(await write(ttlOf(world.random.fraction(), world.nowMs)));
-      }
-      expect(leases.filter(({ endMs }) => endMs > world.nowMs).length).toBeLessThan(max);
-      expect(leases.filter(({ ttlMs }) => ttlMs < 1_000 || ttlMs > ttlMsMax)).toEqual([]);
-      expect(keys.filter(({ endMsAtWrite, dueMs }) => endMsAtWrite < dueMs)).toEqual([]);
-      expect(keys.filter(({ lease, dueMs, ttlMs }) => lease.endMs > dueMs + ttlMs / 20)).toEqual([]);
-    },
-  );
+  test.each(patterns)('%s: few leases, no key early, none more than a twentieth late', async (_, max, ttlOf) => {
+    const { world, leases, write } = model();
+    const keys = [];
+    for (let at = 0; at < 10_000; at++) {
+      world.nowMs += at % 100 === 0 ? 3 * 3_600_000 : world.random.fraction() < 0.5 ? 0 : 7;
+      keys.push(await write(ttlOf(world.random.fraction(), world.nowMs)));
+    }
+    expect(leases.filter(({ endMs }) => endMs > world.nowMs).length).toBeLessThan(max);
+    expect(leases.filter(({ ttlMs }) => ttlMs < 1_000 || ttlMs > ttlMsMax)).toEqual([]);
+    expect(keys.filter(({ endMsAtWrite, dueMs }) => endMsAtWrite < dueMs)).toEqual([]);
+    expect(keys.filter(({ lease, dueMs, ttlMs }) => lease.endMs > dueMs + ttlMs / 20)).toEqual([]);
+  });
 
   test('overwriting keys does not use up a lease', async () => {
     const { leases, write } = model();
@@ -108,9 +105,7 @@ describe('shared leases', () => {
   test('a batch that does not fit into a lease gets another one', () =>
     withCluster(async (kv) => {
       for (const name of ['a', 'b'])
-        await kv.batch(
-          Array.from({ length: 5_001 }, (_, at) => ({ put: name + at, value: '', ttlMs: dayMs })),
-        );
+        await kv.batch(Array.from({ length: 5_001 }, (_, at) => ({ put: name + at, value: '', ttlMs: dayMs })));
       expect(await kv.leases()).toMatchObject([{ keys: 5_001 }, { keys: 5_001 }]);
     }));
 
@@ -134,8 +129,7 @@ describe('shared leases', () => {
     withCluster(async (kv) => {
       // These fill the lease's 4 MiB of keys.
       const keys = Array.from({ length: 1_200 }, (_, at) => String(at).padEnd(4_096, '.'));
-      while (keys.length > 0)
-        await kv.batch(keys.splice(0, 400).map((put) => ({ put, value: '', ttlMs: dayMs })));
+      while (keys.length > 0) await kv.batch(keys.splice(0, 400).map((put) => ({ put, value: '', ttlMs: dayMs })));
       await kv.put('last', '', { ttlMs: dayMs });
       expect((await kv.leases()).map(({ keys: count }) => count).sort()).toEqual([1, 1_200]);
     }));
@@ -149,11 +143,7 @@ describe('ttlMs', () => {
   ];
   const writers: [string, (kv: Kvorum) => Promise<unknown>][] = [
     ['batch', (kv) => kv.batch(steps)],
-    [
-      'txn',
-      (kv) =>
-        kv.txn({ compare: [{ key: 'a', exists: true }], failure: [{ transaction: { success: steps } }] }),
-    ],
+    ['txn', (kv) => kv.txn({ compare: [{ key: 'a', exists: true }], failure: [{ transaction: { success: steps } }] })],
     [
       'transact',
       (kv) =>

@@ -14,8 +14,7 @@ async function revisionsThrough(watch: Watch, last: number): Promise<number[]> {
   throw new Error(`the watch ended before revision ${last}`);
 }
 
-const from = (first: number, last: number): number[] =>
-  Array.from({ length: last - first + 1 }, (_, at) => first + at);
+const from = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, at) => first + at);
 
 function followersOf(cluster: TestCluster): string[] {
   return cluster.nodes.filter((node) => node !== cluster.leader);

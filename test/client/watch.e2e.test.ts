@@ -241,12 +241,7 @@ describe('a live view', () => {
       const { revision } = await kv.batch([{ delete: 'u/2' }, { put: 'u/0', value: 'Zoe' }]);
       await users.reached(revision);
       expect([...users].map(({ keyText }) => keyText)).toEqual(['u/0', 'u/1']);
-      expect([users.size, users.has('u/2'), users.get('u/1')?.text(), users.revision]).toEqual([
-        2,
-        false,
-        'Eve',
-        3,
-      ]);
+      expect([users.size, users.has('u/2'), users.get('u/1')?.text(), users.revision]).toEqual([2, false, 'Eve', 3]);
       const { value } = (await changes.next()) as { value: WatchBatch };
       expect(reported([value]).sort()).toEqual(['+u/0=Zoe@3', '+u/1=Eve@2<Ada', '-u/2@3<Bob']);
       cluster.crash(cluster.leader);
@@ -303,10 +298,7 @@ test('a position with a sub that no revision has is refused before anything is s
     const position = { revision: 1, sub: 2 ** 32 };
     await kv.put('a', '1');
     const rejection = await errorOf(kv.changesSince(position));
-    expect([rejection.code, rejection.message]).toEqual([
-      'INVALID_ARGUMENT',
-      expect.stringMatching(/position.sub/),
-    ]);
+    expect([rejection.code, rejection.message]).toEqual(['INVALID_ARGUMENT', expect.stringMatching(/position.sub/)]);
     expect(() => kv.watch({ startAfter: position })).toThrow(/startAfter.sub/);
   }));
 
@@ -326,11 +318,7 @@ describe('a closed client', () => {
       expect(reported(await through(watch, 2))).toEqual(['+b=2@2']);
       expect(await watch.next()).toEqual({ done: true, value: undefined });
       expect(await waiting).toEqual({ done: true, value: undefined });
-      expect([watch.status.state, view.status.state, watch.position]).toEqual([
-        'ended',
-        'ended',
-        { revision: 2 },
-      ]);
+      expect([watch.status.state, view.status.state, watch.position]).toEqual(['ended', 'ended', { revision: 2 }]);
       expect(view.get('a')?.text()).toBe('1');
     }));
 });

@@ -28,14 +28,7 @@ export function unpackFixture<T = Expected>(name: string, directory: string): T 
 
 const sha256 = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex').slice(0, 16);
 
-export function describeEntry({
-  key,
-  value,
-  createRevision,
-  modRevision,
-  version,
-  leaseId,
-}: Entry): ExpectedEntry {
+export function describeEntry({ key, value, createRevision, modRevision, version, leaseId }: Entry): ExpectedEntry {
   const content = {
     keyHex: Buffer.from(key).toString('hex'),
     valueBytes: value.length,

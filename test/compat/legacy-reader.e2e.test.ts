@@ -29,9 +29,7 @@ function by(session: string, sequence: number, operation: unknown[], acknowledge
 }
 
 /** The versions that these batches write to an empty store. */
-async function replay(
-  batches: readonly (readonly [atMs: number, ...unknown[][]])[],
-): Promise<SavedVersion[]> {
+async function replay(batches: readonly (readonly [atMs: number, ...unknown[][]])[]): Promise<SavedVersion[]> {
   const entries = batches.map(([atMs, ...commands], at): LogEntry => {
     const header = Buffer.alloc(21, 0);
     header[0] = 1;
@@ -52,8 +50,7 @@ async function replay(
   const versions: SavedVersion[] = [];
   try {
     await state.replay({ lastIndex: entries.length, entriesFrom: (index) => entries.slice(index - 1) });
-    for await (const part of state.parts(false))
-      if (part.kind === 'versions') versions.push(...part.versions);
+    for await (const part of state.parts(false)) if (part.kind === 'versions') versions.push(...part.versions);
   } finally {
     await state.close();
   }

@@ -58,8 +58,7 @@ describe('this client', () => {
 
 describe('a client of protocol 2', () => {
   const rejection = expect.stringMatching(/upgrade the client$/) as unknown;
-  const responsesTo = (...frames: WireFrame[]): unknown[] =>
-    rejectProtocol2(packMessage(frames)).flatMap(unpackArray);
+  const responsesTo = (...frames: WireFrame[]): unknown[] => rejectProtocol2(packMessage(frames)).flatMap(unpackArray);
 
   test('is recognized by its handshake', () => {
     expect(isProtocol2Hello(packMessage([[1, 2, undefined]]))).toBe(true);
@@ -69,13 +68,11 @@ describe('a client of protocol 2', () => {
 
   test('gets an error for every request', () => {
     const get = (id: number, key: string): WireFrame => [3, id, 1_000, 0, 0, 0, 0, Buffer.from(key)];
-    expect(responsesTo([2, 1, 1_000, Buffer.from('put')], get(2, 'k'), get(3, '\0'), [7, 2], [8, 4])).toEqual(
-      [
-        [3, 1, 'PROTOCOL', rejection, 0],
-        [3, 2, 'PROTOCOL', rejection, 0],
-        [3, 3, 'ABORTED', rejection, 0],
-        [9, 4],
-      ],
-    );
+    expect(responsesTo([2, 1, 1_000, Buffer.from('put')], get(2, 'k'), get(3, '\0'), [7, 2], [8, 4])).toEqual([
+      [3, 1, 'PROTOCOL', rejection, 0],
+      [3, 2, 'PROTOCOL', rejection, 0],
+      [3, 3, 'ABORTED', rejection, 0],
+      [9, 4],
+    ]);
   });
 });

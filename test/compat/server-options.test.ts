@@ -7,8 +7,7 @@ import { validateNodeConfig } from '../../src/server/config/node-config.js';
 import { defaultNodeConfig, parseClusterConfig, type NodeConfig } from '../../src/embedded/index.js';
 
 const address = '127.0.0.1:7401';
-const parse = (raft: object): NodeConfig =>
-  parseClusterConfig({ members: [{ id: 'n1', address }], raft }, 'test').node;
+const parse = (raft: object): NodeConfig => parseClusterConfig({ members: [{ id: 'n1', address }], raft }, 'test').node;
 const timeoutsOf = ({ raft }: NodeConfig): number[] => [
   raft.heartbeatIntervalMs,
   raft.electionTimeoutMsMin,
@@ -39,9 +38,7 @@ describe('Raft timeouts that a cluster file leaves out', () => {
     fc.assert(
       fc.property(fc.record(fields, { requiredKeys: [] }), (raft) => {
         const { heartbeatIntervalMs = 50, electionTimeoutMsMin = 300, electionTimeoutMsMax = 600 } = raft;
-        fc.pre(
-          3 * heartbeatIntervalMs <= electionTimeoutMsMin && electionTimeoutMsMin <= electionTimeoutMsMax,
-        );
+        fc.pre(3 * heartbeatIntervalMs <= electionTimeoutMsMin && electionTimeoutMsMin <= electionTimeoutMsMax);
         expect(parse(raft).raft).toMatchObject({ ...raft });
       }),
     );

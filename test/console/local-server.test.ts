@@ -53,10 +53,8 @@ test('the fault controls obey the browser rules', async () => {
     inject: (fault: string) => void injected.push(fault),
   };
   const server = await start({ controls, origins: ['http://127.0.0.1:7401'] });
-  const statusOf = async (
-    headers: Record<string, string>,
-    body = '{"fault":"kill","node":"n1"}',
-  ): Promise<number> => (await send(server, 'POST /console/dev', headers, body)).status;
+  const statusOf = async (headers: Record<string, string>, body = '{"fault":"kill","node":"n1"}'): Promise<number> =>
+    (await send(server, 'POST /console/dev', headers, body)).status;
   expect(await statusOf({ ...json, host: 'rebound.example' })).toBe(421);
   expect(await statusOf({ ...json, origin: 'http://127.0.0.1:8080' })).toBe(403);
   expect(await statusOf({ ...json, 'sec-fetch-site': 'cross-site' })).toBe(403);
@@ -79,8 +77,7 @@ test('credentials are lent only to a session, and a secret opens one session', a
     onNextUrl: (url) => urls.push(url),
   });
   const [, secret = ''] = server.url().split('#secret=');
-  const exchange = (given: string) =>
-    send(server, 'POST /console/session', json, JSON.stringify({ secret: given }));
+  const exchange = (given: string) => send(server, 'POST /console/session', json, JSON.stringify({ secret: given }));
   for (const headers of [{}, { 'kvorum-console-session': secret }])
     expect((await send(server, 'GET /v1/status', headers)).status).toBe(403);
   expect((await exchange('wrong')).status).toBe(403);

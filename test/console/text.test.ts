@@ -7,21 +7,7 @@ import { diffLines } from '../../src/console/text/diff.js';
 import { indentJson } from '../../src/console/text/format.js';
 import { readablePart, spanOfPrefix } from '../../src/console/text/spans.js';
 
-const pieces = [
-  '\\',
-  'x',
-  '41',
-  '%',
-  '+',
-  ' ',
-  '\r',
-  '\n',
-  '\0',
-  '\xff',
-  '\xc3\xa9',
-  '\xe2\x80\xae',
-  '\xef\xbb\xbf',
-];
+const pieces = ['\\', 'x', '41', '%', '+', ' ', '\r', '\n', '\0', '\xff', '\xc3\xa9', '\xe2\x80\xae', '\xef\xbb\xbf'];
 const anyBytes = fc.array(fc.constantFrom(...pieces)).map((parts) => parts.join(''));
 
 test('keys, hex, URLs and JSON fields carry any bytes', () => {

@@ -9,10 +9,7 @@ import { code, expectSections, root } from './markdown.js';
 const pages = entryPoints.map((entry) => ({ ...entry, text: apiPageOf(entry) }));
 
 test.each(pages)('the API page of $name matches its declarations', async ({ page, text }) => {
-  await expect(text).toMatchFileSnapshot(
-    `${root}docs/reference/${page}`,
-    'run `npm run docs` to update the page',
-  );
+  await expect(text).toMatchFileSnapshot(`${root}docs/reference/${page}`, 'run `npm run docs` to update the page');
 });
 
 test('the index links the API page of every entry point', async () => {
@@ -27,21 +24,12 @@ test('the API pages cover every option that the client accepts, and nested inter
       .flat()
       .filter((name) => !new RegExp(`\\b${name}(\\??\` \\||\\?:)`).test(text)),
   ).toEqual([]);
-  for (const heading of [
-    'Members.promote',
-    'Queue.take',
-    'Locks.barrier',
-    'WatchPosition',
-    'RunningServer.stop',
-  ])
+  for (const heading of ['Members.promote', 'Queue.take', 'Locks.barrier', 'WatchPosition', 'RunningServer.stop'])
     expect(text).toContain(`# ${heading}\n`);
   expect(text).not.toContain('snapshotBytes');
 });
 
-test.each(Object.entries(defaultClientLimits))(
-  'the client limit %s is documented with its default',
-  (name, value) => {
-    const row = pages[0]?.text.split('\n').find((line) => line.startsWith(`| ${code(name)} |`));
-    expect(row).toContain(`Default ${value.toLocaleString('en-US')}.`);
-  },
-);
+test.each(Object.entries(defaultClientLimits))('the client limit %s is documented with its default', (name, value) => {
+  const row = pages[0]?.text.split('\n').find((line) => line.startsWith(`| ${code(name)} |`));
+  expect(row).toContain(`Default ${value.toLocaleString('en-US')}.`);
+});

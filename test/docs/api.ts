@@ -17,15 +17,14 @@ const manifest = JSON.parse(readFileSync(`${root}package.json`, 'utf8')) as {
   readonly exports: Readonly<Record<string, string | { readonly default: string }>>;
 };
 
-export const entryPoints: readonly EntryPoint[] = Object.entries(manifest.exports).flatMap(
-  ([path, target]) =>
-    typeof target === 'string'
-      ? []
-      : {
-          name: `kvorum${path.slice(1)}`,
-          source: root + target.default.replace(/^\.\/dist\/(.*)\.js$/, 'src/$1.ts'),
-          page: `api${path.slice(1).replaceAll('/', '-')}.md`,
-        },
+export const entryPoints: readonly EntryPoint[] = Object.entries(manifest.exports).flatMap(([path, target]) =>
+  typeof target === 'string'
+    ? []
+    : {
+        name: `kvorum${path.slice(1)}`,
+        source: root + target.default.replace(/^\.\/dist\/(.*)\.js$/, 'src/$1.ts'),
+        page: `api${path.slice(1).replaceAll('/', '-')}.md`,
+      },
 );
 
 const program = ts.createProgram(
@@ -48,10 +47,7 @@ function exportsOf({ source }: EntryPoint): [name: string, symbol: ts.Symbol][] 
   return checker
     .getExportsOfModule(module)
     .sort((a, b) => a.name.localeCompare(b.name, 'en'))
-    .map((symbol) => [
-      symbol.name,
-      symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol,
-    ]);
+    .map((symbol) => [symbol.name, symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol]);
 }
 
 /** The first entry point that exports a symbol documents it. */
@@ -61,8 +57,7 @@ const homes = new Map(
 
 const paragraphs = (parts: readonly string[]): string => parts.filter((part) => part !== '').join('\n\n');
 const block = (lines: readonly string[]): string => `\`\`\`ts\n${lines.join('\n')}\n\`\`\``;
-const summaryOf = (symbol: ts.Symbol): string =>
-  ts.displayPartsToString(symbol.getDocumentationComment(checker));
+const summaryOf = (symbol: ts.Symbol): string => ts.displayPartsToString(symbol.getDocumentationComment(checker));
 
 function commentOf(symbol: ts.Symbol): string {
   const tags = symbol.getJsDocTags(checker).map(({ name, text }) => {
@@ -123,20 +118,15 @@ const nameOf = ({ name, declarations }: ts.Symbol): string =>
 
 function propertyRow(property: ts.Symbol): string[] {
   const node = property.declarations?.[0];
-  const written =
-    node !== undefined && 'type' in node ? (node.type as ts.TypeNode | undefined)?.getText() : undefined;
-  const type = (written ?? checker.typeToString(checker.getTypeOfSymbol(property))).replace(
-    /\/\*\*[^]*?\*\//g,
-    '',
-  );
+  const written = node !== undefined && 'type' in node ? (node.type as ts.TypeNode | undefined)?.getText() : undefined;
+  const type = (written ?? checker.typeToString(checker.getTypeOfSymbol(property))).replace(/\/\*\*[^]*?\*\//g, '');
   const mark = property.flags & ts.SymbolFlags.Optional ? '?' : '';
   return [code(nameOf(property) + mark), code(type), summaryOf(property)];
 }
 
 function sectionOf(name: string, symbol: ts.Symbol, entry: EntryPoint): string {
   const home = homes.get(symbol) ?? entry;
-  if (home !== entry)
-    return `### ${name}\n\nThe same as in [${code(home.name)}](${home.page}#${anchorOf(name)}).`;
+  if (home !== entry) return `### ${name}\n\nThe same as in [${code(home.name)}](${home.page}#${anchorOf(name)}).`;
   const members = membersOf(symbol);
   const methods = members.filter((member) => member.flags & ts.SymbolFlags.Method);
   const properties = members.filter((member) => !methods.includes(member));
@@ -145,11 +135,7 @@ function sectionOf(name: string, symbol: ts.Symbol, entry: EntryPoint): string {
     block(signaturesOf(symbol)),
     commentOf(symbol),
     properties.length === 0 ? '' : table(['property', 'type', 'description'], properties.map(propertyRow)),
-    ...methods.flatMap((method) => [
-      `#### ${name}.${nameOf(method)}`,
-      block(signaturesOf(method)),
-      commentOf(method),
-    ]),
+    ...methods.flatMap((method) => [`#### ${name}.${nameOf(method)}`, block(signaturesOf(method)), commentOf(method)]),
   ]);
 }
 
@@ -163,8 +149,7 @@ const groups = [
 
 export function apiPageOf(entry: EntryPoint): string {
   const exported = exportsOf(entry);
-  const groupOf = (symbol: ts.Symbol): string =>
-    groups.find(([, flag]) => symbol.flags & flag)?.[0] ?? 'Types';
+  const groupOf = (symbol: ts.Symbol): string => groups.find(([, flag]) => symbol.flags & flag)?.[0] ?? 'Types';
   const filled = groups
     .map(([title]) => ({ title, items: exported.filter(([, symbol]) => groupOf(symbol) === title) }))
     .filter(({ items }) => items.length > 0);
@@ -172,8 +157,7 @@ export function apiPageOf(entry: EntryPoint): string {
     `# API of ${code(entry.name)}`,
     '<!-- Generated from the doc comments by npm run docs. -->',
     ...filled.map(
-      ({ title, items }) =>
-        `**${title}:** ${items.map(([name]) => `[${name}](#${anchorOf(name)})`).join(', ')}`,
+      ({ title, items }) => `**${title}:** ${items.map(([name]) => `[${name}](#${anchorOf(name)})`).join(', ')}`,
     ),
     ...filled.flatMap(({ title, items }) => [
       `## ${title}`,

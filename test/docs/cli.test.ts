@@ -7,20 +7,16 @@ import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/
 import { exitCodes, exitCodeDescriptions, type ExitKind } from '../../src/cli/terminal/exit-codes.js';
 import { code, escaped, expectSections, table } from './markdown.js';
 
-const commands = runnableCommands(await createProgram()).filter((command) => fullCommandName(command) !== loadCommandName);
+const commands = runnableCommands(await createProgram()).filter(
+  (command) => fullCommandName(command) !== loadCommandName,
+);
 /** The options of every command that talks to a cluster: `status` has no others. */
 const shared =
   commands.find((command) => fullCommandName(command) === 'status')?.options.filter((option) => !option.hidden) ?? [];
 const isShared = (option: Option): boolean =>
   shared.some(({ flags, description }) => option.flags === flags && option.description === description);
 
-function optionRow({
-  flags,
-  description,
-  defaultValue,
-  defaultValueDescription,
-  argChoices,
-}: Option): string[] {
+function optionRow({ flags, description, defaultValue, defaultValueDescription, argChoices }: Option): string[] {
   const choices = argChoices === undefined ? '' : `: ${argChoices.join(', ')}`;
   const preset: unknown = defaultValueDescription ?? defaultValue;
   const shown = preset === undefined || typeof preset === 'boolean' ? '' : `\`${String(preset)}\``;
@@ -71,10 +67,7 @@ const sections: Readonly<Record<string, string>> = {
   commands: commands.map(commandSection).join('\n\n'),
   'exit codes': table(
     ['code', 'meaning'],
-    (Object.keys(exitCodes) as ExitKind[]).map((kind) => [
-      String(exitCodes[kind]),
-      exitCodeDescriptions[kind],
-    ]),
+    (Object.keys(exitCodes) as ExitKind[]).map((kind) => [String(exitCodes[kind]), exitCodeDescriptions[kind]]),
   ),
   variables: table(['variable', 'instead of'], variableRows()),
 };

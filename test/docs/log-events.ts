@@ -6,8 +6,7 @@ import type { NodeEvent } from '../../src/server/events.js';
 import { logMessageFor, nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { code, escaped, root } from './markdown.js';
 
-const parse = (text: string): ts.SourceFile =>
-  ts.createSourceFile('source.ts', text, ts.ScriptTarget.Latest, true);
+const parse = (text: string): ts.SourceFile => ts.createSourceFile('source.ts', text, ts.ScriptTarget.Latest, true);
 
 function descendantsOf<T extends ts.Node>(node: ts.Node, matches: (node: ts.Node) => node is T): T[] {
   const found = matches(node) ? [node] : [];
@@ -22,10 +21,7 @@ function declaredFields(): Map<string, string[]> {
   );
   const fields = new Map<string, string[]>();
   for (const path of files) {
-    for (const { members } of descendantsOf(
-      parse(readFileSync(`${root}src/${path}`, 'utf8')),
-      ts.isTypeLiteralNode,
-    )) {
+    for (const { members } of descendantsOf(parse(readFileSync(`${root}src/${path}`, 'utf8')), ts.isTypeLiteralNode)) {
       const names = members.map(({ name }) => name?.getText() ?? '');
       const kind = members[names.indexOf('kind')];
       if (kind === undefined) continue;
@@ -62,16 +58,11 @@ function placeholderOf(node: ts.Node): string {
 function templateOf(node: ts.Node): string {
   if (ts.isStringLiteralLike(node)) return node.text;
   if (!ts.isTemplateExpression(node)) return placeholderOf(node);
-  return (
-    node.head.text +
-    node.templateSpans.map((span) => placeholderOf(span.expression) + span.literal.text).join('')
-  );
+  return node.head.text + node.templateSpans.map((span) => placeholderOf(span.expression) + span.literal.text).join('');
 }
 
 function fieldsOf(node: ts.Node): string[] {
-  return ts.isObjectLiteralExpression(node)
-    ? node.properties.map(({ name }) => name?.getText() ?? '…')
-    : ['…'];
+  return ts.isObjectLiteralExpression(node) ? node.properties.map(({ name }) => name?.getText() ?? '…') : ['…'];
 }
 
 export function logEventRows(): string[][] {

@@ -12,11 +12,7 @@ function pagesIn(directory: string): string[] {
 }
 
 test('every link leads to a file and a heading that exist', () => {
-  const pages = [
-    ...readdirSync(root).filter((name) => name.endsWith('.md')),
-    ...pagesIn('docs'),
-    ...pagesIn('src'),
-  ];
+  const pages = [...readdirSync(root).filter((name) => name.endsWith('.md')), ...pagesIn('docs'), ...pagesIn('src')];
   expect(pages.flatMap((page) => brokenLinksOf(root, page))).toEqual([]);
 });
 

@@ -21,8 +21,7 @@ function formatNumber(value: number, unit: Setting['unit']): string {
 
 function settingRow(name: string, { default: preset, min, max, unit, description: message }: Setting): string[] {
   const lowest = formatNumber(min, unit);
-  const bounds =
-    max === Number.MAX_SAFE_INTEGER ? `at least ${lowest}` : `${lowest} to ${formatNumber(max, unit)}`;
+  const bounds = max === Number.MAX_SAFE_INTEGER ? `at least ${lowest}` : `${lowest} to ${formatNumber(max, unit)}`;
   return [code(name), formatNumber(preset, unit), bounds, message];
 }
 

@@ -13,10 +13,7 @@ afterAll(cleanUpAll);
 
 async function optionsOf(audit: object) {
   const [port] = await freePorts(1);
-  const cluster = parseClusterConfig(
-    { members: [{ id: 'n1', address: `127.0.0.1:${port}` }], audit },
-    'test',
-  );
+  const cluster = parseClusterConfig({ members: [{ id: 'n1', address: `127.0.0.1:${port}` }], audit }, 'test');
   return { nodeId: 'n1', cluster, dataDirectory: temporaryDirectory(), logLevel: 'silent' } as const;
 }
 

@@ -11,14 +11,7 @@ import { loadClusterFile, startServer, type RunningServer } from '../../src/embe
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { blocksOf, readPage } from './doc-examples.js';
-import {
-  cleanUpAll,
-  onCleanup,
-  runCommand,
-  startCommand,
-  temporaryDirectory,
-  untilPrints,
-} from './processes.js';
+import { cleanUpAll, onCleanup, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
 const directory = temporaryDirectory();
 const servers: RunningServer[] = [];
@@ -196,8 +189,7 @@ test('a restored cluster is closed until recovery writes a root token', async ()
   onCleanup(() => restored.stop());
   const root = await open(await recoveryToken(dataDirectory), addresses);
   expect((await root.get('orders/1'))?.text()).toBe('paid');
-  for (const old of [token, undefined])
-    await expect(open(old, addresses)).rejects.toMatchObject({ code: 'DENIED' });
+  for (const old of [token, undefined]) await expect(open(old, addresses)).rejects.toMatchObject({ code: 'DENIED' });
 });
 
 test('start --recover-access on one member writes a root token for one hour, and audits it without the secret', async () => {

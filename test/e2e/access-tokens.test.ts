@@ -85,8 +85,7 @@ test("a token wins over a certificate, and shares the leases of its user's certi
   const lease = await me.grantLease({ ttlMs: 600_000 });
   await me.access.replace({ users: [{ name: 'me', roles: ['root'] }, { name: 'ada' }], roles: [] });
   await me.access.enable();
-  const byToken = async (user: string) =>
-    open({ ...secure, token: (await me.access.createToken(user)).token });
+  const byToken = async (user: string) => open({ ...secure, token: (await me.access.createToken(user)).token });
   await (await byToken('me')).put('a', '1', { lease });
   await expect((await byToken('ada')).get('a')).rejects.toThrow('the user "ada" lacks read access');
   const bad = `kvt_${'0'.repeat(16)}_${'0'.repeat(64)}`;
@@ -102,10 +101,7 @@ test('a node joins a cluster that has access control on, and enforces its table'
   const root = await open({ ...options, token });
   await root.access.enable();
   await cluster.join('n2');
-  const { address } = await until(
-    async () => (await root.members.list()).find(({ id }) => id === 'n2'),
-    'n2 to join',
-  );
+  const { address } = await until(async () => (await root.members.list()).find(({ id }) => id === 'n2'), 'n2 to join');
   const viaNewNode = { ...options, endpoints: [address], endpointsOnly: true };
   await (await open({ ...viaNewNode, token })).put('a', '1');
   await expect(connect(viaNewNode)).rejects.toMatchObject({ code: 'DENIED' });

@@ -124,9 +124,7 @@ test('members move one after the other while the cluster serves', async () => {
     const poll = async (): Promise<boolean> => {
       const { nodes } = await client.status();
       const applied = nodes.map((node) => (node.reachable ? (node.appliedIndex ?? -1) : -1));
-      const isAt = nodes.every(({ id, address }) =>
-        cluster.seats.some((s) => s.id === id && s.address === address),
-      );
+      const isAt = nodes.every(({ id, address }) => cluster.seats.some((s) => s.id === id && s.address === address));
       return isAt && Math.min(...applied) > 0 && new Set(applied).size === 1;
     };
     await until(poll, `all of them after ${runningNode.id} has moved`, () => client.status());

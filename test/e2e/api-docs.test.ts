@@ -111,8 +111,7 @@ test('every example is a fenced block that compiles', () => {
   const errors = [...files.keys()].flatMap((path) => {
     const source = program.getSourceFile(path) ?? expect.unreachable();
     return [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)].map(
-      ({ messageText }) =>
-        `${relative(directory, path)}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`,
+      ({ messageText }) => `${relative(directory, path)}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`,
     );
   });
   expect(errors).toEqual([expect.stringMatching(/^mistake\.ts: Expected 2-3 arguments/)]);

@@ -61,10 +61,7 @@ describe('kvorum backup save', () => {
     const flags = ['--from', 'n2', '--current-only', '--json'];
     const { code, stdout } = await kvorum(['backup', 'save', ...flags], { cwd });
     const [name = ''] = readdirSync(cwd);
-    expect([code, name]).toEqual([
-      0,
-      expect.stringMatching(/^shop-\d{4}-\d\d-\d\dT\d{6}Z\.backup$/) as string,
-    ]);
+    expect([code, name]).toEqual([0, expect.stringMatching(/^shop-\d{4}-\d\d-\d\dT\d{6}Z\.backup$/) as string]);
     const output = JSON.parse(stdout) as unknown;
     expect(output).toMatchObject({ nodeId: 'n2', currentOnly: true, holds: { versions: keys } });
   });
@@ -82,15 +79,12 @@ describe('kvorum backup save', () => {
     expect([code, stderr]).toEqual([1, expect.stringContaining('cannot write to stdout') as string]);
   });
 
-  test.each(['stderr', 'stdout'] as const)(
-    'continues when its messages on %s are not read',
-    async (stream) => {
-      const cwd = temporaryDirectory();
-      const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
-      saving.child[stream]?.destroy();
-      expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
-    },
-  );
+  test.each(['stderr', 'stdout'] as const)('continues when its messages on %s are not read', async (stream) => {
+    const cwd = temporaryDirectory();
+    const saving = startCommand(['backup', 'save', 'all.backup'], { cwd, environment: shared.environment });
+    saving.child[stream]?.destroy();
+    expect([(await saving.result).code, readdirSync(cwd)]).toEqual([0, ['all.backup']]);
+  });
 
   test('removes the partial file on Ctrl-C and keeps an existing backup', async () => {
     const cwd = temporaryDirectory();
@@ -113,15 +107,9 @@ describe('kvorum backup save', () => {
     const cwd = temporaryDirectory();
     await kvorum(['backup', 'save', 'all.backup'], { cwd });
     const verified = await kvorum(['backup', 'verify', 'all.backup'], { cwd });
-    expect([verified.code, verified.stdout]).toEqual([
-      0,
-      expect.stringContaining(`${keys} versions`) as string,
-    ]);
+    expect([verified.code, verified.stdout]).toEqual([0, expect.stringContaining(`${keys} versions`) as string]);
     const rehearsed = await kvorum(['backup', 'verify', '--rehearse', '.', 'all.backup'], { cwd });
-    expect([rehearsed.code, rehearsed.stdout]).toEqual([
-      0,
-      expect.stringContaining('can be restored') as string,
-    ]);
+    expect([rehearsed.code, rehearsed.stdout]).toEqual([0, expect.stringContaining('can be restored') as string]);
     expect(readdirSync(cwd)).toEqual(['all.backup']);
     const bytes = readFileSync(join(cwd, 'all.backup'));
     writeFileSync(join(cwd, 'cut.backup'), bytes.subarray(0, -1));
@@ -129,10 +117,7 @@ describe('kvorum backup save', () => {
     writeFileSync(join(cwd, 'rotten.backup'), bytes);
     for (const name of ['cut.backup', 'rotten.backup']) {
       const { code, stderr } = await kvorum(['backup', 'verify', name], { cwd });
-      expect([code, stderr]).toEqual([
-        1,
-        expect.stringContaining(`${name}: the backup is corrupt`) as string,
-      ]);
+      expect([code, stderr]).toEqual([1, expect.stringContaining(`${name}: the backup is corrupt`) as string]);
     }
     // With several files, the valid ones are still reported. The invalid ones look valid without a full
     // check.

@@ -89,11 +89,7 @@ describe('start rejects', () => {
     const server = createServer().listen(port, '127.0.0.1');
     onCleanup(() => server.close());
     await new Promise((resolve) => server.once('listening', resolve));
-    const { code, stderr } = await startNode(
-      clusterFile(directory, { members }),
-      'n1',
-      join(directory, 'n1'),
-    );
+    const { code, stderr } = await startNode(clusterFile(directory, { members }), 'n1', join(directory, 'n1'));
     expect(code, stderr).toBeGreaterThan(0);
     expect(stderr).toContain(String(port));
     expect(stderr).toMatch(/in use/);
@@ -153,25 +149,26 @@ describe('bytes that violate the protocol', () => {
     ['5 MiB', Buffer.alloc(5 * 1_048_576, 0xc0)],
   ];
 
-  test.each(
-    ['/client', '/raft'].flatMap((path) => garbage.map(([name, bytes]) => [path, name, bytes] as const)),
-  )('on %s: %s closes that connection and nothing else', async (path, _name, bytes) => {
-    const { cluster, client } = await sharedCluster();
-    for (const address of cluster.endpoints) {
-      const socket = new WebSocket(`ws://${address}${path}`);
-      onCleanup(() => socket.terminate());
-      const closed = new Promise((resolve) => {
-        socket.once('close', resolve);
-        socket.on('error', () => undefined);
-      });
-      await new Promise((resolve) => socket.once('open', resolve));
-      socket.send(bytes);
-      await closed;
-    }
-    await client.put('still', 'here');
-    expect((await client.get('still'))?.text()).toBe('here');
-    expect(cluster.nodes.every((node) => cluster.isRunning(node.id))).toBe(true);
-  });
+  test.each(['/client', '/raft'].flatMap((path) => garbage.map(([name, bytes]) => [path, name, bytes] as const)))(
+    'on %s: %s closes that connection and nothing else',
+    async (path, _name, bytes) => {
+      const { cluster, client } = await sharedCluster();
+      for (const address of cluster.endpoints) {
+        const socket = new WebSocket(`ws://${address}${path}`);
+        onCleanup(() => socket.terminate());
+        const closed = new Promise((resolve) => {
+          socket.once('close', resolve);
+          socket.on('error', () => undefined);
+        });
+        await new Promise((resolve) => socket.once('open', resolve));
+        socket.send(bytes);
+        await closed;
+      }
+      await client.put('still', 'here');
+      expect((await client.get('still'))?.text()).toBe('here');
+      expect(cluster.nodes.every((node) => cluster.isRunning(node.id))).toBe(true);
+    },
+  );
 
   test('on other paths: an HTTP response and no upgrade', async () => {
     const { cluster } = await sharedCluster();
@@ -185,15 +182,7 @@ describe('start', () => {
   test('prints one line when it listens and exits with 0 on Ctrl-C, before or after bootstrap', async () => {
     const directory = temporaryDirectory();
     const file = clusterFile(directory, { members: await freeMembers() });
-    const node = startCommand([
-      'start',
-      '--cluster',
-      file,
-      '--node',
-      'n1',
-      '--data-dir',
-      join(directory, 'n1'),
-    ]);
+    const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(directory, 'n1')]);
     await untilPrints(node, /listens on/);
     node.child.kill('SIGINT');
     const { code, stdout } = await node.result;
@@ -204,15 +193,7 @@ describe('start', () => {
   test('logs which members it is waiting for', async () => {
     const directory = temporaryDirectory();
     const file = clusterFile(directory, { members: await freeMembers() });
-    const node = startCommand([
-      'start',
-      '--cluster',
-      file,
-      '--node',
-      'n1',
-      '--data-dir',
-      join(directory, 'n1'),
-    ]);
+    const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(directory, 'n1')]);
     await untilPrints(node, /n2.*n3/);
     node.child.kill('SIGKILL');
     await node.result;

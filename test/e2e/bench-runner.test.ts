@@ -16,9 +16,7 @@ test('the runner lists exactly the files that document themselves as benchmarks'
   const documented = readdirSync(directory)
     .filter((file) => file.endsWith('.ts'))
     .map((file) => file.slice(0, -3))
-    .filter((name) =>
-      readFileSync(new URL(`${name}.ts`, directory), 'utf8').includes(`bench:run -- ${name}`),
-    );
+    .filter((name) => readFileSync(new URL(`${name}.ts`, directory), 'utf8').includes(`bench:run -- ${name}`));
   const listed = [...run().stdout.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
   expect(listed.sort()).toEqual(documented.sort());
 });

@@ -43,9 +43,7 @@ export class ChangingCluster {
     const members = names.map((id) => ({ id, address: cluster.newAddress() }));
     const file = join(cluster.directory, 'cluster.json');
     writeFileSync(file, JSON.stringify({ members }));
-    await Promise.all(
-      members.map(({ id, address }) => cluster.start(id, address, ['--cluster', file, '--node', id])),
-    );
+    await Promise.all(members.map(({ id, address }) => cluster.start(id, address, ['--cluster', file, '--node', id])));
     // Nodes listen before bootstrap completes, but only a member can admit new nodes.
     await until(() => cluster.token(), 'the cluster to be formed');
     return cluster;

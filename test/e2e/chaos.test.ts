@@ -86,9 +86,7 @@ function countIn(path: string, text: string): number {
 function expectInterrupted({ stdout }: CommandResult, out: string): void {
   const operations = parseHistory(readFileSync(join(out, 'history.jsonl'), 'utf8'));
   const hasResponses = operations.some(({ out: { st } }) => st === 'ok');
-  expect(stdout).toContain(
-    hasResponses ? 'Cut short: no violation was found' : 'Cut short: no operation succeeded',
-  );
+  expect(stdout).toContain(hasResponses ? 'Cut short: no violation was found' : 'Cut short: no operation succeeded');
 }
 
 describe('kvorum chaos', () => {
@@ -132,31 +130,28 @@ describe('kvorum chaos', () => {
     expect(existsSync(join(out, 'data'))).toBe(false);
   });
 
-  test.each(['loss', 'rescue'])(
-    'the first cluster ends with %s, and the recovered data is verified',
-    async (last) => {
-      const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
-      // On a busy machine, a run can end before any key was read under a live lease.
-      const verdictPath = await until(async () => {
-        const out = join(temporaryDirectory(), 'out');
-        const result = await runCommand(['chaos', ...flags, '--out', out]);
-        if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
-        return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
-      }, 'a run that checks leases');
-      const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
-        checks: { name: string; result: string; words: string }[];
-      };
-      const restored = checks.find(({ name }) => name === 'restored');
-      expect(restored?.result, restored?.words).toBe('holds');
-      expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
-      expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
-      const mirrored = checks.find(({ name }) => name === 'mirrored');
-      expect([mirrored?.result, mirrored?.words]).toEqual([
-        'holds',
-        expect.stringContaining('had to copy all keys again'),
-      ]);
-    },
-  );
+  test.each(['loss', 'rescue'])('the first cluster ends with %s, and the recovered data is verified', async (last) => {
+    const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
+    // On a busy machine, a run can end before any key was read under a live lease.
+    const verdictPath = await until(async () => {
+      const out = join(temporaryDirectory(), 'out');
+      const result = await runCommand(['chaos', ...flags, '--out', out]);
+      if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
+      return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
+    }, 'a run that checks leases');
+    const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
+      checks: { name: string; result: string; words: string }[];
+    };
+    const restored = checks.find(({ name }) => name === 'restored');
+    expect(restored?.result, restored?.words).toBe('holds');
+    expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
+    expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
+    const mirrored = checks.find(({ name }) => name === 'mirrored');
+    expect([mirrored?.result, mirrored?.words]).toEqual([
+      'holds',
+      expect.stringContaining('had to copy all keys again'),
+    ]);
+  });
 
   test('replaces the CA and every certificate under load, and no request fails', async () => {
     const out = join(temporaryDirectory(), 'out');
@@ -200,36 +195,23 @@ describe('kvorum chaos', () => {
   });
 
   // At each of these points, some processes have not installed their signal handlers yet.
-  test.each([1, 3, 4, 6])(
-    'Ctrl-C after %i of its processes have started: reports the interruption',
-    async (count) => {
-      const out = join(temporaryDirectory(), 'out');
-      const running = startCommand(['chaos', '--seconds', endless, '--out', out], { ownGroup: true });
-      const children = await untilChildren(running, count);
-      pressCtrlC(running);
-      const result = await running.result;
-      expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
-      expect(result.stderr).not.toContain('exited unexpectedly');
-      // The load may have started, and completed some operations, before the signal arrived.
-      expectInterrupted(result, out);
-      expect(existsSync(join(out, 'report.html'))).toBe(true);
-      await untilGone(children);
-    },
-  );
+  test.each([1, 3, 4, 6])('Ctrl-C after %i of its processes have started: reports the interruption', async (count) => {
+    const out = join(temporaryDirectory(), 'out');
+    const running = startCommand(['chaos', '--seconds', endless, '--out', out], { ownGroup: true });
+    const children = await untilChildren(running, count);
+    pressCtrlC(running);
+    const result = await running.result;
+    expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(130);
+    expect(result.stderr).not.toContain('exited unexpectedly');
+    // The load may have started, and completed some operations, before the signal arrived.
+    expectInterrupted(result, out);
+    expect(existsSync(join(out, 'report.html'))).toBe(true);
+    await untilGone(children);
+  });
 
   test('its stopped nodes exit too when it is killed with SIGKILL', async () => {
     const out = join(temporaryDirectory(), 'out');
-    const running = startCommand([
-      'chaos',
-      '--seconds',
-      endless,
-      '--faults',
-      'pause',
-      '--seed',
-      '3',
-      '--out',
-      out,
-    ]);
+    const running = startCommand(['chaos', '--seconds', endless, '--faults', 'pause', '--seed', '3', '--out', out]);
     const pid = running.child.pid ?? 0;
     const isStopped = (child: number): boolean => / T /.test(readFileSync(`/proc/${child}/stat`, 'utf8'));
     await until(() => descendants(pid).some(isStopped), 'a process that is stopped', running.stderr);
@@ -247,9 +229,7 @@ describe('kvorum chaos', () => {
     const endpoints = ['--endpoints', cluster.endpoints.join(',')];
     const result = await runCommand(['chaos', ...endpoints, '--seconds', '8', '--seed', '2', '--out', out]);
     expect(result.code, `${result.stdout}\n${result.stderr}`).toBe(0);
-    expect(result.stderr).toContain(
-      'no faults are injected into its processes or the links between its nodes',
-    );
+    expect(result.stderr).toContain('no faults are injected into its processes or the links between its nodes');
     expect(cluster.nodes.map(({ id }) => cluster.pid(id))).toEqual(pids);
     expect((await client.get('mine'))?.text()).toBe('stays');
     await agreedStatus(client);
@@ -280,17 +260,7 @@ describe('kvorum chaos', () => {
     ['while the run is cut short', 130, /stopping; the history so far will be checked/],
   ])('a load process that exits %s', async (when, expected, summary) => {
     const out = join(temporaryDirectory(), 'out');
-    const running = startCommand([
-      'chaos',
-      '--seconds',
-      endless,
-      '--faults',
-      'reset',
-      '--seed',
-      '3',
-      '--out',
-      out,
-    ]);
+    const running = startCommand(['chaos', '--seconds', endless, '--faults', 'reset', '--seed', '3', '--out', out]);
     const history = join(out, 'history.jsonl');
     await until(() => countIn(history, '"st":"ok"') > 50, 'some history', running.stderr);
     const loads = descendants(running.child.pid ?? 0).filter((pid) =>

@@ -75,9 +75,7 @@ test('the examples of docs/guides/collections.md run as one program with the exp
     'Grace',
     '45 INVALID_VALUE',
     "{ first: 'Ada', last: '', age: 37 }",
-    expect.stringMatching(
-      /^read users\/42: .* it has version 2, but this collection supports versions up to 1$/,
-    ),
+    expect.stringMatching(/^read users\/42: .* it has version 2, but this collection supports versions up to 1$/),
   ]);
 });
 

@@ -202,14 +202,7 @@ describe('keys that are not text', () => {
   });
 
   test('can be passed to another command exactly as printed', async () => {
-    const keys = [
-      'loop/\xff\n',
-      'loop/a b ',
-      'loop/--start=',
-      'loop/\\x41',
-      'loop/\u001b[2J\u202e',
-      'loop/\ufffd',
-    ];
+    const keys = ['loop/\xff\n', 'loop/a b ', 'loop/--start=', 'loop/\\x41', 'loop/\u001b[2J\u202e', 'loop/\ufffd'];
     const bytes = keys.map((key) => Buffer.from(key, key.includes('\xff') ? 'latin1' : 'utf8'));
     for (const key of [...bytes, '--start=']) await shared.client.put(key, 'x');
     const deleteAll = 'while read -r key; do kvorum delete "$key" || exit; done';
@@ -240,22 +233,14 @@ describe('range, count and delete', () => {
   test('prints lines with non-printable characters escaped', async () => {
     const { stdout, code } = await kvorum(['range', '--prefix', 'r/']);
     expect(code).toBe(0);
-    expect(stdout.split('\n')).toEqual([
-      'r/a\tone\\ttab',
-      'r/b\ttwo\\x1b[31m',
-      'r/c\tthree',
-      'r/\\xff\tnot text',
-      '',
-    ]);
+    expect(stdout.split('\n')).toEqual(['r/a\tone\\ttab', 'r/b\ttwo\\x1b[31m', 'r/c\tthree', 'r/\\xff\tnot text', '']);
   });
 
   test('--limit, --reverse, --keys-only, --start and --end', async () => {
-    expect((await kvorum(['range', '--prefix', 'r/', '--keys-only', '--limit', '2'])).stdout).toBe(
-      'r/a\nr/b\n',
+    expect((await kvorum(['range', '--prefix', 'r/', '--keys-only', '--limit', '2'])).stdout).toBe('r/a\nr/b\n');
+    expect((await kvorum(['range', '--start', 'r/a', '--end', 'r/c', '--keys-only', '--reverse'])).stdout).toBe(
+      'r/b\nr/a\n',
     );
-    expect(
-      (await kvorum(['range', '--start', 'r/a', '--end', 'r/c', '--keys-only', '--reverse'])).stdout,
-    ).toBe('r/b\nr/a\n');
   });
 
   test('--json: one line per record', async () => {
@@ -264,18 +249,11 @@ describe('range, count and delete', () => {
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line) as Record<string, unknown>);
-    expect(records.map((record) => record['key'] ?? record['keyBase64'])).toEqual([
-      'r/a',
-      'r/b',
-      'r/c',
-      'ci//',
-    ]);
+    expect(records.map((record) => record['key'] ?? record['keyBase64'])).toEqual(['r/a', 'r/b', 'r/c', 'ci//']);
   });
 
   test('exits quietly when the reader closes the pipe', async () => {
-    await Promise.all(
-      Array.from({ length: 2_000 }, (_, index) => shared.client.put(`many/${index}`, 'x'.repeat(100))),
-    );
+    await Promise.all(Array.from({ length: 2_000 }, (_, index) => shared.client.put(`many/${index}`, 'x'.repeat(100))));
     const line = `"${process.execPath}" "${commandPath}" range --prefix many/ | head -n 1`;
     const { environment } = shared;
     const result = await startProgram('bash', [noRc, '-o', 'pipefail', '-c', line], { environment }).result;
@@ -298,8 +276,7 @@ describe('range, count and delete', () => {
 describe('status', () => {
   test('shows every node, as text and as JSON', async () => {
     const { environment } = shared;
-    const areAllThere = ({ stdout }: CommandResult): boolean =>
-      !/unreachable|"reachable": ?false/.test(stdout);
+    const areAllThere = ({ stdout }: CommandResult): boolean => !/unreachable|"reachable": ?false/.test(stdout);
     const text = await runUntil(
       ['status'],
       { environment },
@@ -360,9 +337,7 @@ describe('upgrade', () => {
     expect(code).toBe(0);
     expect(stdout).toMatch(/supports up to/);
     const { max } = formatLevels;
-    expect(stdout).toContain(
-      `the cluster is at format level ${max}, the highest that all of its nodes support\n`,
-    );
+    expect(stdout).toContain(`the cluster is at format level ${max}, the highest that all of its nodes support\n`);
     const json = await runUntil(['upgrade', '--json'], { environment });
     expect(JSON.parse(json.stdout)).toEqual({ formatLevel: max, raised: false });
   });
@@ -434,9 +409,7 @@ describe('the command-line reference', () => {
         ? runUntil(parts, { environment: shared.environment })
         : kvorum(parts));
       const [first = ''] = stdout.split('\n');
-      expect(kindsOf(JSON.parse(first) as Record<string, unknown>), parts.join(' ')).toEqual(
-        kindsOf(expected),
-      );
+      expect(kindsOf(JSON.parse(first) as Record<string, unknown>), parts.join(' ')).toEqual(kindsOf(expected));
     }
   });
 });
@@ -529,16 +502,7 @@ describe('bench', () => {
     const result = { ...workload, operationsPerSecond: 1, p99Ms: 1, processorMicroseconds: 1 };
     writeFileSync(file, JSON.stringify({ machine: {}, settings: {}, results: [result] }));
     const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '100ms', '--nodes', '5'];
-    const { stderr } = await runCommand([
-      'bench',
-      ...where,
-      '--ops',
-      'put',
-      '--clients',
-      '1,8',
-      '--compare',
-      file,
-    ]);
+    const { stderr } = await runCommand(['bench', ...where, '--ops', 'put', '--clients', '1,8', '--compare', file]);
     expect(stderr.split('\n').slice(0, 2)).toEqual([
       'warning: --nodes has no effect with --endpoints',
       `warning: ${file} has no result for put, 8 clients, 256 bytes, so it is not compared`,
@@ -546,28 +510,12 @@ describe('bench', () => {
   });
 
   test('measures a given cluster and prints one JSON document', async () => {
-    const short = [
-      '--keys',
-      '200',
-      '--clients',
-      '1,8',
-      '--total',
-      '100',
-      '--warm-up',
-      '1',
-      '--ops',
-      'put,get',
-    ];
+    const short = ['--keys', '200', '--clients', '1,8', '--total', '100', '--warm-up', '1', '--ops', 'put,get'];
     const endpoints = shared.cluster.endpoints.join(',');
     const measured = process.platform === 'linux' ? ['bench', 'n1', 'n2', 'n3'] : ['bench'];
     // The command reads the status once to find the processes, and leaves out a node that responds late.
-    const hasAllProcesses = ({ stdout }: CommandResult) =>
-      measured.every((id) => stdout.includes(`"${id}":`));
-    const { stdout } = await runUntil(
-      ['bench', '--json', '--endpoints', endpoints, ...short],
-      {},
-      hasAllProcesses,
-    );
+    const hasAllProcesses = ({ stdout }: CommandResult) => measured.every((id) => stdout.includes(`"${id}":`));
+    const { stdout } = await runUntil(['bench', '--json', '--endpoints', endpoints, ...short], {}, hasAllProcesses);
     const report = JSON.parse(stdout) as {
       results: { operations: number; failed: number; processorMicrosecondsOf: Record<string, number> }[];
     };

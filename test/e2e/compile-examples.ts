@@ -19,9 +19,7 @@ export function compileErrorsOf(examples: readonly string[]): string[] {
     // Check the package's declarations too, since a user's compiler may do so.
     skipLibCheck: false,
   };
-  const sources = new Map(
-    examples.map((text, index) => [join(root, `test/e2e/example-of-page-${index}.ts`), text]),
-  );
+  const sources = new Map(examples.map((text, index) => [join(root, `test/e2e/example-of-page-${index}.ts`), text]));
   const host = ts.createCompilerHost(options);
   const { getSourceFile, fileExists } = host;
   host.fileExists = (file) => sources.has(file) || fileExists(file);
@@ -36,16 +34,12 @@ export function compileErrorsOf(examples: readonly string[]): string[] {
   const checked = program
     .getSourceFiles()
     .filter(
-      ({ fileName }) =>
-        sources.has(fileName) || (fileName.startsWith(join(root, 'dist')) && !soundFiles.has(fileName)),
+      ({ fileName }) => sources.has(fileName) || (fileName.startsWith(join(root, 'dist')) && !soundFiles.has(fileName)),
     );
   const errors = [
     ...program.getOptionsDiagnostics(),
     ...program.getGlobalDiagnostics(),
-    ...checked.flatMap((file) => [
-      ...program.getSyntacticDiagnostics(file),
-      ...program.getSemanticDiagnostics(file),
-    ]),
+    ...checked.flatMap((file) => [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)]),
   ].map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'));
   if (errors.length === 0) for (const { fileName } of checked) soundFiles.add(fileName);
   return errors;

@@ -42,9 +42,7 @@ test('the Compose services form a cluster, and one returns after losing its volu
   const addressOf = (name: string): string => `127.0.0.1:${ports[Number(name[1]) - 1]}`;
   const local = (name: Name, text: string): string =>
     text
-      .replace(/(n\d|0\.0\.0\.0|127\.0\.0\.1):7401/g, (_, host: string) =>
-        addressOf(host[0] === 'n' ? host : name),
-      )
+      .replace(/(n\d|0\.0\.0\.0|127\.0\.0\.1):7401/g, (_, host: string) => addressOf(host[0] === 'n' ? host : name))
       .replace(/\/(etc|var\/lib)\/kvorum/g, join(directory, name));
   const start = (name: Name): RunningCommand => {
     const { command, environment, configs } = services[name];
@@ -58,10 +56,7 @@ test('the Compose services form a cluster, and one returns after losing its volu
   const client = await connectTo(names.map(addressOf));
   await client.put('key', 'value');
   const check = services.n3.healthcheck.test.slice(2).map((word) => local('n3', word));
-  await until(
-    async () => (await startProgram(process.execPath, check).result).code === 0,
-    'the health check',
-  );
+  await until(async () => (await startProgram(process.execPath, check).result).code === 0, 'the health check');
 
   third?.child.kill('SIGKILL');
   await third?.result;

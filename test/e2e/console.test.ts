@@ -7,14 +7,7 @@ import { afterEach, expect, test } from 'vitest';
 import { formatCurl } from '../../src/console/text/curl.js';
 import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
-import {
-  cleanUpAll,
-  onCleanup,
-  runCommand,
-  startCommand,
-  temporaryDirectory,
-  untilPrints,
-} from './processes.js';
+import { cleanUpAll, onCleanup, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
 afterEach(cleanUpAll);
 
@@ -39,9 +32,7 @@ test('a node serves at most 80 kB under a strict policy, and has no fault contro
   expect(links.toSorted()).toEqual(['./console.css', './console.js', './icon.svg']);
   const files = await Promise.all(links.map(async (link) => (await fetch(new URL(link, url))).text()));
   expect([html, ...files].reduce((sum, text) => sum + gzipSync(text).length, 0)).toBeLessThanOrEqual(80_000);
-  expect((await fetch(url, { headers: { 'if-none-match': page.headers.get('etag') ?? '' } })).status).toBe(
-    304,
-  );
+  expect((await fetch(url, { headers: { 'if-none-match': page.headers.get('etag') ?? '' } })).status).toBe(304);
   expect((await fetch(url, { headers: { origin: 'https://other.example' } })).status).toBe(403);
   expect((await fetch(`${url}..%2fcli%2fmain.js`)).status).toBe(404);
   expect(await (await fetch(`${url}config.json`)).json()).toEqual({ nodeId: 'n1' });

@@ -5,13 +5,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum, RangeOptions } from '../../src/client/index.js';
-import {
-  describeEntry,
-  fingerprint,
-  unpackFixture,
-  type Expected,
-  type ExpectedEntry,
-} from '../compat/fixtures.js';
+import { describeEntry, fingerprint, unpackFixture, type Expected, type ExpectedEntry } from '../compat/fixtures.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { connectTo, cleanUpAll, runCommand, startCommand, temporaryDirectory } from './processes.js';
@@ -84,9 +78,7 @@ test.each(versions)('the backup of %s restores, and its export imports', async (
   const cwd = temporaryDirectory();
   const { entries } = unpackFixture(`data-${version}`, cwd);
   const saved = entries.filter(({ modRevision, leaseId }) => modRevision <= 1_037 && leaseId === 0);
-  const restored = await entriesOf(
-    (await startNodes(cwd, ['n1'], 'restored-', ['--restore', 'fixture.backup'])).kv,
-  );
+  const restored = await entriesOf((await startNodes(cwd, ['n1'], 'restored-', ['--restore', 'fixture.backup'])).kv);
   const by = (restored[0]?.modRevision ?? 0) - (saved[0]?.modRevision ?? 0);
   expect(by).toBeGreaterThanOrEqual(2 ** 32);
   expect(restored).toEqual(
@@ -111,22 +103,15 @@ test('a format 1 cluster is migrated with its revisions, and later backups are r
   const cwd = temporaryDirectory();
   const expected = unpackFixture('data-format-1', cwd);
   const before = three.map((id) => fingerprint(join(cwd, id)));
-  const refused = await runCommand(
-    ['start', '--cluster', 'cluster.json', '--node', 'n2', '--data-dir', 'n2'],
-    { cwd },
-  );
+  const refused = await runCommand(['start', '--cluster', 'cluster.json', '--node', 'n2', '--data-dir', 'n2'], { cwd });
   expect(refused.code).not.toBe(0);
-  expect(refused.stderr).toMatch(
-    /Stop all nodes.*majority.*--data-dir n2.*highest term and index.*--restore/,
-  );
+  expect(refused.stderr).toMatch(/Stop all nodes.*majority.*--data-dir n2.*highest term and index.*--restore/);
   const headers: unknown[] = [];
   for (const id of three) {
     headers.push(JSON.parse(await kvorum(cwd, 'backup', 'save', `${id}.backup`, '--data-dir', id, '--json')));
   }
   const { clusterId, revision } = expected;
-  expect(headers).toMatchObject(
-    three.map((nodeId) => ({ nodeId, clusterId, revision, keepsRevisions: true })),
-  );
+  expect(headers).toMatchObject(three.map((nodeId) => ({ nodeId, clusterId, revision, keepsRevisions: true })));
   expect(three.map((id) => fingerprint(join(cwd, id)))).toEqual(before);
 
   const { kv, endpoints } = await startNodes(cwd, three, 'new-', ['--restore', 'n3.backup']);
@@ -138,15 +123,7 @@ test('a format 1 cluster is migrated with its revisions, and later backups are r
   }, 'the other nodes to have the data');
   expect((await kv.lock('needs a format level')).token).toBe(revision + 2);
 
-  const later = await kvorum(
-    cwd,
-    'backup',
-    'save',
-    'later.backup',
-    '--json',
-    '--endpoints',
-    endpoints.join(),
-  );
+  const later = await kvorum(cwd, 'backup', 'save', 'later.backup', '--json', '--endpoints', endpoints.join());
   expect(JSON.parse(later)).not.toHaveProperty('keepsRevisions');
   const again = await startNodes(cwd, ['n1'], 'again-', ['--restore', 'later.backup']);
   expect((await again.kv.get('after'))?.modRevision).toBeGreaterThan(2 ** 32);

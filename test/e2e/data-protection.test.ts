@@ -55,10 +55,7 @@ test('at the quota every protocol rejects puts, other writes go on, and a delete
     message: expect.stringContaining('store.quotaBytes is 10000') as string,
   });
   const response = await fetch(`${url}/v1/kv/k`, { method: 'PUT', body: 'v' });
-  expect([response.status, await response.text()]).toEqual([
-    507,
-    expect.stringContaining('store quota') as string,
-  ]);
+  expect([response.status, await response.text()]).toEqual([507, expect.stringContaining('store quota') as string]);
   expect(await etcd('kv/put', { key: 'aw==' })).toMatchObject({
     code: 8,
     message: 'etcdserver: mvcc: database space exceeded',
@@ -94,8 +91,7 @@ test('scheduled backups survive an unusable or full directory and a restart, and
   const handle = await open(directory);
   await handle.close();
   const first = await startOne({ backup: { directory, intervalMs: 1_000, keep: 1 } });
-  const lastMs = async (): Promise<number> =>
-    1_000 * (await first.metric('backup_last_success_timestamp_seconds'));
+  const lastMs = async (): Promise<number> => 1_000 * (await first.metric('backup_last_success_timestamp_seconds'));
   const untilFailing = (value: number) =>
     until(async () => (await first.metric('backup_failing')) === value, `backup_failing to be ${value}`);
   const names = (): string[] => readdirSync(directory).filter((name) => name.endsWith('.backup'));
@@ -111,10 +107,7 @@ test('scheduled backups survive an unusable or full directory and a restart, and
   await untilFailing(1);
   await first.kv.put('k', 'written during the failure');
   const writtenMs = Date.now();
-  expect([names().length, first.server.status().trouble]).toEqual([
-    1,
-    expect.stringContaining('ENOSPC') as string,
-  ]);
+  expect([names().length, first.server.status().trouble]).toEqual([1, expect.stringContaining('ENOSPC') as string]);
   full.mockRestore();
   await until(async () => (await lastMs()) > writtenMs + 1_000, 'a later backup');
   await untilFailing(0);
@@ -130,10 +123,7 @@ test('scheduled backups survive an unusable or full directory and a restart, and
   );
   expect(await metric('backup_age_seconds')).toBeGreaterThan(restartedMs / 1_000 - savedSeconds - 0.01);
   expect(names().sort()).toEqual(saved);
-  const restored = await startOne(
-    {},
-    { restore: Readable.from([readFileSync(join(directory, saved.at(-1) ?? ''))]) },
-  );
+  const restored = await startOne({}, { restore: Readable.from([readFileSync(join(directory, saved.at(-1) ?? ''))]) });
   expect((await restored.kv.get('k'))?.text()).toBe('written during the failure');
 });
 
@@ -199,9 +189,7 @@ describe('salvage', () => {
     for await (const chunk of backup) chunks.push(chunk);
     expect(hashesOf(dataDirectory)).toEqual(before);
     const { header, findings } = backup;
-    const listed = findings.flatMap((finding) =>
-      'key' in finding ? [`${finding.kind} ${finding.key}`] : [],
-    );
+    const listed = findings.flatMap((finding) => ('key' in finding ? [`${finding.kind} ${finding.key}`] : []));
     return { header, listed, bytes: Buffer.concat(chunks) };
   }
 
@@ -281,10 +269,7 @@ describe('salvage', () => {
     const inside = await runCommand(['backup', 'save', join(directory, 'b'), ...flags]);
     expect([inside.code, inside.stderr]).toEqual([2, expect.stringContaining('does not write to') as string]);
     const saved = await runCommand(['backup', 'save', 'b', ...flags], { cwd });
-    expect([saved.code, saved.stdout]).toEqual([
-      10,
-      expect.stringContaining('\nmissing key "key-30": ') as string,
-    ]);
+    expect([saved.code, saved.stdout]).toEqual([10, expect.stringContaining('\nmissing key "key-30": ') as string]);
     expect(readdirSync(cwd)).toEqual(['b']);
     const verified = await runCommand(['backup', 'verify', 'b'], { cwd });
     expect([verified.code, verified.stdout]).toEqual([10, expect.stringContaining('INCOMPLETE') as string]);

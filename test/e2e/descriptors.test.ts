@@ -26,9 +26,7 @@ import {
 afterEach(cleanUpAll);
 
 /** Starts a single-node cluster in a process limited to `limit` file descriptors. */
-async function startWithFileLimit(
-  limit: number,
-): Promise<{ readonly port: number; readonly node: RunningCommand }> {
+async function startWithFileLimit(limit: number): Promise<{ readonly port: number; readonly node: RunningCommand }> {
   const directory = temporaryDirectory();
   const [port = 0] = await freePorts(1);
   const cluster = join(directory, 'cluster.json');
@@ -48,9 +46,7 @@ async function handshake(port: number): Promise<string> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/client`);
   onCleanup(() => socket.terminate());
   let response: string | undefined;
-  socket.on('open', () =>
-    socket.send(encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }])),
-  );
+  socket.on('open', () => socket.send(encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }])));
   socket.on('message', () => (response ??= 'greeted'));
   socket.on('error', () => undefined);
   socket.on('close', (_code, reason) => (response ??= reason.toString()));
@@ -97,15 +93,7 @@ test('a connection storm beyond a low limit is rejected without affecting other 
 test('an embedded node survives while its host holds every descriptor, and throws nothing into it', async () => {
   const [port = 0] = await freePorts(1);
   const host = fileURLToPath(new URL('greedy-host.js', import.meta.url));
-  const parts = [
-    '-c',
-    'ulimit -n 256; exec "$@"',
-    'sh',
-    process.execPath,
-    host,
-    `${port}`,
-    temporaryDirectory(),
-  ];
+  const parts = ['-c', 'ulimit -n 256; exec "$@"', 'sh', process.execPath, host, `${port}`, temporaryDirectory()];
   const program = startProgram('sh', parts, { keepsInput: true });
   await untilPrints(program, /holding/);
   // The node's periodic work runs during the shortage.

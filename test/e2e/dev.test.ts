@@ -146,21 +146,9 @@ describe('kvorum dev', () => {
     const resized = await runCommand(['dev', '--data-dir', directory, '--nodes', '5']);
     expect(resized.code, resized.stderr).toBe(2);
     expect(resized.stderr).toContain('--data-dir');
-    const moved = await runCommand([
-      'dev',
-      '--data-dir',
-      directory,
-      '--port',
-      String(port === 9_000 ? 9_100 : 9_000),
-    ]);
+    const moved = await runCommand(['dev', '--data-dir', directory, '--port', String(port === 9_000 ? 9_100 : 9_000)]);
     expect(moved.code, moved.stderr).toBe(2);
-    const clash = await runCommand([
-      'dev',
-      '--data-dir',
-      join(temporaryDirectory(), 'data'),
-      '--port',
-      String(port),
-    ]);
+    const clash = await runCommand(['dev', '--data-dir', join(temporaryDirectory(), 'data'), '--port', String(port)]);
     expect(clash.code, clash.stderr).toBe(2);
     // One sentence names the port and the remedy. No node was started.
     expect(clash.stderr).toMatch(

@@ -61,13 +61,7 @@ test('a target takes over from a lost source, and its data can be saved and rest
   startCommand(source.start, { cwd });
   expect((await runCommand([...mirror, '--overwrite'])).stderr).toContain('it was switched over');
 
-  const raised = await runCommand([
-    'raise-revision',
-    String(revision + 1),
-    '--json',
-    '--endpoints',
-    target.address,
-  ]);
+  const raised = await runCommand(['raise-revision', String(revision + 1), '--json', '--endpoints', target.address]);
   expect(JSON.parse(raised.stdout)).toEqual({ revision: revision - 1 + 2 ** 20 });
   const online = await runCommand(['backup', 'save', 'online.backup', '--endpoints', target.address], {
     cwd,

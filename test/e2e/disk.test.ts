@@ -35,9 +35,7 @@ function fileOfFirst({ cluster }: Pick<TestCluster, 'cluster'>, ...path: string[
 
 async function writeSome({ client }: Pick<TestCluster, 'client'>): Promise<void> {
   for (let round = 0; round < 5; round++) {
-    const writes = Array.from({ length: 20 }, (_, index) =>
-      client.put(`k/${round}/${index}`, 'v'.repeat(1_000)),
-    );
+    const writes = Array.from({ length: 20 }, (_, index) => client.put(`k/${round}/${index}`, 'v'.repeat(1_000)));
     await Promise.all(writes);
   }
 }
@@ -82,9 +80,7 @@ describe('a node', () => {
     writeJsonFile(disk, 'identity.json', 99, readJsonFile(disk, 'identity.json', 2) ?? {});
     const { code, stderr } = await startFirst(shared);
     expect(code, stderr).toBe(1);
-    expect(stderr).toMatch(
-      /identity\.json has format 99, but this version supports only \d+: use a newer kvorum/,
-    );
+    expect(stderr).toMatch(/identity\.json has format 99, but this version supports only \d+: use a newer kvorum/);
     await expectOthersContinue(shared);
   });
 });

@@ -19,8 +19,5 @@ export function blocksOf(page: string, language: string): string[] {
 
 /** The example with the endpoints of `kvorum dev` replaced by those of a cluster. */
 export function withEndpoints(example: string, endpoints: readonly string[]): string {
-  return endpoints.reduce(
-    (text, endpoint, index) => text.replaceAll(`127.0.0.1:740${index + 1}`, endpoint),
-    example,
-  );
+  return endpoints.reduce((text, endpoint, index) => text.replaceAll(`127.0.0.1:740${index + 1}`, endpoint), example);
 }

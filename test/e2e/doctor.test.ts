@@ -17,13 +17,10 @@ beforeAll(async () => {
 });
 afterAll(cleanUpAll);
 
-const findingsOf = ({ findings }: Diagnosis): string[] =>
-  findings.map(({ check, node }) => `${check} ${node}`);
+const findingsOf = ({ findings }: Diagnosis): string[] => findings.map(({ check, node }) => `${check} ${node}`);
 
 const ranEveryCheck = ({ checks }: Diagnosis): boolean =>
-  checks.every(
-    ({ name, status }) => status !== 'skipped' || (process.platform !== 'linux' && name === 'file-limits'),
-  );
+  checks.every(({ name, status }) => status !== 'skipped' || (process.platform !== 'linux' && name === 'file-limits'));
 
 /** Repeats the command until it has these findings, because a stalled machine can hide a node or the leader. */
 function untilFinds(
@@ -63,9 +60,7 @@ test('a user without grants finds the slow disk, the full disk and the expiring 
   const expected = ['fsync n3', 'disk-space n2', 'certificates n1'];
   const found = await untilFinds(expected, { ...anonymous, KVORUM_TOKEN: token }, ranEveryCheck);
   expect(found.code).toBe(found.status === 'critical' ? 15 : 14);
-  expect(findingsOf(found).filter((one) => /^(clocks|certificates|versions)/.test(one))).toEqual([
-    'certificates n1',
-  ]);
+  expect(findingsOf(found).filter((one) => /^(clocks|certificates|versions)/.test(one))).toEqual(['certificates n1']);
   expect((await client.getWithRevision('last')).revision).toBe(revision);
 });
 

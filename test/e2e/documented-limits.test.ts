@@ -181,8 +181,7 @@ const probes: readonly Probe[] = [
   {
     row: touchRow,
     name: 'compared and written',
-    run: (kv, n) =>
-      kv.txn({ compare: keys(1_000).map((key) => ({ key, version: { '<': 2 } })), success: puts(n) }),
+    run: (kv, n) => kv.txn({ compare: keys(1_000).map((key) => ({ key, version: { '<': 2 } })), success: puts(n) }),
   },
   {
     row: touchRow,
@@ -210,8 +209,7 @@ const probes: readonly Probe[] = [
   {
     row: readRow,
     name: 'txn',
-    run: (kv, n) =>
-      storeBytes(kv, n).then(() => kv.txn({ success: [{ get: 'a' }, { get: 'b' }, ...puts(1)] })),
+    run: (kv, n) => storeBytes(kv, n).then(() => kv.txn({ success: [{ get: 'a' }, { get: 'b' }, ...puts(1)] })),
   },
   {
     row: 'a number in `increment`, `min` or `max`',
@@ -329,8 +327,7 @@ describe('the command line', () => {
 });
 
 describe('the cluster file', () => {
-  const members = (count: number) =>
-    list(count, (at) => ({ id: `n${at + 1}`, address: `127.0.0.1:${at + 1}` }));
+  const members = (count: number) => list(count, (at) => ({ id: `n${at + 1}`, address: `127.0.0.1:${at + 1}` }));
   /** The settings that the page says must fit this one, chosen so that they do. */
   const companions: Record<string, Record<string, number>> = {
     'raft.linkDownElectionMsMin': { linkDownElectionMsMax: 60_000 },
@@ -353,8 +350,7 @@ describe('the cluster file', () => {
   test.each(settings)('$name $bound', ({ name, bound = Number.NaN, step }) => {
     const [group = '', field = ''] = name.split('.');
     const parse = (value: number): unknown =>
-      parseClusterConfig({ members: members(1), [group]: { ...companions[name], [field]: value } }, 'file')
-        .node;
+      parseClusterConfig({ members: members(1), [group]: { ...companions[name], [field]: value } }, 'file').node;
     expect(parse(bound)).toMatchObject({ [group]: { [field]: bound } });
     expect(() => parse(bound + step)).toThrow(`${name} must be`);
     expect(() => parse(bound + step)).toThrow(` ${bound.toLocaleString('en')}`);

@@ -18,10 +18,7 @@ let secondPort: number;
 
 async function startOne(settings: object): Promise<RunningServer> {
   const [port] = await freePorts(1);
-  const cluster = parseClusterConfig(
-    { ...settings, members: [{ id: 'n1', address: `127.0.0.1:${port}` }] },
-    'test',
-  );
+  const cluster = parseClusterConfig({ ...settings, members: [{ id: 'n1', address: `127.0.0.1:${port}` }] }, 'test');
   const server = await startServer({
     nodeId: 'n1',
     cluster,
@@ -123,14 +120,8 @@ describe('JSON gateway', () => {
       200,
       { etcdserver: '3.5.30', etcdcluster: '3.5.0' },
     ]);
-    expect(await reply(fetch(`http://${node.address}/health`))).toEqual([
-      200,
-      { health: 'true', reason: '' },
-    ]);
-    expect(await reply(post('/v3alpha/kv/put', { key: btoa('json'), value: btoa('1') }))).toMatchObject([
-      200,
-      {},
-    ]);
+    expect(await reply(fetch(`http://${node.address}/health`))).toEqual([200, { health: 'true', reason: '' }]);
+    expect(await reply(post('/v3alpha/kv/put', { key: btoa('json'), value: btoa('1') }))).toMatchObject([200, {}]);
     expect(await reply(post('/v3beta/kv/range', { key: btoa('json') }))).toMatchObject([
       200,
       { count: '1', kvs: [{ value: btoa('1') }] },
@@ -158,9 +149,7 @@ describe('JSON gateway', () => {
   });
 
   test('a web page cannot write', async () => {
-    expect((await post('/v3/kv/put', { key: btoa('page') }, { origin: 'https://example.com' })).status).toBe(
-      403,
-    );
+    expect((await post('/v3/kv/put', { key: btoa('page') }, { origin: 'https://example.com' })).status).toBe(403);
     expect(await (await post('/v3/kv/range', { key: btoa('page') })).json()).not.toHaveProperty('kvs');
   });
 

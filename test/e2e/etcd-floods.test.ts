@@ -53,10 +53,8 @@ function open(session: ClientHttp2Session, method: string): ClientHttp2Stream {
   return session.request(headers).on('error', () => undefined);
 }
 
-const closed = (stream: ClientHttp2Stream): Promise<unknown> =>
-  new Promise((resolve) => stream.once('close', resolve));
-const times = <T>(length: number, make: (index: number) => T): T[] =>
-  Array.from({ length }, (_, at) => make(at));
+const closed = (stream: ClientHttp2Stream): Promise<unknown> => new Promise((resolve) => stream.once('close', resolve));
+const times = <T>(length: number, make: (index: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
 
 const floods: Record<string, (session: ClientHttp2Session) => Promise<unknown>> = {
   'malformed and oversized messages': (session) => {
@@ -99,20 +97,17 @@ const floods: Record<string, (session: ClientHttp2Session) => Promise<unknown>> 
   },
 };
 
-test.runIf(process.platform === 'linux').each(Object.entries(floods))(
-  'a flood of %s',
-  async (_name, flood) => {
-    const [terms, residentBytes] = [await termsOfNodes(), memoryBytes('VmRSS')];
-    for (let round = 0; round < Number(longRounds ?? 1); round++) {
-      const session = connect(`http://${leader.address}`).on('error', () => undefined);
-      await flood(session).finally(() => session.destroy());
-      const response = await fetch(`http://${leader.address}/v3/kv/put`, {
-        method: 'POST',
-        body: '{"key":"YQ=="}',
-      });
-      expect(response.status, await response.text()).toBe(200);
-    }
-    expect(memoryBytes('VmHWM') - residentBytes).toBeLessThan(growthBytesMax);
-    expect(await termsOfNodes()).toEqual(terms);
-  },
-);
+test.runIf(process.platform === 'linux').each(Object.entries(floods))('a flood of %s', async (_name, flood) => {
+  const [terms, residentBytes] = [await termsOfNodes(), memoryBytes('VmRSS')];
+  for (let round = 0; round < Number(longRounds ?? 1); round++) {
+    const session = connect(`http://${leader.address}`).on('error', () => undefined);
+    await flood(session).finally(() => session.destroy());
+    const response = await fetch(`http://${leader.address}/v3/kv/put`, {
+      method: 'POST',
+      body: '{"key":"YQ=="}',
+    });
+    expect(response.status, await response.text()).toBe(200);
+  }
+  expect(memoryBytes('VmHWM') - residentBytes).toBeLessThan(growthBytesMax);
+  expect(await termsOfNodes()).toEqual(terms);
+});

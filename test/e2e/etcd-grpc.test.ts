@@ -44,12 +44,7 @@ interface Script {
   readonly transport?: Partial<TransportLimits>;
 }
 
-async function serve({
-  unary = () => Promise.resolve({}),
-  stream,
-  limits = {},
-  transport = {},
-}: Script = {}) {
+async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, transport = {} }: Script = {}) {
   const calls: EtcdCall[] = [];
   const server = {
     unary: (_name: string, _request: unknown, call: EtcdCall) => (calls.push(call), unary(call)),
@@ -74,11 +69,7 @@ async function serve({
   return { calls, dial, port: node.port };
 }
 
-function open(
-  session: ClientHttp2Session,
-  path: string,
-  headers: OutgoingHttpHeaders = {},
-): ClientHttp2Stream {
+function open(session: ClientHttp2Session, path: string, headers: OutgoingHttpHeaders = {}): ClientHttp2Stream {
   const all = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...headers };
   return session.request(all).on('error', () => undefined);
 }
@@ -110,11 +101,7 @@ test('a malformed call gets its status without being dispatched, and the connect
     [Buffer.from('00000000020aff', 'hex'), {}, /^13 .*cannot decode PutRequest/],
     [Buffer.from('0100000000', 'hex'), {}, /^12 .*compress/],
     [framePrefix(2 ** 32 - 1), {}, /^3 etcdserver: request is too large$/],
-    [
-      encodeFrame('PutRequest', { value: Buffer.alloc(1_600_000) }),
-      {},
-      /^3 etcdserver: request is too large$/,
-    ],
+    [encodeFrame('PutRequest', { value: Buffer.alloc(1_600_000) }), {}, /^3 etcdserver: request is too large$/],
     [request, { 'grpc-encoding': 'gzip' }, /^12 .*compress/],
     [request, { 'grpc-timeout': 'soon' }, /^13 .*grpc-timeout/],
     [request, { ':path': '/etcdserverpb.KV/RangeStream' }, /^12 unknown method/],
@@ -132,16 +119,9 @@ test('a malformed call gets its status without being dispatched, and the connect
 test('any :authority is accepted, also while the header table turns over', async () => {
   const { dial, calls } = await serve();
   const session = dial();
-  const authorities = [
-    'http://127.0.0.1:2379',
-    `#initially=[${'node:2379;'.repeat(20)}]`,
-    '{^}|<\\>',
-    'localhost',
-  ];
+  const authorities = ['http://127.0.0.1:2379', `#initially=[${'node:2379;'.repeat(20)}]`, '{^}|<\\>', 'localhost'];
   const tokens = Array.from({ length: 120 }, (_, at) => `token ${at % 50}`.padEnd(60, '.'));
-  const statuses = tokens.map((token, at) =>
-    call(session, request, { ':authority': authorities[at % 4], token }),
-  );
+  const statuses = tokens.map((token, at) => call(session, request, { ':authority': authorities[at % 4], token }));
   expect(new Set(await Promise.all(statuses))).toEqual(new Set(['0']));
   expect(calls.map(({ token }) => token).sort()).toEqual(tokens.sort());
 });
@@ -161,10 +141,7 @@ test('a reset call counts until its work has ended, and only calls never dispatc
   await until(() => calls.length === 4, 'the calls');
   for (const stream of streams) stream.close(constants.NGHTTP2_CANCEL);
   await until(() => calls.every(({ isCancelled }) => isCancelled), 'the resets');
-  expect([await call(session, request), calls.length]).toEqual([
-    `reset ${constants.NGHTTP2_REFUSED_STREAM}`,
-    4,
-  ]);
+  expect([await call(session, request), calls.length]).toEqual([`reset ${constants.NGHTTP2_REFUSED_STREAM}`, 4]);
   finish({});
   expect(await call(session, request)).toBe('0');
 });
@@ -290,9 +267,7 @@ test('pings are answered', async () => {
   const session = (await serve()).dial();
   await call(session, request);
   const payload = Buffer.from('12345678');
-  expect(await new Promise((resolve) => session.ping(payload, (_error, _ms, echo) => resolve(echo)))).toEqual(
-    payload,
-  );
+  expect(await new Promise((resolve) => session.ping(payload, (_error, _ms, echo) => resolve(echo)))).toEqual(payload);
 });
 
 test('a connection beyond the limit of clients gets an error', async () => {
@@ -325,8 +300,7 @@ test('the protocol is recognised when its first bytes arrive one by one', async 
     const socket = connectTcp({ port, host: '127.0.0.1', noDelay: true });
     cleanups.push(() => socket.destroy());
     const reply = once(socket, 'data');
-    for (const part of [input[0], input[1], input.slice(2)])
-      await aWhile(10).then(() => socket.write(part ?? ''));
+    for (const part of [input[0], input[1], input.slice(2)]) await aWhile(10).then(() => socket.write(part ?? ''));
     return (await reply)[0] as Buffer;
   };
   // The fourth byte of an HTTP/2 frame is its type, and 4 is SETTINGS.

@@ -4,13 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { blocksOf, root } from './doc-examples.js';
-import {
-  cleanUpAll,
-  runCommand,
-  startSingleNode,
-  type CommandResult,
-  type TestCluster,
-} from './processes.js';
+import { cleanUpAll, runCommand, startSingleNode, type CommandResult, type TestCluster } from './processes.js';
 
 let shared: TestCluster;
 
@@ -44,14 +38,8 @@ describe('txn', () => {
     const wrong = 'success:\n  - { put: wrong, value: [1] }\n  - { putt: wrong }\n';
     for (const [text, args] of [
       [wrong, 'stdin, line 2, column 19: value must be text'],
-      [
-        'success:\n  - { put: wrong, value: x }\n  - { putt: wrong }\n',
-        'stdin, line 3, column 5: putt is not a field',
-      ],
-      [
-        'success:\n  - { put: wrong, value: x }\nfailur: []\n',
-        'stdin, line 3, column 9: failur is not a field',
-      ],
+      ['success:\n  - { put: wrong, value: x }\n  - { putt: wrong }\n', 'stdin, line 3, column 5: putt is not a field'],
+      ['success:\n  - { put: wrong, value: x }\nfailur: []\n', 'stdin, line 3, column 9: failur is not a field'],
       ['success: [', 'stdin, line 1, column 11: '],
     ] as const) {
       const { code, stdout, stderr } = await kvorum(['txn', '-'], text);

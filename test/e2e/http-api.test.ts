@@ -42,8 +42,7 @@ const urlOf = (at: number): string => `http://${servers[at]?.address}`;
 
 beforeAll(async () => {
   servers = await startNodes(3);
-  for (const at of servers.keys())
-    await until(async () => (await fetch(`${urlOf(at)}/readyz`)).ok, 'a ready node');
+  for (const at of servers.keys()) await until(async () => (await fetch(`${urlOf(at)}/readyz`)).ok, 'a ready node');
 });
 
 afterAll(cleanUpAll);
@@ -98,14 +97,7 @@ test('the OpenAPI document is valid, and a client generated from it compiles and
   await run(join(root, 'node_modules/oazapfts/dist/cli.js'), 'openapi.json', 'api.ts');
   const options = '--strict --skipLibCheck --target es2022 --module preserve'.split(' ');
   await run(join(root, 'node_modules/typescript/lib/tsc.js'), ...options, 'main.ts');
-  expect(JSON.parse(await run('main.js', urlOf(1)))).toEqual([
-    412,
-    'Ada',
-    [true],
-    '2',
-    true,
-    [200, 200, 200, 200],
-  ]);
+  expect(JSON.parse(await run('main.js', urlOf(1)))).toEqual([412, 'Ada', [true], '2', true, [200, 200, 200, 200]]);
 });
 
 test('with TLS the certificate is the identity, and a caller without one is refused', async () => {

@@ -44,15 +44,7 @@ describe('HTTP', () => {
     mkdirSync(directory, { recursive: true });
     writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ members }));
     const file = join(directory, 'cluster.json');
-    const node = startCommand([
-      'start',
-      '--cluster',
-      file,
-      '--node',
-      'n1',
-      '--data-dir',
-      join(directory, 'n1'),
-    ]);
+    const node = startCommand(['start', '--cluster', file, '--node', 'n1', '--data-dir', join(directory, 'n1')]);
     await untilPrints(node, /listens on/);
     expect((await get(members[0]?.address, '/livez')).status).toBe(200);
     expect((await get(members[0]?.address, '/readyz')).status).toBe(503);

@@ -71,11 +71,8 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
       console.log('' + supervisor.spawn('sleep', ['900'], { stdio: 'ignore' }).pid);
       process.kill(watchdog, 'SIGCONT');
       process.kill(process.pid, 'SIGKILL');`;
-    const { signal, stdout, stderr } = await startProgram(process.execPath, [
-      '--input-type=module',
-      '-e',
-      program,
-    ]).result;
+    const { signal, stdout, stderr } = await startProgram(process.execPath, ['--input-type=module', '-e', program])
+      .result;
     expect([signal, stdout, stderr]).toEqual(['SIGKILL', expect.stringMatching(/^\d+\n$/), '']);
     const pid = Number(stdout);
     onCleanup(() => processRuns(pid) && process.kill(pid, 'SIGKILL'));

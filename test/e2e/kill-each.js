@@ -107,8 +107,7 @@ async function check(client, ledger, firstRevision) {
     if (revision > 0 && entry.modRevision !== revision) {
       problems.push(`${key} was acknowledged at revision ${revision} and is at ${entry.modRevision}`);
     }
-    if (entry.text() !== `value ${key.slice('unique/'.length)}`)
-      problems.push(`${key} holds ${entry.text()}`);
+    if (entry.text() !== `value ${key.slice('unique/'.length)}`) problems.push(`${key} holds ${entry.text()}`);
   }
   for (const [key, { acknowledged, unknown, value, revision }] of ledger.repeated) {
     const entry = await client.get(key, { timeoutMs });
@@ -123,9 +122,7 @@ async function check(client, ledger, firstRevision) {
   const { nodes } = await agreement(client);
   const applied = nodes[0].revision - firstRevision;
   if (applied < ledger.acknowledged || applied > ledger.acknowledged + ledger.unknown) {
-    problems.push(
-      `${ledger.acknowledged} writes acknowledged, ${ledger.unknown} unknown, ${applied} revisions`,
-    );
+    problems.push(`${ledger.acknowledged} writes acknowledged, ${ledger.unknown} unknown, ${applied} revisions`);
   }
   const hashes = new Set(nodes.map((node) => node.stateHash));
   if (hashes.size !== 1) {
@@ -165,9 +162,7 @@ async function writeThroughKills(cluster, clients, observer, ledger) {
     const pid = cluster.pid(node.id);
     await cluster.kill(node.id);
     const role = node.id === leader ? 'leader' : 'follower';
-    console.error(
-      `stage ${stage + 1} of ${stages}: killed ${node.id} (${role}, process ${pid}) at ${ledger.next}`,
-    );
+    console.error(`stage ${stage + 1} of ${stages}: killed ${node.id} (${role}, process ${pid}) at ${ledger.next}`);
     while (settled() < half) await sleep(5);
     cluster.start(node.id);
     await written;
@@ -197,14 +192,9 @@ async function main() {
       `${ledger.acknowledged} of ${ledger.total} writes acknowledged, ${ledger.unknown} unknown, ` +
         `${kills} nodes killed, ${seconds} s`,
     );
-    for (const node of nodes)
-      console.log(`${node.id} stateHash ${node.stateHash} at index ${node.stateHashIndex}`);
+    for (const node of nodes) console.log(`${node.id} stateHash ${node.stateHash} at index ${node.stateHashIndex}`);
     for (const problem of problems.slice(0, 50)) console.log(`WRONG: ${problem}`);
-    console.log(
-      problems.length === 0
-        ? 'every acknowledged write is there, none twice'
-        : `${problems.length} wrong`,
-    );
+    console.log(problems.length === 0 ? 'every acknowledged write is there, none twice' : `${problems.length} wrong`);
     return problems.length === 0 ? 0 : 1;
   } finally {
     await Promise.all(clients.map((client) => client.close()));

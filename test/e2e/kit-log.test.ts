@@ -50,9 +50,7 @@ test('kvorum log lists events and followers, skips and forgets', async () => {
   await using follower = events.follow('f', { Said: () => Promise.reject(new Error('two\nlines')) });
   follower.on('error', () => undefined);
   const { id } = await until(async () => (await follower.status()).blocked, 'a blocked follower');
-  expect(await linesOf('log followers cli/')).toEqual([
-    `f\tfollow\tblocked\t-\t2\t${id}\tError: two\\nlines`,
-  ]);
+  expect(await linesOf('log followers cli/')).toEqual([`f\tfollow\tblocked\t-\t2\t${id}\tError: two\\nlines`]);
   expect(await jsonOf(`log skip cli/ f ${id}`)).toEqual([{ follower: 'f', skipped: id }]);
   await follower.reached(sent.position);
   expect(await jsonOf('log followers cli/')).toMatchObject([{ name: 'f', lag: 0, position: sent.position }]);
@@ -81,9 +79,7 @@ test('kvorum task lists, retries, cancels and discards', async () => {
   });
   expect(await jsonOf('task cancel jobs/ a')).toMatchObject([{ state: 'cancelled' }]);
   expect(await jsonOf('task discard jobs/ b')).toMatchObject([{ state: 'discarded' }]);
-  expect(await linesOf('task list jobs/ --state cancelled')).toEqual([
-    expect.stringMatching(/^a\tcancelled\t/),
-  ]);
+  expect(await linesOf('task list jobs/ --state cancelled')).toEqual([expect.stringMatching(/^a\tcancelled\t/)]);
   expect(await run('task retry jobs/ c')).toMatchObject({ code: 3 });
 });
 
@@ -94,8 +90,7 @@ async function failSagas(prefix: string, ids: readonly string[]): Promise<void> 
     await step('hold', { run: () => 7, undo: () => undefined });
     await step('mail', { run: () => 'sent' });
     await step(input.endsWith('a') ? 'ship' : 'pay', {
-      run: () =>
-        Promise.reject(new Fatal(`no ${input}`, { cause: new Error('red\u001b[31m\nstate  forged') })),
+      run: () => Promise.reject(new Fatal(`no ${input}`, { cause: new Error('red\u001b[31m\nstate  forged') })),
     });
   });
   worker.on('error', () => undefined);
@@ -109,9 +104,7 @@ test('kvorum task shows why a saga failed, and pages and changes dead letters', 
   expect(shown).toMatch(/^input +"ord \(cut short, 9 bytes in all\)\nstep 1 +hold: undone$/m);
   expect(shown).toMatch(/^failed step +ship\nerror +Fatal: no order a\n +at .*kit-log\.test/m);
   expect(shown).toMatch(/^caused by +Error: red\\x1b\[31m\\nstate {2}forged$/m);
-  expect(await jsonOf('task show sagas/ b')).toMatchObject([
-    { input: { text: '"order b"' }, failedStep: 'pay' },
-  ]);
+  expect(await jsonOf('task show sagas/ b')).toMatchObject([{ input: { text: '"order b"' }, failedStep: 'pay' }]);
   expect(await jsonOf('task list sagas/ --state dead --after a --limit 1')).toMatchObject([{ id: 'b' }]);
   expect(await run('task list sagas/ --after a')).toMatchObject({ code: 2 });
 

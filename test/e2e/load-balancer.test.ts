@@ -35,9 +35,7 @@ beforeAll(async () => {
   const members = ids.map((id, i) => ({ id, address: `localhost:${ports[i]}` }));
   const cluster = parseClusterConfig({ name: 'shop', tls: { folder }, members }, 'test');
   for (const nodeId of ids)
-    servers.push(
-      await startServer({ nodeId, cluster, dataDirectory: join(directory, nodeId), logLevel: 'silent' }),
-    );
+    servers.push(await startServer({ nodeId, cluster, dataDirectory: join(directory, nodeId), logLevel: 'silent' }));
   onCleanup(() => Promise.all(servers.map((server) => server.stop())));
   await until(() => servers.every((server) => server.status().leaderId !== undefined), 'a leader');
   endpoint = await startBalancer();

@@ -85,9 +85,7 @@ describe('lock', () => {
   test('runs commands one at a time, each with the environment for guarded writes', async () => {
     const write = `${program} put "job $1" "$KVORUM_LOCK_NAME $KVORUM_LOCK_KEY $KVORUM_LOCK_TOKEN"`;
     const command = `${program} put busy x --if-absent && ${write} && ${program} delete busy; exit 7`;
-    const results = await Promise.all(
-      ['1', '2', '3'].map((i) => kvorum('lock', 'a b', ...inShell(command), 'sh', i)),
-    );
+    const results = await Promise.all(['1', '2', '3'].map((i) => kvorum('lock', 'a b', ...inShell(command), 'sh', i)));
     const tokens = [];
     for (const [i, { code, stdout, stderr }] of results.entries()) {
       expect({ code, stderr }).toEqual({ code: 7, stderr: '' });
@@ -226,10 +224,7 @@ describe('elect', () => {
     const { code, stdout, stderr } = await candidate.result;
     expect({ code, stderr }).toEqual({ code: 3, stderr: 'lost the leadership of boss; campaigning again\n' });
     const [first, second] = numbersIn(stdout);
-    await untilPrints(
-      observer,
-      new RegExp(`${first}\\ta:1\\n0\\t\\\\none\\n${second}\\ta:1\\n0\\t\\\\none\\n$`),
-    );
+    await untilPrints(observer, new RegExp(`${first}\\ta:1\\n0\\t\\\\none\\n${second}\\ta:1\\n0\\t\\\\none\\n$`));
     pressCtrlC(observer);
     expect(await observer.result).toMatchObject({ code: 130, stderr: '' });
   });

@@ -2,16 +2,7 @@
 // and unauthenticated connections cannot flood it.
 
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
-import {
-  closeSync,
-  constants,
-  openSync,
-  readdirSync,
-  readFileSync,
-  readSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, constants, openSync, readdirSync, readFileSync, readSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
@@ -90,50 +81,43 @@ function startUnread(node: OneNode, stderr: number | 'pipe'): ChildProcess {
   return child;
 }
 
-const hasEnded = ({ exitCode, signalCode }: ChildProcess): boolean =>
-  exitCode !== null || signalCode !== null;
+const hasEnded = ({ exitCode, signalCode }: ChildProcess): boolean => exitCode !== null || signalCode !== null;
 
-test.skipIf(process.platform === 'win32')(
-  'a node serves and exits while its log is a full, unread pipe',
-  async () => {
-    const directory = temporaryDirectory();
-    const node = await oneNode(directory);
-    const pipe = fullPipe(directory);
-    const child = startUnread(node, pipe.writeEnd);
-    closeSync(pipe.writeEnd);
-    const client = await connectTo([node.endpoint]);
-    for (let i = 0; i < 100; i++) await client.put(`k/${i}`, 'v');
-    expect(await client.count({ prefix: 'k/' })).toBe(100);
-    // Drain the pipe. No line was lost, because the buffer had capacity.
-    let text = '';
-    await until(
-      () => (text += pipe.read()).includes('this node is the leader'),
-      'the lines that waited',
-      () => text,
-    );
-    child.kill('SIGTERM');
-    await until(() => hasEnded(child), 'the end of the node');
-    text += pipe.read();
-    expect(text.indexOf('"event":"nodeStarted"')).toBeLessThan(text.indexOf('"event":"leaderChanged"'));
-  },
-);
+test.skipIf(process.platform === 'win32')('a node serves and exits while its log is a full, unread pipe', async () => {
+  const directory = temporaryDirectory();
+  const node = await oneNode(directory);
+  const pipe = fullPipe(directory);
+  const child = startUnread(node, pipe.writeEnd);
+  closeSync(pipe.writeEnd);
+  const client = await connectTo([node.endpoint]);
+  for (let i = 0; i < 100; i++) await client.put(`k/${i}`, 'v');
+  expect(await client.count({ prefix: 'k/' })).toBe(100);
+  // Drain the pipe. No line was lost, because the buffer had capacity.
+  let text = '';
+  await until(
+    () => (text += pipe.read()).includes('this node is the leader'),
+    'the lines that waited',
+    () => text,
+  );
+  child.kill('SIGTERM');
+  await until(() => hasEnded(child), 'the end of the node');
+  text += pipe.read();
+  expect(text.indexOf('"event":"nodeStarted"')).toBeLessThan(text.indexOf('"event":"leaderChanged"'));
+});
 
-test.skipIf(process.platform === 'win32')(
-  'a node exits even if its last log lines cannot be written',
-  async () => {
-    const directory = temporaryDirectory();
-    const node = await oneNode(directory);
-    const pipe = fullPipe(directory);
-    const child = startUnread(node, pipe.writeEnd);
-    closeSync(pipe.writeEnd);
-    const client = await connectTo([node.endpoint]);
-    await client.put('k', 'v');
-    child.kill('SIGTERM');
-    await until(() => hasEnded(child), 'the end of the node');
-    expect(child.exitCode).toBe(0);
-    expect(pipe.read()).toBe('');
-  },
-);
+test.skipIf(process.platform === 'win32')('a node exits even if its last log lines cannot be written', async () => {
+  const directory = temporaryDirectory();
+  const node = await oneNode(directory);
+  const pipe = fullPipe(directory);
+  const child = startUnread(node, pipe.writeEnd);
+  closeSync(pipe.writeEnd);
+  const client = await connectTo([node.endpoint]);
+  await client.put('k', 'v');
+  child.kill('SIGTERM');
+  await until(() => hasEnded(child), 'the end of the node');
+  expect(child.exitCode).toBe(0);
+  expect(pipe.read()).toBe('');
+});
 
 test('a late reader of the log still sees why the node exited', async () => {
   const directory = temporaryDirectory();
@@ -170,17 +154,10 @@ test('unauthenticated connections do not flood the log', async () => {
   await untilPrints(command, /this node is the leader/);
   const before = command.stderr().length;
   const startedAt = performance.now();
-  const junk = [
-    Buffer.from('garbage'),
-    Buffer.alloc(100, 0x91),
-    Buffer.alloc(3_000),
-    Buffer.from([0x93, 1, 2, 3]),
-  ];
+  const junk = [Buffer.from('garbage'), Buffer.alloc(100, 0x91), Buffer.alloc(3_000), Buffer.from([0x93, 1, 2, 3])];
   const rounds = 40;
   for (let round = 0; round < rounds; round++) {
-    const links = Array.from({ length: 25 }, (_, i) =>
-      sendGarbage(node.endpoint, round % 2 === 0, junk[i % 4]),
-    );
+    const links = Array.from({ length: 25 }, (_, i) => sendGarbage(node.endpoint, round % 2 === 0, junk[i % 4]));
     await Promise.all(links);
   }
   const client = await connectTo([node.endpoint]);

@@ -16,10 +16,7 @@ afterEach(cleanUpAll);
 
 function tableBytes(directory: string): number {
   const tables = readdirSync(directory).filter((name) => name.endsWith('.ldb'));
-  return tables.reduce(
-    (sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0),
-    0,
-  );
+  return tables.reduce((sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0), 0);
 }
 
 test('NO_SPACE clears after a delete and a compaction that free only a few megabytes', async () => {

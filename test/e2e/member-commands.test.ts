@@ -18,9 +18,7 @@ test('a join is corrected, and commands act on the current instance or say that 
   // With the same token.
   await cluster.start('n2', right, [...flags.slice(0, 4), '--address', right]);
   const hasCaughtUp = async (): Promise<boolean> =>
-    (await client.members.list()).some(
-      ({ address, trouble }) => address === right && /^has caught up/.test(trouble),
-    );
+    (await client.members.list()).some(({ address, trouble }) => address === right && /^has caught up/.test(trouble));
   await until(hasCaughtUp, 'n2 to catch up at its corrected address');
 
   await cluster.lose('n2');

@@ -67,10 +67,7 @@ class Writer {
 }
 
 /** Checks that each acknowledged key exists and was written once, and that the counters add up. */
-async function expectEachWriteOnce(
-  client: KvorumClient,
-  writers: ReadonlyMap<string, Writer>,
-): Promise<void> {
+async function expectEachWriteOnce(client: KvorumClient, writers: ReadonlyMap<string, Writer>): Promise<void> {
   const numbers = new Map([...writers.keys()].map((name) => [name, new Set<number>()]));
   for await (const { keyText, version, createRevision, modRevision, ...entry } of client.range({
     prefix: 'written/',
@@ -146,8 +143,7 @@ test('a cluster survives growth, replacement of every node, loss of a minority, 
   const { nodes } = await agreedStatus(client);
   expect(nodes).toHaveLength(3);
   expect(new Set(nodes.map(({ stateHash }) => stateHash)).size).toBe(1);
-  for (const name of ['m2', 'm3', 'm4'])
-    expect(await cluster.end(name, 'SIGTERM')).toMatchObject({ code: 0 });
+  for (const name of ['m2', 'm3', 'm4']) expect(await cluster.end(name, 'SIGTERM')).toMatchObject({ code: 0 });
   await untilGone(cluster.pids);
 });
 
@@ -159,14 +155,8 @@ async function expectOtherCaRejected(cluster: ChangingCluster, address: string):
   const [node, user] = [issued(ca, 'node/n4'), issued(ca, 'user/admin')];
   const file = JSON.stringify({ name: 'shop', tls: { folder: directory }, members: [{ id: 'n4', address }] });
   const files = { 'ca.crt': node.ca, 'node-n4.crt': node.cert, 'node-n4.key': node.key, 'n4.json': file };
-  for (const [name, text] of Object.entries(files))
-    writeFileSync(`${directory}/${name}`, text, { mode: 0o600 });
-  const flags = cluster.joinFlags('n4', address, [
-    '--join',
-    server.endpoint,
-    '--cluster',
-    `${directory}/n4.json`,
-  ]);
+  for (const [name, text] of Object.entries(files)) writeFileSync(`${directory}/${name}`, text, { mode: 0o600 });
+  const flags = cluster.joinFlags('n4', address, ['--join', server.endpoint, '--cluster', `${directory}/n4.json`]);
   const environment = { KVORUM_CA: user.ca, KVORUM_CERT: user.cert, KVORUM_CERT_KEY: user.key };
   const { code, stderr } = await runCommand(['start', '--data-dir', `${directory}/n4`, ...flags], {
     environment,

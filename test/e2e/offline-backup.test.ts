@@ -35,10 +35,7 @@ test('the directories of a lost cluster are saved completely, left unchanged, an
   const running = await runCommand(['backup', 'save', '--data-dir', cluster.nodes[0]?.dataDirectory ?? ''], {
     cwd,
   });
-  expect([running.code, running.stderr]).toEqual([
-    1,
-    expect.stringContaining('is in use by process') as string,
-  ]);
+  expect([running.code, running.stderr]).toEqual([1, expect.stringContaining('is in use by process') as string]);
   const leader = await currentLeader(client);
   const acknowledged = new Set<string>();
   let isOver = false;
@@ -120,9 +117,7 @@ test('the directories of a lost cluster are saved completely, left unchanged, an
   // The backup includes its last entries even though they were never committed.
   expect(best?.index).toBeGreaterThan(best?.commitIndex ?? 0);
   for (const other of others) expect(other.index).toBeLessThan(best?.index ?? 0);
-  const keys = new Set(
-    versionsIn(partsOf(readFileSync(join(cwd, `${leader}.backup`)))).map(({ key }) => key),
-  );
+  const keys = new Set(versionsIn(partsOf(readFileSync(join(cwd, `${leader}.backup`)))).map(({ key }) => key));
   expect([...acknowledged].filter((key) => !keys.has(key))).toEqual([]);
 });
 

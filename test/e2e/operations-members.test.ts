@@ -38,10 +38,7 @@ test('the commands of docs/operations/membership.md replace, grow, shrink, move 
     return (await nodes.get(name)?.result)?.stderr;
   };
   for (const { id } of members) {
-    nodes.set(
-      id,
-      startCommand(['start', '--cluster', file, '--node', id, '--data-dir', join(directory, id)]),
-    );
+    nodes.set(id, startCommand(['start', '--cluster', file, '--node', id, '--data-dir', join(directory, id)]));
   }
   const client = await connectTo(endpoints);
   await client.put('before', 'all');
@@ -81,9 +78,7 @@ test('the commands of docs/operations/membership.md replace, grow, shrink, move 
       nodes.set(name, node);
       await untilPrints(node, /listens on/);
     } else {
-      const { code, stdout, stderr } = await retryWhileUnresponsive(() =>
-        runCommand(args.slice(2), { environment }),
-      );
+      const { code, stdout, stderr } = await retryWhileUnresponsive(() => runCommand(args.slice(2), { environment }));
       expect(code, `${line}\n${stderr}`).toBe(0);
       if (what === 'token') token = stdout.trim();
     }

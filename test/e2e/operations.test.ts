@@ -76,21 +76,11 @@ describe('an export', () => {
     await client.put('c/b', 'by somebody else');
     await client.delete('c/c');
     const unchanged = await kvorum(['import', '--if-unchanged', 'c.ndjson'], { cwd });
-    expect([unchanged.code, unchanged.stdout]).toEqual([
-      4,
-      expect.stringContaining('wrote 1 key, 0') as string,
-    ]);
+    expect([unchanged.code, unchanged.stdout]).toEqual([4, expect.stringContaining('wrote 1 key, 0') as string]);
     expect(unchanged.stderr).toContain('skipped: c/b');
-    expect([await read('c/a'), await read('c/b'), await read('c/c')]).toEqual([
-      '2',
-      'by somebody else',
-      undefined,
-    ]);
+    expect([await read('c/a'), await read('c/b'), await read('c/c')]).toEqual(['2', 'by somebody else', undefined]);
     const absent = await kvorum(['import', '--if-absent', 'c.ndjson'], { cwd });
-    expect([absent.code, absent.stdout]).toEqual([
-      0,
-      expect.stringContaining('wrote 1 key, 1 already had') as string,
-    ]);
+    expect([absent.code, absent.stdout]).toEqual([0, expect.stringContaining('wrote 1 key, 1 already had') as string]);
     expect([await read('c/b'), await read('c/c')]).toEqual(['by somebody else', '2']);
   });
 
@@ -102,10 +92,7 @@ describe('an export', () => {
     expect(await shared.client.count({ prefix: 'm/' })).toBe(0);
     // Piped input is imported up to the first error, and the import can resume from there.
     const piped = await kvorum(['import', '-'], { input: lines.join('\n') });
-    expect([piped.code, piped.stderr]).toEqual([
-      2,
-      expect.stringContaining('stopped after line 500') as string,
-    ]);
+    expect([piped.code, piped.stderr]).toEqual([2, expect.stringContaining('stopped after line 500') as string]);
     expect(await shared.client.count({ prefix: 'm/' })).toBe(500);
     const rest = await kvorum(['import', '-'], { input: lines.slice(0, -1).join('\n') });
     expect(rest.stdout).toBe('wrote 100 keys, 500 already had the same value\n');

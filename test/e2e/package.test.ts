@@ -2,15 +2,7 @@
 // only the declared dependencies.
 
 import { execFile } from 'node:child_process';
-import {
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { isBuiltin } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -75,9 +67,7 @@ function filesOf(path: string): string[] {
 
 /** The imports of a file, including dynamic and type imports. */
 function importsOf(path: string): string[] {
-  return ts
-    .preProcessFile(readFileSync(path, 'utf8'), true, true)
-    .importedFiles.map(({ fileName }) => fileName);
+  return ts.preProcessFile(readFileSync(path, 'utf8'), true, true).importedFiles.map(({ fileName }) => fileName);
 }
 
 /** The packages that are loaded with an entry point of the package. */
@@ -121,9 +111,7 @@ describe('the packed file', () => {
       /^dist\/.*(\.js|\.d\.ts)$|^(deploy|dist\/console|examples|docs\/images)\//.test(path);
     const rest = (paths: string[]): Set<string> => new Set(paths.filter((path) => !isBuiltOrExample(path)));
     expect(rest(files)).toEqual(rest([...others, ...pages]));
-    const withMap = filesOf(installed).filter((path) =>
-      readFileSync(path, 'utf8').includes('sourceMappingURL='),
-    );
+    const withMap = filesOf(installed).filter((path) => readFileSync(path, 'utf8').includes('sourceMappingURL='));
     expect(withMap).toEqual([]);
   });
 

@@ -36,11 +36,7 @@ async function tokenOf(holder: RunningCommand): Promise<number> {
 }
 
 /** A stall may cost the holder its short lease before its first write. Then another one is started. */
-async function startFirst(
-  running: TestCluster,
-  key: string,
-  flags: readonly string[],
-): Promise<RunningCommand> {
+async function startFirst(running: TestCluster, key: string, flags: readonly string[]): Promise<RunningCommand> {
   for (;;) {
     const holder = startHolder(running, key, 'first', flags);
     const outcome = await until(async () => {
@@ -55,11 +51,7 @@ async function startFirst(
 }
 
 /** Returns the first holder after it was stopped and resumed. `flags` are its Node options. */
-async function overtake(
-  running: TestCluster,
-  key: string,
-  flags: readonly string[],
-): Promise<RunningCommand> {
+async function overtake(running: TestCluster, key: string, flags: readonly string[]): Promise<RunningCommand> {
   const { client } = running;
   const writtenBy = (value: string): Promise<boolean> =>
     until(async () => (await client.get(key))?.text() === value, `a write of the ${value}`);

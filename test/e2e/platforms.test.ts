@@ -97,31 +97,17 @@ test('on Windows, chaos rejects a run that would inject nothing', async () => {
   expect(code).toBe(2);
 });
 
-test.each(isFullRun ? ['win32', 'darwin'] : ['win32'])(
-  'on %s, chaos injects what it can',
-  async (platform) => {
-    const out = join(directory, 'out');
-    const flags = [
-      '--seconds',
-      '8',
-      '--seed',
-      '3',
-      '--clients',
-      '1',
-      '--faults',
-      'pause,restart',
-      '--out',
-      out,
-    ];
-    const { code, stdout, stderr } = await runCommand(['chaos', ...flags], {
-      environment: emulating(platform),
-    });
-    expect(code, stdout + stderr).toBe(0);
-    const isWindows = platform === 'win32';
-    expect(stderr.includes('leaving out the fault pause, because Windows has no SIGSTOP')).toBe(isWindows);
-    const faults = readFileSync(join(out, 'faults.jsonl'), 'utf8');
-    expect(faults).toContain('"kind":"restart"');
-    expect(faults.includes('"kind":"pause"')).toBe(!isWindows);
-    expect(readFileSync(log, 'utf8')).toBe('');
-  },
-);
+test.each(isFullRun ? ['win32', 'darwin'] : ['win32'])('on %s, chaos injects what it can', async (platform) => {
+  const out = join(directory, 'out');
+  const flags = ['--seconds', '8', '--seed', '3', '--clients', '1', '--faults', 'pause,restart', '--out', out];
+  const { code, stdout, stderr } = await runCommand(['chaos', ...flags], {
+    environment: emulating(platform),
+  });
+  expect(code, stdout + stderr).toBe(0);
+  const isWindows = platform === 'win32';
+  expect(stderr.includes('leaving out the fault pause, because Windows has no SIGSTOP')).toBe(isWindows);
+  const faults = readFileSync(join(out, 'faults.jsonl'), 'utf8');
+  expect(faults).toContain('"kind":"restart"');
+  expect(faults.includes('"kind":"pause"')).toBe(!isWindows);
+  expect(readFileSync(log, 'utf8')).toBe('');
+});

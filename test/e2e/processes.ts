@@ -8,12 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntilHealthy } from '../../src/cli/bench/failover.js';
 import { LocalCluster } from '../../src/local/local-cluster.js';
-import {
-  type ClusterStatus,
-  connect,
-  type ConnectOptions,
-  type KvorumClient,
-} from '../../src/client/index.js';
+import { type ClusterStatus, connect, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
 import { freePorts } from '../ports.js';
 import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
 
@@ -74,10 +69,7 @@ export function untilAllCaughtUp(cluster: LocalCluster, client: KvorumClient): P
 }
 
 /** Connects a client that is closed at cleanup. Its calls use the standard test timeout. */
-export async function connectTo(
-  endpoints: readonly string[],
-  tls?: ConnectOptions['tls'],
-): Promise<KvorumClient> {
+export async function connectTo(endpoints: readonly string[], tls?: ConnectOptions['tls']): Promise<KvorumClient> {
   const client = await connect({ endpoints: [...endpoints], tls, lazy: true, timeoutMs: waitTimeoutMs });
   onCleanup(() => client.close());
   return client;
@@ -136,11 +128,7 @@ export function startCommand(parts: readonly string[], options: CommandOptions =
   return startProgram(process.execPath, [commandPath, ...parts], options);
 }
 
-export function startProgram(
-  program: string,
-  parts: readonly string[],
-  options: CommandOptions = {},
-): RunningCommand {
+export function startProgram(program: string, parts: readonly string[], options: CommandOptions = {}): RunningCommand {
   const child = spawn(program, parts, {
     stdio: ['pipe', 'pipe', 'pipe'],
     env: { ...process.env, KVORUM_TIMEOUT: `${waitTimeoutMs}ms`, ...options.environment },
@@ -213,10 +201,7 @@ export function runUntil(
  * Runs a command that is expected to fail at its short timeout. Repeats it if the timeout expired before any
  * node responded, which produces a different error on a busy machine.
  */
-export function runUntilNodeResponds(
-  parts: readonly string[],
-  options: CommandOptions = {},
-): Promise<CommandResult> {
+export function runUntilNodeResponds(parts: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const poll = async (): Promise<CommandResult | undefined> => {
     const result = await runCommand(parts, options);
     return result.stderr.includes('no response yet') ? undefined : result;

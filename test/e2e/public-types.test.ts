@@ -27,9 +27,7 @@ function failedAssertions(files: readonly string[], edit = (text: string): strin
   const program = ts.createProgram(files, options, host);
   return files.flatMap((path) => {
     const source = program.getSourceFile(path) ?? expect.unreachable();
-    const asserting = source.statements.filter((statement) =>
-      typeAssertion.test(statement.getFullText(source)),
-    );
+    const asserting = source.statements.filter((statement) => typeAssertion.test(statement.getFullText(source)));
     return program
       .getSemanticDiagnostics(source)
       .filter(({ start = 0 }) => asserting.some(({ pos, end }) => pos <= start && start < end))

@@ -6,14 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
 import { compileErrorsOf } from './compile-examples.js';
 import { blocksOf, root, withEndpoints } from './doc-examples.js';
-import {
-  cleanUpAll,
-  runUntil,
-  startCluster,
-  startProgram,
-  temporaryDirectory,
-  type TestCluster,
-} from './processes.js';
+import { cleanUpAll, runUntil, startCluster, startProgram, temporaryDirectory, type TestCluster } from './processes.js';
 
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 const blocks = (language: string): string[] => blocksOf(readme, language);
@@ -119,8 +112,7 @@ describe('README', () => {
     };
     expect(scripts['start']).toBe('node bin/kvorum.js dev --stop-with-parent');
     expect(scripts['prepare']).toBe('npm run build');
-    for (const [, name] of readme.matchAll(/`npm run ([a-z\d:]+)/g))
-      expect(scripts, name).toHaveProperty([name ?? '']);
+    for (const [, name] of readme.matchAll(/`npm run ([a-z\d:]+)/g)) expect(scripts, name).toHaveProperty([name ?? '']);
     const inCi = readFileSync(join(root, '.ci/run'), 'utf8');
     expect(inCi).toContain('npm ci && npm test');
   });

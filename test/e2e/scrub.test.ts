@@ -4,14 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { until } from '../waiting.js';
-import {
-  agreedStatus,
-  cleanUpAll,
-  runCommand,
-  startCluster,
-  untilAllCaughtUp,
-  type TestCluster,
-} from './processes.js';
+import { agreedStatus, cleanUpAll, runCommand, startCluster, untilAllCaughtUp, type TestCluster } from './processes.js';
 import { retryWhileUnresponsive } from './unresponsive.js';
 
 afterEach(cleanUpAll);
@@ -48,9 +41,7 @@ test('kvorum scrub reports a corrupt node, which repairs itself from its peers',
   expect(corrupt(shared, 'db/history', /\.ldb$/)).toBe(true);
 
   const found = await retryWhileUnresponsive(scrub);
-  expect(found.stdout, found.stderr).toMatch(
-    /^n1: intact.*\nn2: intact.*\nn3: corrupt: .*in history, .*checksum\n$/,
-  );
+  expect(found.stdout, found.stderr).toMatch(/^n1: intact.*\nn2: intact.*\nn3: corrupt: .*in history, .*checksum\n$/);
   expect(found.code).toBe(10);
   await until(() => !cluster.isRunning('n3'), 'n3 to stop');
   expect(await scrub()).toMatchObject({ code: 5, stdout: '' });

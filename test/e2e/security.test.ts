@@ -37,9 +37,7 @@ test('the commands of docs/operations/tls.md make a cluster with certificates', 
   }
   expect(reported.at(-1)).toBe('hello');
   const principal = 'kvorum://shop/user/orders';
-  expect((await runCommand(['status'], { environment })).stdout).toContain(
-    `\nauthenticated as ${principal}\n`,
-  );
+  expect((await runCommand(['status'], { environment })).stdout).toContain(`\nauthenticated as ${principal}\n`);
   const { stdout } = await runCommand(['status', '--json'], { environment });
   expect(JSON.parse(stdout)).toMatchObject({ principal });
 });

@@ -27,8 +27,7 @@ interface Recorded {
 /** The fixture's records date from 2020, and must not expire during the test. */
 const keepMs = 100 * 365 * 86_400_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
-const onceEach = (names: readonly (string | number)[]): object =>
-  Object.fromEntries(names.map((name) => [name, 1]));
+const onceEach = (names: readonly (string | number)[]): object => Object.fromEntries(names.map((name) => [name, 1]));
 
 describe.each(['data directory', 'backup'])('the services of 0.2.0, from its %s', (source) => {
   const isRestored = source === 'backup';
@@ -62,9 +61,7 @@ describe.each(['data directory', 'backup'])('the services of 0.2.0, from its %s'
     const login = await runCommand(['access', 'login', 'root', '--endpoints', address], { input });
     expect(login.code, login.stderr).toBe(0);
     admin = await connectWith(login.stdout.trim());
-    kv = await connectWith(
-      isRestored ? (await admin.access.createToken('shop')).token : recorded.tokens.shop,
-    );
+    kv = await connectWith(isRestored ? (await admin.access.createToken('shop')).token : recorded.tokens.shop);
   });
   afterAll(cleanUpAll);
 
@@ -191,8 +188,7 @@ describe.each(['data directory', 'backup'])('the services of 0.2.0, from its %s'
     });
     const paged: Migration = {
       id: 'paged',
-      up: ({ each }) =>
-        each({ prefix: 'shop/members/' }, (_, { tx }) => tx.increment('shop/n/migration/paged')),
+      up: ({ each }) => each({ prefix: 'shop/members/' }, (_, { tx }) => tx.increment('shop/n/migration/paged')),
     };
     const migrations = [{ ...counted('first'), checksum: 'abc' }, counted('second'), paged, counted('next')];
     expect((await migrate(kv, 'shop/migrations/', migrations)).applied).toEqual(['paged', 'next']);

@@ -74,18 +74,12 @@ test(
       await kv.get(`${name}/probe`);
       for (const other of names.filter((each) => each !== name)) {
         await expect(kv.get(`${other}/probe`)).rejects.toMatchObject(denied);
-        for (const prefix of [
-          `${other}/`,
-          `${other}/events/e/`,
-          `${other}/events/c/other/`,
-          `services/${other}/`,
-        ]) {
+        for (const prefix of [`${other}/`, `${other}/events/e/`, `${other}/events/c/other/`, `services/${other}/`]) {
           await expect(kv.put(`${prefix}probe`, '')).rejects.toMatchObject(denied);
         }
       }
     }
-    for (let number = 1; number <= restarts; number++)
-      await untilPrints(shop, new RegExp(`restart ${number} of`));
+    for (let number = 1; number <= restarts; number++) await untilPrints(shop, new RegExp(`restart ${number} of`));
     pressCtrlC(shop);
 
     const { code, stdout, stderr } = await shop.result;
@@ -98,8 +92,7 @@ test(
 );
 
 test('the shop rejects a bad duration', async () => {
-  const { code, stderr } = await startProgram(process.execPath, [script, '--seconds', '5m'], { cwd: root })
-    .result;
+  const { code, stderr } = await startProgram(process.execPath, [script, '--seconds', '5m'], { cwd: root }).result;
   expect(stderr).toContain('--seconds must be a number from 1 to 3600, not "5m"');
   expect(code).toBe(2);
 });

@@ -66,8 +66,7 @@ describe('a plan file', () => {
     expect(stdout).toContain('seed 5: 1 passed, 0 failed');
     const events = readFileSync(traceFile, 'utf8').trimEnd().split('\n');
     const kinds = new Set(events.map((line) => (JSON.parse(line) as { kind: string }).kind));
-    for (const kind of ['message', 'role', 'commit', 'call', 'answer', 'fault'])
-      expect(kinds).toContain(kind);
+    for (const kind of ['message', 'role', 'commit', 'call', 'answer', 'fault']) expect(kinds).toContain(kind);
   });
 
   test('can be replaced by a seed, whose plan is generated and printed', async () => {
@@ -81,14 +80,7 @@ describe('a plan file', () => {
   test('that violates an invariant exits with the matching code, and is shrunk', async () => {
     const directory = join(temporaryDirectory(), 'failures');
     const path = planFile(nonConvergingPlan());
-    const { code, stdout, stderr } = await runCommand([
-      'sim',
-      '--replay',
-      path,
-      '--shrink',
-      '--out',
-      directory,
-    ]);
+    const { code, stdout, stderr } = await runCommand(['sim', '--replay', path, '--shrink', '--out', directory]);
     expect(code, stderr).toBe(11);
     expect(stdout).toMatch(/VIOLATES (availability|convergence)/);
     const small = readPlan(readFileSync(join(directory, 'seed-7.small.json'), 'utf8'));
@@ -116,26 +108,14 @@ describe('rejects', () => {
     ['no minutes', ['--minutes', '0'], [/--minutes/]],
     ['messages without a replay', ['--messages'], [/--replay/]],
     ['a replay of many seeds', ['--replay', '7', '--seeds', '3'], [/--replay.*cannot be used with --seeds/]],
-    [
-      'a replay with a first seed',
-      ['--replay', '7', '--seed', '1'],
-      [/--replay.*cannot be used with --seed\b/],
-    ],
-    [
-      'a replay with a time',
-      ['--replay', '7', '--minutes', '1'],
-      [/--replay.*cannot be used with --minutes/],
-    ],
+    ['a replay with a first seed', ['--replay', '7', '--seed', '1'], [/--replay.*cannot be used with --seed\b/]],
+    ['a replay with a time', ['--replay', '7', '--minutes', '1'], [/--replay.*cannot be used with --minutes/]],
     [
       'a plan file with nodes',
       ['--replay', 'a.json', '--nodes', '3'],
       [/--replay a.json.*cannot be used with --nodes/],
     ],
-    [
-      'a plan file with faults',
-      ['--replay', 'a.json', '--faults', 'kill'],
-      [/--replay.*cannot be used with --faults/],
-    ],
+    ['a plan file with faults', ['--replay', 'a.json', '--faults', 'kill'], [/--replay.*cannot be used with --faults/]],
     ['to shrink and not to', ['--no-shrink', '--shrink'], [/--shrink or --no-shrink, not both/]],
     [
       'a trace that cannot be written',
@@ -145,11 +125,7 @@ describe('rejects', () => {
     ['a trace that is a folder', ['--replay', '7', '--trace-json', '.'], [/--trace-json \. .*EISDIR/]],
     ['an output folder that is a file', ['--out', commandPath], [/--out .*kvorum.js is a file/]],
     ['an output folder below a file', ['--out', `${commandPath}/x`], [/--out .*kvorum.js, which is a file/]],
-    [
-      'a plan file that is not there',
-      ['--replay', '/nowhere/plan.json'],
-      [/cannot read \/nowhere\/plan.json/],
-    ],
+    ['a plan file that is not there', ['--replay', '/nowhere/plan.json'], [/cannot read \/nowhere\/plan.json/]],
   ])('%s', async (_name, parts, args) => {
     const { code, stdout, stderr } = await runCommand(['sim', ...parts]);
     expect(code, stderr).toBe(2);
@@ -164,11 +140,7 @@ describe('rejects', () => {
       { ...nonConvergingPlan(), formatVersion: 9 },
       'formatVersion is 9, but this kvorum supports only 1',
     ],
-    [
-      'with an unknown fault',
-      { ...nonConvergingPlan(), faults: [{ kind: 'meteor' }] },
-      'faults[0].kind is "meteor"',
-    ],
+    ['with an unknown fault', { ...nonConvergingPlan(), faults: [{ kind: 'meteor' }] }, 'faults[0].kind is "meteor"'],
     ['that is no JSON', 'seed 1', 'not JSON'],
     [
       'of kvorum chaos',

@@ -45,11 +45,7 @@ function startOnTerminal(parts: readonly string[], columns: number, options: Com
   return startLineOnTerminal([process.execPath, commandPath, ...parts], columns, options);
 }
 
-function startLineOnTerminal(
-  args: readonly string[],
-  columns: number,
-  options: CommandOptions,
-): RunningCommand {
+function startLineOnTerminal(args: readonly string[], columns: number, options: CommandOptions): RunningCommand {
   const line = `stty cols ${columns}; exec ${args.map((word) => `'${word}'`).join(' ')}`;
   return startProgram('script', ['--quiet', '--return', '--command', line, '/dev/null'], options);
 }
@@ -107,18 +103,7 @@ describe.runIf(hasTerminals)('on a terminal', () => {
 
 describe.runIf(hasTerminals)('Ctrl-C on a terminal', () => {
   test('stops sim, which still reports its results', async () => {
-    const parts = [
-      'sim',
-      '--seeds',
-      '1000000',
-      '--nodes',
-      '3',
-      '--faults',
-      'kill',
-      '--workers',
-      '1',
-      '--json',
-    ];
+    const parts = ['sim', '--seeds', '1000000', '--nodes', '3', '--faults', 'kill', '--workers', '1', '--json'];
     const sim = startOnTerminal(parts, 80, { keepsInput: true });
     await untilPrints(sim, /[1-9]\d* seeds,/);
     sim.child.stdin?.write('\u0003');

@@ -48,8 +48,7 @@ test('the tutorial works as written, also after the leader is killed', async () 
       expect(await (await fetch(url, { method })).text(), line).toBe(`${expected}\n`);
     } else {
       // Shipping is asynchronous, and a person types more slowly than this test.
-      if (args[1] === 'count')
-        await until(() => services[1]?.stdout().includes('order 3'), 'the third shipment');
+      if (args[1] === 'count') await until(() => services[1]?.stdout().includes('order 3'), 'the third shipment');
       const { code, stdout, stderr } = await runCommand(args.slice(1), { environment });
       expect(code, stderr).toBe(0);
       if (expected !== undefined) expect(stdout.trim(), line).toBe(expected);

@@ -107,9 +107,7 @@ test.each([
       const poses = [...forgeries.map((forgery) => [forgery, member] as const), ['emptyNode', 'n9'] as const];
       for (const [forgery, from] of poses) {
         const messages = forge(forgery, { from, to, term: term + 1, firstFrameIndex: iteration++ });
-        visits.push(
-          probePeerPort(nodeOf(to).address, messages, cluster.tls).then((args) => void received.push(args)),
-        );
+        visits.push(probePeerPort(nodeOf(to).address, messages, cluster.tls).then((args) => void received.push(args)));
       }
     }
     await client.put('key', String(round));

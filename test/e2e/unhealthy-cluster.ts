@@ -60,11 +60,7 @@ export async function startUnhealthyCluster(settings: Record<string, unknown> = 
     address: `127.0.0.1:${port}`,
   }));
   const { config, client: tls, environment } = localCertificates(directory, ['n2', 'n3']);
-  issueCertificates(
-    folder,
-    { kind: 'node', names: ['n1'], hosts: [], cluster: undefined, days: 10 },
-    Date.now(),
-  );
+  issueCertificates(folder, { kind: 'node', names: ['n1'], hosts: [], cluster: undefined, days: 10 }, Date.now());
   const small = { wal: { segmentBytes: 1_048_576 }, limits: { slowRequestMs: 100 } };
   const file = { ...config, tls: { folder, clients: 'none' }, members, ...small, ...settings };
   const disks = [(disk: Disk): Disk => disk, fullDisk, slowDisk];

@@ -5,9 +5,9 @@ import { AbortWait, until } from '../waiting.js';
 const rejection = /no majority of the|is not responding|is unreachable|no node is reachable/;
 
 /** Runs a command again, as an operator would, while it refuses to start because a node does not respond. */
-export function retryWhileUnresponsive<
-  Result extends { readonly code: number | null; readonly stderr: string },
->(run: () => Promise<Result>): Promise<Result> {
+export function retryWhileUnresponsive<Result extends { readonly code: number | null; readonly stderr: string }>(
+  run: () => Promise<Result>,
+): Promise<Result> {
   return until(async () => {
     const result = await run().catch((error: unknown) => {
       throw new AbortWait(String(error), { cause: error });

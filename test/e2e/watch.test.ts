@@ -54,9 +54,7 @@ describe('watch', () => {
     const elsewhere = await client.put('elsewhere', '');
     const { code, stdout, stderr } = await endAfter(first, /deleted/);
     expect(code).toBe(130);
-    expect(stdout).toBe(
-      `${revision}\tlines/a\tone\\ntwo\told\n${revision + 1}\tlines/a\t\\deleted\tone\\ntwo\n`,
-    );
+    expect(stdout).toBe(`${revision}\tlines/a\tone\\ntwo\told\n${revision + 1}\tlines/a\t\\deleted\tone\\ntwo\n`);
     const [, from = ''] = /\nresume with --from (\d+)\n$/.exec(stderr) ?? [];
     expect(Number(from)).toBeGreaterThan(revision + 1);
     expect(Number(from)).toBeLessThanOrEqual(elsewhere.revision + 1);
@@ -176,13 +174,7 @@ describe('invalid input', () => {
   });
 
   test('an unreachable cluster', async () => {
-    const { code, stderr } = await runUntilNodeResponds([
-      'watch',
-      '--endpoints',
-      '127.0.0.1:1',
-      '--timeout',
-      '200ms',
-    ]);
+    const { code, stderr } = await runUntilNodeResponds(['watch', '--endpoints', '127.0.0.1:1', '--timeout', '200ms']);
     expect(code).toBe(5);
     expect(stderr).toContain('ECONNREFUSED');
   });

@@ -12,8 +12,7 @@ import { backendOf, followerOf } from './backends.js';
 const call: Call = { principal: anonymous };
 const user = (name: string): Call => ({ principal: { name: `kvorum://test/user/${name}` } });
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const put = (key: string, value = bytes('v')) =>
-  ({ kind: 'write', operation: { kind: 'put', key, value } }) as const;
+const put = (key: string, value = bytes('v')) => ({ kind: 'write', operation: { kind: 'put', key, value } }) as const;
 const increment = (backend: Backend, key: string, timeoutMs = 10_000) =>
   backend.withClient(anonymous, (kv) => kv.increment(key, 1, { timeoutMs }));
 const failure = (promise: Promise<unknown>): Promise<KvorumError> =>
@@ -25,9 +24,7 @@ const failure = (promise: Promise<unknown>): Promise<KvorumError> =>
 let cluster: TestCluster;
 afterEach(() => cluster.close());
 
-async function start(
-  seed = 1,
-): Promise<{ leader: string; follower: string; backend: ReturnType<typeof backendOf> }> {
+async function start(seed = 1): Promise<{ leader: string; follower: string; backend: ReturnType<typeof backendOf> }> {
   cluster = await testCluster({ seed });
   const follower = followerOf(cluster);
   return { leader: cluster.leader ?? '', follower, backend: backendOf(cluster, follower) };
@@ -125,9 +122,7 @@ describe('commands', () => {
     const { backend } = await start();
     const aborter = new AbortController();
     const large = put('a', new Uint8Array(1_048_575));
-    const held = Array.from({ length: 64 }, () =>
-      failure(backend.execute(large, { ...call, signal: aborter.signal })),
-    );
+    const held = Array.from({ length: 64 }, () => failure(backend.execute(large, { ...call, signal: aborter.signal })));
     const rejected = failure(backend.execute(put('b'), call));
     const other = backend.execute(put('c'), user('ada'));
     aborter.abort();
@@ -182,9 +177,7 @@ describe('queries', () => {
     expect(await failure(backend.query(get, { ...call, timeoutMs: 700 }))).toMatchObject({
       code: 'UNAVAILABLE',
     });
-    expect(
-      (await backend.query({ ...get, consistency: { kind: 'serializable' } }, call)).record,
-    ).toBeUndefined();
+    expect((await backend.query({ ...get, consistency: { kind: 'serializable' } }, call)).record).toBeUndefined();
     const aborter = new AbortController();
     const aborted = failure(backend.query(get, { ...call, signal: aborter.signal }));
     await cluster.advance(50);
@@ -200,10 +193,7 @@ describe('queries', () => {
     const { members } = await backend.query({ kind: 'members' }, call);
     expect(members.filter(({ isLeader }) => isLeader).map(({ nodeId }) => nodeId)).toEqual([leader]);
     const status = await backend.withClient(anonymous, (kv) => kv.status());
-    expect([status.leader, status.nodes.map(({ reachable }) => reachable)]).toEqual([
-      leader,
-      [true, true, true],
-    ]);
+    expect([status.leader, status.nodes.map(({ reachable }) => reachable)]).toEqual([leader, [true, true, true]]);
   });
 });
 

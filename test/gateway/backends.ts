@@ -34,9 +34,7 @@ export function backendOf(cluster: TestCluster, name: string | undefined): Gatew
 
 /** A node that is not the leader. */
 export function followerOf(cluster: TestCluster): string {
-  const follower = cluster.nodes.find(
-    (name) => name !== cluster.leader && cluster.status(name).state === 'running',
-  );
+  const follower = cluster.nodes.find((name) => name !== cluster.leader && cluster.status(name).state === 'running');
   if (follower === undefined) throw new Error('the cluster has no running follower');
   return follower;
 }

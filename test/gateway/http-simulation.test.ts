@@ -90,8 +90,7 @@ class Run {
     const { state, starts } = cluster.status(node);
     if (state !== 'running') return 'unsent';
     const backend = backendOf(cluster, node);
-    const api =
-      this.apis.get(backend) ?? createHttpApi({ backend, report: ({ kind }) => expect.unreachable(kind) });
+    const api = this.apis.get(backend) ?? createHttpApi({ backend, report: ({ kind }) => expect.unreachable(kind) });
     this.apis.set(backend, api);
     const response = await api.handle({
       method,
@@ -112,31 +111,28 @@ class Run {
   }
 }
 
-test.each(Array.from({ length: seedCount }, (_, i) => i + 1))(
-  'HTTP callers under faults, seed %i',
-  async (seed) => {
-    await using cluster = await testCluster({ seed, nodes: seed % 4 === 0 ? 5 : 3 });
-    const run = new Run(cluster);
-    await run.run();
-    const { operations, increments } = run;
-    expect(checkLinearizability(operations)).toMatchObject({ result: 'linearizable' });
-    expect([...checkByRevisions(operations), ...checkExactlyOnce(operations)]).toEqual([]);
+test.each(Array.from({ length: seedCount }, (_, i) => i + 1))('HTTP callers under faults, seed %i', async (seed) => {
+  await using cluster = await testCluster({ seed, nodes: seed % 4 === 0 ? 5 : 3 });
+  const run = new Run(cluster);
+  await run.run();
+  const { operations, increments } = run;
+  expect(checkLinearizability(operations)).toMatchObject({ result: 'linearizable' });
+  expect([...checkByRevisions(operations), ...checkExactlyOnce(operations)]).toEqual([]);
 
-    // The store's own history shows how often each value was written, even if no caller read it.
-    const kv = cluster.client();
-    const changes = (await Promise.all(keys.map((key) => kv.history(key, { limit: 10_000 })))).flat();
-    const values = changes.flatMap(({ entry }) => entry?.text() ?? []);
-    const writes = operations.filter(({ op, v }) => op !== 'get' && typeof v === 'string');
-    for (const { v, out } of writes) {
-      const times = values.filter((value) => value === v).length;
-      expect({ ok: [1], fail: [0], unknown: [0, 1] }[out.st], `${v} (${out.st})`).toContain(times);
-    }
-    const counter = Number((await kv.get('counter'))?.text() ?? 0);
-    expect(counter).toBeGreaterThanOrEqual(increments.applied);
-    expect(counter).toBeLessThanOrEqual(increments.applied + increments.unknown);
+  // The store's own history shows how often each value was written, even if no caller read it.
+  const kv = cluster.client();
+  const changes = (await Promise.all(keys.map((key) => kv.history(key, { limit: 10_000 })))).flat();
+  const values = changes.flatMap(({ entry }) => entry?.text() ?? []);
+  const writes = operations.filter(({ op, v }) => op !== 'get' && typeof v === 'string');
+  for (const { v, out } of writes) {
+    const times = values.filter((value) => value === v).length;
+    expect({ ok: [1], fail: [0], unknown: [0, 1] }[out.st], `${v} (${out.st})`).toContain(times);
+  }
+  const counter = Number((await kv.get('counter'))?.text() ?? 0);
+  expect(counter).toBeGreaterThanOrEqual(increments.applied);
+  expect(counter).toBeLessThanOrEqual(increments.applied + increments.unknown);
 
-    expect(values.length).toBeGreaterThan(20);
-    expect(writes.some(({ out }) => out.st === 'unknown') || run.replays > 0).toBe(true);
-    cluster.check();
-  },
-);
+  expect(values.length).toBeGreaterThan(20);
+  expect(writes.some(({ out }) => out.st === 'unknown') || run.replays > 0).toBe(true);
+  cluster.check();
+});

@@ -62,19 +62,16 @@ describe('a client that reaches one follower', () => {
     expect((await kv.increment('n')).value).toBe(1);
   });
 
-  test.each(['crash', 'kill', 'pause'] as const)(
-    'applies each write once across a %s of the leader',
-    async (fault) => {
-      await using cluster = await testCluster();
-      const { kv, leader } = confinedClient(cluster);
-      const { revision } = await kv.increment('n');
-      const pending = Array.from({ length: 5 }, () => kv.increment('n', 1, { timeoutMs: 2_500 }));
-      await cluster.waitFor(() => (cluster.status(leader).revision ?? 0) > revision);
-      cluster[fault](leader);
-      expect((await Promise.all(pending)).map(({ value }) => value).sort()).toEqual([2, 3, 4, 5, 6]);
-      expect((await kv.get('n'))?.text()).toBe('6');
-    },
-  );
+  test.each(['crash', 'kill', 'pause'] as const)('applies each write once across a %s of the leader', async (fault) => {
+    await using cluster = await testCluster();
+    const { kv, leader } = confinedClient(cluster);
+    const { revision } = await kv.increment('n');
+    const pending = Array.from({ length: 5 }, () => kv.increment('n', 1, { timeoutMs: 2_500 }));
+    await cluster.waitFor(() => (cluster.status(leader).revision ?? 0) > revision);
+    cluster[fault](leader);
+    expect((await Promise.all(pending)).map(({ value }) => value).sort()).toEqual([2, 3, 4, 5, 6]);
+    expect((await kv.get('n'))?.text()).toBe('6');
+  });
 
   test('learns that the leader runs a version without the relay, as does a caller of the backend', async () => {
     await using cluster = await testCluster();

@@ -45,11 +45,9 @@ export class Browser {
       '--disable-dev-shm-usage',
       '--no-first-run',
     ];
-    const child = spawn(
-      path,
-      [...flags, '--remote-debugging-port=0', `--user-data-dir=${profile}`, 'about:blank'],
-      { stdio: ['ignore', 'ignore', 'pipe'] },
-    );
+    const child = spawn(path, [...flags, '--remote-debugging-port=0', `--user-data-dir=${profile}`, 'about:blank'], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
     const closed = new Promise((resolve) => child.once('close', resolve));
     const end = async (): Promise<void> => {
       child.kill('SIGKILL');

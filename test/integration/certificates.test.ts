@@ -50,9 +50,7 @@ describeWithProgram('openssl', 'files from openssl', (openssl) => {
     const issue = (name: string, signer: string, extensions: string): void => {
       writeFileSync(join(cwd, 'extensions'), extensions);
       // The CAs keep one key type, so that a file mixes types.
-      run(
-        `${extensions.includes('CA:TRUE') ? 'ecparam -name prime256v1 -genkey' : generateKey} -out ${name}.key`,
-      );
+      run(`${extensions.includes('CA:TRUE') ? 'ecparam -name prime256v1 -genkey' : generateKey} -out ${name}.key`);
       run(`req -new -key ${name}.key -subj /CN=${name} -out request`);
       run(`x509 -req -in request ${signer} -set_serial 1 -days 90 -extfile extensions -out ${name}.pem`);
     };
@@ -71,9 +69,7 @@ describeWithProgram('openssl', 'files from openssl', (openssl) => {
     await using kv = await connect({ endpoints, tls, timeoutMs: waitTimeoutMs });
     await kv.put('k', 'v');
     expect((await kv.get('k'))?.text()).toBe('v');
-    await expect(connect({ endpoints, tls: { ...tls, cert: join(cwd, 'user.p12') } })).rejects.toThrow(
-      'it is binary',
-    );
+    await expect(connect({ endpoints, tls: { ...tls, cert: join(cwd, 'user.p12') } })).rejects.toThrow('it is binary');
 
     const [issuing, leaf] = describeCertificates(join(cwd, 'tls.crt'), Date.now());
     expect(leaf).toMatchObject({ identity: 'kvorum://shop/node/n1', signedBy: issuing?.fingerprint });

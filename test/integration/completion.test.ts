@@ -32,7 +32,10 @@ const cases = [
 
 const commands = runnableCommands(await createProgram()).filter((command) => fullCommandName(command) !== 'chaos-load');
 /** Every command, with an option that lacks its last letter. This evaluates each command's part of a script. */
-const everyCommand = commands.map((command) => [`${fullCommandName(command)} --hel`, `${fullCommandName(command)} --help`]);
+const everyCommand = commands.map((command) => [
+  `${fullCommandName(command)} --hel`,
+  `${fullCommandName(command)} --help`,
+]);
 const allCases = [...cases, ...everyCommand];
 
 let directory: string;

@@ -83,14 +83,8 @@ describeWithProgram('chromium', 'the web console', (path) => {
     page = await browser.newPage({ viewport: { width: 1280, height: 880 }, reducedMotion: 'reduce' });
     page.setDefaultTimeout(waitTimeoutMs);
     page.on('pageerror', (error) => problems.push(error.stack ?? error.message));
-    page.on(
-      'console',
-      (message) => /Security Policy/.test(message.text()) && problems.push(message.text()),
-    );
-    page.on(
-      'request',
-      (request) => new URL(request.url()).hostname !== '127.0.0.1' && problems.push(request.url()),
-    );
+    page.on('console', (message) => /Security Policy/.test(message.text()) && problems.push(message.text()));
+    page.on('request', (request) => new URL(request.url()).hostname !== '127.0.0.1' && problems.push(request.url()));
     page.on('dialog', (opened) => {
       if (opened.type() !== 'beforeunload') problems.push(`a script opened a dialog: ${opened.message()}`);
       void opened.accept();
@@ -120,11 +114,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await editor().fill("Ada's\nLovelace");
     await page.keyboard.press('Control+Enter');
     await dialog().waitFor();
-    expect(await dialog().locator('.removed, .added').allTextContents()).toEqual([
-      'Ada',
-      "Ada's",
-      'Lovelace',
-    ]);
+    expect(await dialog().locator('.removed, .added').allTextContents()).toEqual(['Ada', "Ada's", 'Lovelace']);
     await click('Copy as curl', dialog());
     expect(await page.getByLabel('curl command').inputValue()).toContain(`-H 'If-Match: "5"'`);
     await screenshot('save');
@@ -262,10 +252,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await click(/^large/);
     await shows('1 MiB');
     await click('Show all');
-    await until(
-      () => page.evaluate(`document.querySelector('pre').textContent.endsWith('xend')`),
-      'the whole value',
-    );
+    await until(() => page.evaluate(`document.querySelector('pre').textContent.endsWith('xend')`), 'the whole value');
     await go('#/keys?key=config/checkout');
     await shows('"currency": "EUR"', region('Value'));
     await screenshot('keys');

@@ -18,10 +18,7 @@ describeWithProgram('curl', 'the HTTP examples', () => {
     const { cluster } = await startCluster(steadyLeader);
     const ports = cluster.endpoints.map((endpoint) => endpoint.split(':')[1] ?? '');
     const run = (script: string) =>
-      startProgram('sh', [
-        '-ec',
-        script.replace(/\b740([123])\b/g, (_, at: string) => ports[Number(at) - 1] ?? ''),
-      ]);
+      startProgram('sh', ['-ec', script.replace(/\b740([123])\b/g, (_, at: string) => ports[Number(at) - 1] ?? '')]);
     const [scripts, outputs] = [blocksOf(page, 'sh'), blocksOf(page, 'text')];
     expect(scripts).toHaveLength(outputs.length);
     for (const [at, script] of scripts.entries()) {

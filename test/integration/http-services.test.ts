@@ -29,8 +29,7 @@ describeWithProgram('python3', 'the Python and Node services', (python) => {
     };
     const users = await start(python, 'users.py');
     const change = async (id: number, email?: string): Promise<void> => {
-      const init =
-        email === undefined ? { method: 'DELETE' } : { method: 'PUT', body: JSON.stringify({ email }) };
+      const init = email === undefined ? { method: 'DELETE' } : { method: 'PUT', body: JSON.stringify({ email }) };
       expect((await fetch(`${users.url}/users/${id}`, init)).status).toBe(200);
     };
     await change(1, 'ada@example.com');

@@ -25,34 +25,24 @@ interface Dashboard {
 
 const pathOf = (name: string): string => join(root, 'deploy/monitoring', name);
 const read = (name: string): string => readFileSync(pathOf(name), 'utf8');
-const rules = (parse(read('alerts.yml')) as { groups: { rules: Rule[] }[] }).groups.flatMap(
-  (group) => group.rules,
-);
+const rules = (parse(read('alerts.yml')) as { groups: { rules: Rule[] }[] }).groups.flatMap((group) => group.rules);
 const dashboard = JSON.parse(read('dashboard.json')) as Dashboard;
 
 afterAll(cleanUpAll);
 
 test('every alert has a runbook entry, and rule tests in which it fires and stays quiet', () => {
   const names = rules.map(({ alert }) => alert);
-  expect([...readPage('operations/runbook.md').matchAll(/^## (.*)/gm)].map(([, name]) => name)).toEqual(
-    names,
-  );
+  expect([...readPage('operations/runbook.md').matchAll(/^## (.*)/gm)].map(([, name]) => name)).toEqual(names);
   expect(rules.map(({ annotations }) => annotations.runbook)).toEqual(
     names.map((name) => `docs/operations/runbook.md#${name.toLowerCase()}`),
   );
   const { tests } = parse(read('alerts.test.yml')) as { tests: { name: string }[] };
-  expect(tests.map(({ name }) => name)).toEqual(
-    names.flatMap((name) => [`${name} fires`, `${name} stays quiet`]),
-  );
+  expect(tests.map(({ name }) => name)).toEqual(names.flatMap((name) => [`${name} fires`, `${name} stays quiet`]));
 });
 
 describeWithProgram('promtool', 'promtool', (promtool) => {
   test('passes the rule tests', async () => {
-    const { code, stdout, stderr } = await startProgram(promtool, [
-      'test',
-      'rules',
-      pathOf('alerts.test.yml'),
-    ]).result;
+    const { code, stdout, stderr } = await startProgram(promtool, ['test', 'rules', pathOf('alerts.test.yml')]).result;
     expect(code, stdout + stderr).toBe(0);
   });
 });
@@ -82,9 +72,7 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
         const index = cluster.endpoints.indexOf(instance);
         return `${alertname} ${peer ?? (index === -1 ? 'cluster' : `n${index + 1}`)}`;
       });
-      return (
-        expected.every((alert) => firing.includes(alert)) && !firing.some((alert) => resolved?.test(alert))
-      );
+      return expected.every((alert) => firing.includes(alert)) && !firing.some((alert) => resolved?.test(alert));
     };
     await until(poll, expected.join(', '), () => firing);
     return firing;
@@ -108,11 +96,7 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
     writeFileSync(join(directory, 'alerts.yml'), read('alerts.yml').replace(/^ +for: .*\n/gm, ''));
     const address = `127.0.0.1:${(await freePorts(1))[0]}`;
     url = `http://${address}`;
-    const flags = [
-      '--config.file=prometheus.yml',
-      '--storage.tsdb.path=tsdb',
-      `--web.listen-address=${address}`,
-    ];
+    const flags = ['--config.file=prometheus.yml', '--storage.tsdb.path=tsdb', `--web.listen-address=${address}`];
     startProgram(prometheus, flags, { cwd: directory });
   });
 
@@ -181,11 +165,7 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
 
   test('raises the alerts for a dead member', async () => {
     await cluster.stop('n2');
-    const expected = [
-      'KvorumMemberDown n2',
-      'KvorumMemberUnavailable n2',
-      'KvorumNoFailureTolerance cluster',
-    ];
+    const expected = ['KvorumMemberDown n2', 'KvorumMemberUnavailable n2', 'KvorumNoFailureTolerance cluster'];
     expect(await untilFiring(expected)).toEqual(expect.arrayContaining(expected));
     const { groups } = await api<{ groups: { rules: { health: string }[] }[] }>('rules');
     expect(groups.flatMap((group) => group.rules.map(({ health }) => health))).toEqual(rules.map(() => 'ok'));

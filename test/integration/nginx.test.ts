@@ -29,12 +29,7 @@ const kills = Math.max(2, Math.floor(increments / 1_000));
 const example = (name: string): string => readFileSync(join(root, 'examples/gateway', name), 'utf8');
 
 type Headers = Record<string, string>;
-type Send = (
-  method: string,
-  path: string,
-  headers?: Headers,
-  body?: string | Buffer,
-) => Promise<IncomingMessage>;
+type Send = (method: string, path: string, headers?: Headers, body?: string | Buffer) => Promise<IncomingMessage>;
 
 afterAll(cleanUpAll);
 
@@ -53,9 +48,7 @@ async function startGateway(nginx: string, endpoints: readonly string[]): Promis
   onCleanup(() => agent?.destroy());
   const send: Send = (method, path, headers = {}, body) =>
     new Promise((resolve, reject) => {
-      request({ host: '127.0.0.1', port, agent, method, path, headers }, resolve)
-        .on('error', reject)
-        .end(body);
+      request({ host: '127.0.0.1', port, agent, method, path, headers }, resolve).on('error', reject).end(body);
     });
   const responds = async (): Promise<boolean> => {
     agent = new Agent({ keepAlive: true, ca: readFileSync(join(directory, 'gateway.crt')) });
@@ -90,8 +83,7 @@ describeWithProgram('nginx', 'nginx in front of three nodes', (nginx) => {
     await retried(send, 'PUT', `/v1/kv?key=${percentEncode(key)}`, {}, value);
     expect((await retried(send, 'GET', `/v1/kv?key=${percentEncode(key)}`))[1] === value).toBe(true);
     expect((await retried(send, 'GET', '/v1/whoami', { origin: 'https://other.example' }))[0]).toBe(403);
-    for (const path of ['/metrics', '/raft', '/v1/../metrics'])
-      expect((await retried(send, 'GET', path))[0]).toBe(404);
+    for (const path of ['/metrics', '/raft', '/v1/../metrics']) expect((await retried(send, 'GET', path))[0]).toBe(404);
   });
 
   test('retries a read, and never a write, when a node dies after receiving it', async () => {
@@ -115,10 +107,7 @@ describeWithProgram('nginx', 'nginx in front of three nodes', (nginx) => {
       if (method === 'GET') continue;
       expect(received).toEqual([[method, '127.0.0.1']]);
       expect(response.found.headers['content-type']).toBe('application/problem+json');
-      expect([response.found.statusCode, JSON.parse(response.body)]).toMatchObject([
-        504,
-        { outcome: 'unknown' },
-      ]);
+      expect([response.found.statusCode, JSON.parse(response.body)]).toMatchObject([504, { outcome: 'unknown' }]);
     }
   });
 

@@ -65,9 +65,7 @@ const operationOf: fc.Arbitrary<ClientOperation> = fc.oneof(
   },
   {
     weight: 3,
-    arbitrary: fc
-      .tuple(keyOf, conditionOf)
-      .map(([key, condition]) => ({ kind: 'delete' as const, key, ...condition })),
+    arbitrary: fc.tuple(keyOf, conditionOf).map(([key, condition]) => ({ kind: 'delete' as const, key, ...condition })),
   },
   { weight: 2, arbitrary: spanOf.map((span) => ({ kind: 'deleteRange' as const, ...span })) },
   { weight: 4, arbitrary: transactionOf(keyOf, spanOf, revisionOf) },
@@ -91,9 +89,7 @@ const operationOf: fc.Arbitrary<ClientOperation> = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: fc
-      .array(leaseIdOf, { maxLength: 3 })
-      .map((leaseIds) => ({ kind: 'keepLeases' as const, leaseIds })),
+    arbitrary: fc.array(leaseIdOf, { maxLength: 3 }).map((leaseIds) => ({ kind: 'keepLeases' as const, leaseIds })),
   },
   { weight: 1, arbitrary: leaseIdOf.map((leaseId) => ({ kind: 'revokeLease' as const, leaseId })) },
   { weight: 1, arbitrary: fc.constant({ kind: 'closeSession' as const }) },
@@ -234,21 +230,15 @@ export const actionOf: fc.Arbitrary<Action> = fc.oneof(
   },
   {
     weight: 2,
-    arbitrary: fc
-      .tuple(spanOf, revisionOf)
-      .map(([span, revision]) => ({ kind: 'count' as const, ...span, revision })),
+    arbitrary: fc.tuple(spanOf, revisionOf).map(([span, revision]) => ({ kind: 'count' as const, ...span, revision })),
   },
   {
     weight: 4,
-    arbitrary: fc
-      .tuple(keyOf, revisionOf)
-      .map(([key, revision]) => ({ kind: 'get' as const, key, revision })),
+    arbitrary: fc.tuple(keyOf, revisionOf).map(([key, revision]) => ({ kind: 'get' as const, key, revision })),
   },
   {
     weight: 2,
-    arbitrary: fc
-      .tuple(keyOf, revisionOf)
-      .map(([key, revision]) => ({ kind: 'keyHistory' as const, key, revision })),
+    arbitrary: fc.tuple(keyOf, revisionOf).map(([key, revision]) => ({ kind: 'keyHistory' as const, key, revision })),
   },
   {
     weight: 2,

@@ -23,9 +23,7 @@ function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStor
   const writer = new RestoreWriter(store, state, nowMs, currentSoftware);
   for (const part of parts) {
     const pieces: SavedPart[] =
-      part.kind === 'versions'
-        ? part.versions.map((version) => ({ kind: 'versions', versions: [version] }))
-        : [part];
+      part.kind === 'versions' ? part.versions.map((version) => ({ kind: 'versions', versions: [version] })) : [part];
     for (const piece of pieces) {
       writer.take(piece);
       if (writer.batchBytes >= batchBytes) writeTo(store, writer.takeBatch());
@@ -53,8 +51,7 @@ function stateAt(machine: StateMachine, store: FakeStore, revision: number, rais
   }));
 }
 
-const withoutLease = (records: readonly KeyRecord[]): KeyRecord[] =>
-  records.filter(({ leaseId }) => leaseId === 0);
+const withoutLease = (records: readonly KeyRecord[]): KeyRecord[] => records.filter(({ leaseId }) => leaseId === 0);
 
 const versionsIn = ({ parts }: Saved): SavedVersion[] =>
   parts.flatMap((part) => (part.kind === 'versions' ? part.versions : []));
@@ -108,13 +105,9 @@ describe('a restored store', () => {
       expect(now).toEqual(withoutLease(stateAt(bench.machine, bench.store, revision)));
       expect(now.map(({ key }) => key)).toEqual(['a', 'c', 'd']);
       // The keys still exist at earlier revisions, so history stays accurate.
-      expect(stateAt(machine, store, revision, raisedBy)).toEqual(
-        stateAt(bench.machine, bench.store, revision),
-      );
+      expect(stateAt(machine, store, revision, raisedBy)).toEqual(stateAt(bench.machine, bench.store, revision));
       const deletions = versionsIn(save(store)).filter((version) => version.revision > revision + raisedBy);
-      expect(
-        deletions.map(({ key, deleted, revision: of }) => [key, deleted, of - revision - raisedBy]),
-      ).toEqual([
+      expect(deletions.map(({ key, deleted, revision: of }) => [key, deleted, of - revision - raisedBy])).toEqual([
         ['x', true, 1],
         ['a2', true, 2],
         ['b', true, 2],
@@ -191,16 +184,12 @@ describe('an incomplete or invalid backup is rejected', () => {
   test.each(versions.map(({ revision, key }) => [revision, key] as const))(
     'without revision %i, of the key %s',
     (revision) => {
-      expect(() => restore(without((version) => version.revision === revision))).toThrow(
-        /incomplete or corrupt/,
-      );
+      expect(() => restore(without((version) => version.revision === revision))).toThrow(/incomplete or corrupt/);
     },
   );
 
   test('with a changed value, or from newer software', () => {
-    const other = versions.map((version) =>
-      version.key === 'c' ? { ...version, value: bytes('2') } : version,
-    );
+    const other = versions.map((version) => (version.key === 'c' ? { ...version, value: bytes('2') } : version));
     const parts: SavedPart[] = [{ kind: 'versions', versions: other }];
     expect(() => restore({ state: saved.state, parts })).toThrow(/hash/);
     expect(() => restore({ ...saved, state: { ...saved.state, formatLevel: 99 } })).toThrow(/upgrade/);

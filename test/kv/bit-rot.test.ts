@@ -43,9 +43,7 @@ describe('a corrupt value in the store', () => {
     const bench = written();
     flipBit(bench, 2);
     for (const reverse of [false, true]) {
-      expect(() => bench.range({ reverse })).toThrow(
-        expect.toSatisfy(isCorruption) as unknown as KvorumError,
-      );
+      expect(() => bench.range({ reverse })).toThrow(expect.toSatisfy(isCorruption) as unknown as KvorumError);
     }
     expect(bench.range({ keysOnly: true }).records).toHaveLength(3);
     expect(bench.range({ start: 'c' }).records).toHaveLength(1);

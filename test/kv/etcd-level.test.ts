@@ -70,15 +70,9 @@ function restoreOf(source: FakeStore): FakeStore {
 
 describe.each<[string, ClientOperation]>([
   ['keepValue', { kind: 'put', key: 'a', value: empty, keepValue: true }],
-  [
-    'keepLease in a nested step',
-    transaction(transaction({ kind: 'put', key: 'a', value: empty, keepLease: true })),
-  ],
+  ['keepLease in a nested step', transaction(transaction({ kind: 'put', key: 'a', value: empty, keepLease: true }))],
   ['a large value', { kind: 'put', key: 'a', value: large }],
-  [
-    'a large compare',
-    { ...transaction(), compare: [{ kind: 'value', of: 'a', relation: '=', value: large }] },
-  ],
+  ['a large compare', { ...transaction(), compare: [{ kind: 'value', of: 'a', relation: '=', value: large }] }],
   ['readable', { ...transaction(), failure: [{ kind: 'readable', revision: 1 }] }],
   ['a bulk delete', bulkDelete],
   ['keepsChanges', { kind: 'compact', revision: 1, keepsChanges: true }],
@@ -88,10 +82,7 @@ describe.each<[string, ClientOperation]>([
   test('needs format level 9', () => {
     expect(commandLevels[newestFeatureOf({ operation })]).toBe(9);
     const check = (level: number) => () =>
-      checkEntryPayload(
-        encodeEntryPayload(times, level, [encodeCommand(command(operation, 1))]),
-        currentSoftware,
-      );
+      checkEntryPayload(encodeEntryPayload(times, level, [encodeCommand(command(operation, 1))]), currentSoftware);
     expect(check(8)).toThrow('format level 9');
     expect(check(9)).not.toThrow();
   });
@@ -115,12 +106,7 @@ test('automatic compaction keeps the changes of its revision from format level 9
 
 test('a watch can start at a revision whose changes were kept, also after a restart and a snapshot', () => {
   const bench = new Bench();
-  bench.runAll([
-    put('a', 'old'),
-    put('a', 'last'),
-    del('a'),
-    { kind: 'compact', revision: 3, keepsChanges: true },
-  ]);
+  bench.runAll([put('a', 'old'), put('a', 'last'), del('a'), { kind: 'compact', revision: 3, keepsChanges: true }]);
   bench.write();
   collectGarbage(bench.store, bench.machine);
   const watchAfter = (store: FakeStore, revision: number): unknown => {
@@ -144,20 +130,17 @@ test('a watch can start at a revision whose changes were kept, also after a rest
   expect([...bench.store.records.keys()].filter((key) => key.startsWith('V/'))).toEqual([]);
 });
 
-test.each([0, 2])(
-  'an empty first revision and %i writes survive a restart, a snapshot and a restore',
-  (writes) => {
-    const bench = new Bench();
-    bench.runAll([{ kind: 'beginRevisions' }, ...Array.from({ length: writes }, () => put('a', '1'))]);
-    expect(bench.run({ kind: 'beginRevisions' }).revision).toBe(1 + writes);
-    bench.entry({ kind: 'raiseFormat', level: etcdLevel });
-    bench.write();
-    expect(openMachine(bench.store).getAt('a', 1)).toBeUndefined();
-    expect(openMachine(snapshotOf(bench.store)).revision).toBe(1 + writes);
-    const restored = openMachine(snapshotOf(restoreOf(bench.store)));
-    expect([restored.revision, restored.get('a')?.version ?? 0]).toEqual([2 ** 32 + 1 + writes, writes]);
-  },
-);
+test.each([0, 2])('an empty first revision and %i writes survive a restart, a snapshot and a restore', (writes) => {
+  const bench = new Bench();
+  bench.runAll([{ kind: 'beginRevisions' }, ...Array.from({ length: writes }, () => put('a', '1'))]);
+  expect(bench.run({ kind: 'beginRevisions' }).revision).toBe(1 + writes);
+  bench.entry({ kind: 'raiseFormat', level: etcdLevel });
+  bench.write();
+  expect(openMachine(bench.store).getAt('a', 1)).toBeUndefined();
+  expect(openMachine(snapshotOf(bench.store)).revision).toBe(1 + writes);
+  const restored = openMachine(snapshotOf(restoreOf(bench.store)));
+  expect([restored.revision, restored.get('a')?.version ?? 0]).toEqual([2 ** 32 + 1 + writes, writes]);
+});
 
 test('a backup has version 2 only if its store has had a large value', () => {
   const versionOf = (store: FakeStore): number => {
@@ -190,10 +173,7 @@ test('a backup has version 2 only if its store has had a large value', () => {
 test('a bulk delete removes more keys than one command may touch, invisibly and at one revision', () => {
   const bench = new Bench();
   const count = kvLimits.commandKeysMax + 1;
-  const puts = Array.from(
-    { length: count },
-    (_, i) => ({ kind: 'put', key: `k${i}`, value: empty }) as const,
-  );
+  const puts = Array.from({ length: count }, (_, i) => ({ kind: 'put', key: `k${i}`, value: empty }) as const);
   bench.runAll([transaction(...puts.slice(1)), put('k0', '')]);
   bench.write();
   expect(bench.run({ kind: 'deleteRange', start: '', end: undefined }).code).toBe('TOO_LARGE');
@@ -226,10 +206,7 @@ test('the bulk deletes of a transaction share one limit, and delete nothing abov
 
 test('a retry of a transaction that was rejected for its readable step gets the same result after a restart', () => {
   const bench = new Bench();
-  const early = command(
-    transaction({ kind: 'put', key: 'a', value: empty }, { kind: 'readable', revision: 1 }),
-    1,
-  );
+  const early = command(transaction({ kind: 'put', key: 'a', value: empty }, { kind: 'readable', revision: 1 }), 1);
   const rejected = { code: 'FUTURE_REVISION', revision: 0, count: 1, path: '\x01' };
   expect(bench.one(early)).toEqual(rejected);
   bench.run(put('b', '1'));
@@ -243,24 +220,13 @@ test('a count over several slices is exact while keys change and are flushed', (
   const bench = new Bench();
   const puts = (from: number, count: number) =>
     transaction(
-      ...Array.from(
-        { length: count },
-        (_, i) => ({ kind: 'put', key: `k${from + 2 * i}`, value: empty }) as const,
-      ),
+      ...Array.from({ length: count }, (_, i) => ({ kind: 'put', key: `k${from + 2 * i}`, value: empty }) as const),
     );
   bench.run(puts(0, 4_500));
   bench.write();
   bench.run(puts(1, 4_500));
   const counts = [bench.startCount(), bench.startCount(1)];
-  bench.runAll([
-    del('k0'),
-    put('k0', 'again'),
-    del('k9'),
-    del('k998'),
-    put('z', ''),
-    del('z'),
-    put('k1', 'x'),
-  ]);
+  bench.runAll([del('k0'), put('k0', 'again'), del('k9'), del('k998'), put('z', ''), del('z'), put('k1', 'x')]);
   bench.store.step();
   bench.startWrite();
   bench.store.drain();

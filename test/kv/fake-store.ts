@@ -25,10 +25,7 @@ export class FakeStore implements OrderedStore {
     return this.records.get(key);
   }
 
-  fetchRange(
-    range: StoreRange,
-    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
-  ): void {
+  fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {
     const keys = (this.sortedKeys ??= [...this.records.keys()].sort());
     const found: StoreRecord[] = [];
     const from = keys.findIndex((key) => key >= range.start);

@@ -135,14 +135,8 @@ describe('restart', () => {
     bench.restart();
     const { machine } = bench;
     expect({ ...machine.stateHashes(5) }).toEqual({ 0: [1, stateHash] });
-    expect([machine.stateHash, machine.contentHash, machine.revision]).toEqual([
-      stateHash,
-      contentHash,
-      revision,
-    ]);
-    expect([machine.clusterTimeMs, machine.wallTimeMs, machine.durableAppliedIndex]).toEqual([
-      1_234, 1_234, 1,
-    ]);
+    expect([machine.stateHash, machine.contentHash, machine.revision]).toEqual([stateHash, contentHash, revision]);
+    expect([machine.clusterTimeMs, machine.wallTimeMs, machine.durableAppliedIndex]).toEqual([1_234, 1_234, 1]);
     expect(machine.freeze()).toBeUndefined();
     expect(machine.get('c')).toBeUndefined();
     expect(bench.one(command(put('c', 'again'), 1)).revision).toBe(3);

@@ -197,9 +197,7 @@ describe('older software', () => {
     node.write();
     const error = errorOf(() => new Node(first, node.store));
     expect(error.code).toBe('FORMAT');
-    expect(error.message).toMatch(
-      /the store has format level 2; .* supports levels up to 1: upgrade this node/,
-    );
+    expect(error.message).toMatch(/the store has format level 2; .* supports levels up to 1: upgrade this node/);
     expect(error.details).toEqual({ formatLevel: 2, formatLevelMax: 1 });
     const applied = decodeApplied(node.store.records.get(appliedKey) ?? new Uint8Array(0));
     node.store.records.set(appliedKey, encodeApplied({ ...applied, formatLevel: 1 }));

@@ -104,8 +104,7 @@ test('a large cache holds large values and reuses their space when they are gone
   const cache = new KeyCache(4_000_000);
   const value = Buffer.alloc(100_000, 'large');
   const keys = names(30, 'key');
-  for (const key of keys)
-    expect(value.equals(cache.getValue(key, read(cache, key, value)) ?? Buffer.of())).toBe(true);
+  for (const key of keys) expect(value.equals(cache.getValue(key, read(cache, key, value)) ?? Buffer.of())).toBe(true);
   // From now on these keys are only written, and others are read.
   const others = names(30, 'other');
   let found = 0;

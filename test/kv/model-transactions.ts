@@ -108,11 +108,7 @@ export function runTransaction(
       const value = (step.keepValue === true ? old?.value : undefined) ?? step.value;
       write(step.key, value, step.keepLease === true ? old?.leaseId : step.leaseId);
     } else if (step.kind === 'mutate') {
-      const record = write(
-        step.key,
-        mutate(step, before.get(step.key)) ?? step.operand,
-        before.get(step.key)?.leaseId,
-      );
+      const record = write(step.key, mutate(step, before.get(step.key)) ?? step.operand, before.get(step.key)?.leaseId);
       results.push({ count: 0, more: false, records: [record] });
     } else if (step.kind === 'putStamped') {
       const stamp = `${hex(revision + 1, 16)}${hex(written.length, 4)}`;
@@ -155,26 +151,19 @@ function mutate({ how, operand }: MutateStep, current: KeyRecord | undefined): U
   return Buffer.from(String(how === 'increment' ? a + b : Math[how](a, b)));
 }
 
-function evaluate(
-  compare: Compare,
-  records: Records,
-  { lastWrites, compactedRevision }: ModelHistory,
-): boolean {
+function evaluate(compare: Compare, records: Records, { lastWrites, compactedRevision }: ModelHistory): boolean {
   if (compare.kind === 'unchanged') {
     const { of, since } = compare;
     if (since < compactedRevision) return false;
     return [...lastWrites].every(([key, revision]) => revision <= since || !isWithin(key, of));
   }
   const { of, relation } = compare;
-  const found =
-    typeof of === 'string' ? [records.get(of)].filter((one) => one !== undefined) : within(records, of);
+  const found = typeof of === 'string' ? [records.get(of)].filter((one) => one !== undefined) : within(records, of);
   if (found.length === 0 && compare.kind === 'value') return false;
   const orders =
     compare.kind === 'value'
       ? found.map(({ value }) => Buffer.compare(value, compare.value))
-      : (found.length === 0 ? [0] : found.map((record) => record[compare.kind])).map(
-          (n) => n - compare.number,
-        );
+      : (found.length === 0 ? [0] : found.map((record) => record[compare.kind])).map((n) => n - compare.number);
   const holds = { '=': [0], '!=': [-1, 1], '<': [-1], '>': [1] }[relation];
   return orders.every((order) => holds.includes(Math.sign(order) + 0));
 }
@@ -195,11 +184,7 @@ export function keepingPutOf(
   value: fc.Arbitrary<Uint8Array>,
   leaseId: fc.Arbitrary<number>,
 ): fc.Arbitrary<PutOperation> {
-  const [kind, yes, empty] = [
-    fc.constant('put' as const),
-    fc.constant(true as const),
-    fc.constant(new Uint8Array(0)),
-  ];
+  const [kind, yes, empty] = [fc.constant('put' as const), fc.constant(true as const), fc.constant(new Uint8Array(0))];
   return fc.oneof(
     fc.record({ kind, key, value: empty, keepValue: yes }),
     fc.record({ kind, key, value: empty, leaseId, keepValue: yes }),

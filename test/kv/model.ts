@@ -164,8 +164,7 @@ export class KvModel {
       return this.result('OK');
     }
     if (operation.kind === 'changeAccess') throw new Error('the twin has no access table');
-    if (operation.kind === 'raiseRevision')
-      throw new Error('the twin keeps one state per revision, without gaps');
+    if (operation.kind === 'raiseRevision') throw new Error('the twin keeps one state per revision, without gaps');
     if (operation.kind === 'deleteRange') {
       const { start, end } = operation;
       const victims = [...now.keys()].filter((key) => key >= start && (end === undefined || key < end));
@@ -260,10 +259,7 @@ export class KvModel {
 }
 
 /** Whether the session or lease belongs to another principal. */
-export function isDenied(
-  { owner }: { readonly owner?: string | undefined },
-  principal: string | undefined,
-): boolean {
+export function isDenied({ owner }: { readonly owner?: string | undefined }, principal: string | undefined): boolean {
   return owner !== undefined && owner !== '*' && owner !== principal;
 }
 

@@ -109,18 +109,12 @@ describe('delete range', () => {
       index: machine.appliedIndex + 1,
       term: 1,
       times: { clusterTimeMs: 5, wallTimeMs: 5 },
-      commands: [
-        command(put('c', '3'), 1),
-        command(deleteRange('', undefined), 2),
-        command(put('d', '4'), 3),
-      ],
+      commands: [command(put('c', '3'), 1), command(deleteRange('', undefined), 2), command(put('d', '4'), 3)],
     };
     const step = machine.applyEntry(entry);
     if (step.kind !== 'needs') throw new Error('the range must be fetched');
     expect(machine.applyEntry(entry)).toEqual(step);
-    expect({ revision: machine.revision, hash: machine.stateHash, index: machine.appliedIndex }).toEqual(
-      before,
-    );
+    expect({ revision: machine.revision, hash: machine.stateHash, index: machine.appliedIndex }).toEqual(before);
     expect(machine.get('c')).toBeUndefined();
     expect(text(machine.get('a'))).toBe('1');
     expect(keysOf(bench.range())).toEqual(['a', 'b']);
@@ -148,10 +142,7 @@ describe('delete range', () => {
 
   it('rejects more than 10,000 keys without an effect, in memory or in the store', () => {
     const bench = new Bench();
-    const keys = Array.from(
-      { length: kvLimits.commandKeysMax + 5 },
-      (_, i) => `k${String(i).padStart(6, '0')}`,
-    );
+    const keys = Array.from({ length: kvLimits.commandKeysMax + 5 }, (_, i) => `k${String(i).padStart(6, '0')}`);
     bench.runAll(keys.map((key) => put(key, key)));
     const results: unknown[] = [];
     const attempt = (): void => {
@@ -227,8 +218,6 @@ describe('entries', () => {
     ]);
     expect(bench.machine.appliedTerm).toBe(3);
     const fraction = { clusterTimeMs: 60.5, wallTimeMs: 1_000 };
-    expect(() => bench.machine.applyEntry({ index: 5, term: 3, times: fraction, commands: [] })).toThrow(
-      /integers/,
-    );
+    expect(() => bench.machine.applyEntry({ index: 5, term: 3, times: fraction, commands: [] })).toThrow(/integers/);
   });
 });

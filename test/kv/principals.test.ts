@@ -10,17 +10,7 @@ import { sessionKey } from '../../src/kv/records/schema.js';
 import { leaseRecord } from '../../src/kv/tables/leases.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
 import { FakeStore } from './fake-store.js';
-import {
-  Bench,
-  bytes,
-  closeSession,
-  command,
-  expireTables,
-  machineOf,
-  put,
-  sessionId,
-  text,
-} from './helpers.js';
+import { Bench, bytes, closeSession, command, expireTables, machineOf, put, sessionId, text } from './helpers.js';
 import { runTransfer } from './snapshot-source.js';
 
 const ada = 'kvorum://shop/user/ada';
@@ -258,9 +248,7 @@ describe('a lease', () => {
       owner: ada,
     });
     for (let length = 0; length < record.length; length++) {
-      expect(() => leaseRecord.decode(key, record.subarray(0, length)), `${length}`).toThrow(
-        /^store record /,
-      );
+      expect(() => leaseRecord.decode(key, record.subarray(0, length)), `${length}`).toThrow(/^store record /);
     }
   });
 });

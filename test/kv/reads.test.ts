@@ -68,9 +68,7 @@ describe('pages', () => {
     bench.runAll(keys.slice(0, 6).map((key) => put(key, '')));
     bench.write();
     bench.runAll(keys.slice(6).map((key) => put(key, '')));
-    const sorted = keys.toSorted((a, b) =>
-      Buffer.compare(Buffer.from(a, 'latin1'), Buffer.from(b, 'latin1')),
-    );
+    const sorted = keys.toSorted((a, b) => Buffer.compare(Buffer.from(a, 'latin1'), Buffer.from(b, 'latin1')));
     expect(wide < astral).toBe(true);
     expect(keysOf(bench.range())).toEqual(sorted);
     expect(keysOf(bench.range({ reverse: true }))).toEqual(sorted.toReversed());
@@ -97,12 +95,7 @@ describe('pages', () => {
 
   it('end before pageBytesMax and pageRecordsMax, but hold at least one record', () => {
     const bench = new Bench();
-    bench.runAll([
-      put('a', 'x'.repeat(50)),
-      put('b', 'x'.repeat(48)),
-      put('c', ''),
-      put('d', 'x'.repeat(500)),
-    ]);
+    bench.runAll([put('a', 'x'.repeat(50)), put('b', 'x'.repeat(48)), put('c', ''), put('d', 'x'.repeat(500))]);
     for (const write of [false, true]) {
       if (write) bench.write();
       expect(keysOf(bench.range({ pageBytesMax: 100 }))).toEqual(['a', 'b']);
@@ -149,8 +142,7 @@ describe('pages', () => {
       bench.runAll(keys.slice(from, from + 30).map((key) => put(key, `new${round}`)));
       bench.runAll(keys.slice(from + 30, from + 60).map((key) => del(key)));
       bench.runAll(numbered(3, `k0${round}+`).map((key) => put(key, 'new')));
-      if (bench.machine.durableAppliedIndex < bench.machine.appliedIndex && round % 4 === 0)
-        bench.startWrite();
+      if (bench.machine.durableAppliedIndex < bench.machine.appliedIndex && round % 4 === 0) bench.startWrite();
       // The reads advance a little between the writes.
       for (let i = 0; i < 4; i++) bench.store.step(i);
       if (round % 4 === 3) bench.store.drain();
@@ -172,9 +164,7 @@ describe('pages', () => {
     bench.store.drain();
     expect(KvorumError.is(page.error, 'FUTURE_REVISION')).toBe(true);
     expect(KvorumError.is(count.error, 'FUTURE_REVISION')).toBe(true);
-    expect(() => bench.machine.getAt('a', 2)).toThrow(
-      /revision 2 is in the future \(the current revision is 1\)/,
-    );
+    expect(() => bench.machine.getAt('a', 2)).toThrow(/revision 2 is in the future \(the current revision is 1\)/);
     expect(bench.range({ revision: 1 }).revision).toBe(1);
   });
 

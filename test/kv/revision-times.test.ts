@@ -9,8 +9,7 @@ describe('revision timestamps', () => {
     const revisionTimes = new RevisionTimeTable();
     expect(revisionTimes.revisionAt(5, 0)).toBe(0);
     // Revisions 1 to 40, four in a second.
-    for (let revision = 0; revision < 40; revision++)
-      revisionTimes.record(revision, revision * 250, revision * 250, 0);
+    for (let revision = 0; revision < 40; revision++) revisionTimes.record(revision, revision * 250, revision * 250, 0);
     expect(revisionTimes.size).toBe(10);
     for (let wallTimeMs = 0; wallTimeMs < 12_000; wallTimeMs += 70) {
       const exact = Math.min(40, Math.floor(wallTimeMs / 250) + 1);

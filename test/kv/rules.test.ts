@@ -4,12 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { commandLevels, formatLevels, currentSoftware } from '../../src/kv/format-level.js';
-import {
-  leaderCommandRules,
-  operationRules,
-  soleKeyOf,
-  visitTouches,
-} from '../../src/kv/operations/index.js';
+import { leaderCommandRules, operationRules, soleKeyOf, visitTouches } from '../../src/kv/operations/index.js';
 import { recordKindOf, recordKinds } from '../../src/kv/record-kinds.js';
 import { liveKey, sessionKey, tombstoneKey, versionKey } from '../../src/kv/records/schema.js';
 import { orderedKinds, tableKinds } from '../../src/kv/tables/index.js';
@@ -141,9 +136,7 @@ describe('records', () => {
       expect(() => kind.decode(key, flipped)).toThrow(/^store record /);
     }
     expect([...seen].sort()).toEqual(['E/', 'G/', 'L/', 'M/applied', 'M/size', 'R/', 'S/', 'T/', 'V/']);
-    expect(() => recordKinds.version.decode('V/short', new Uint8Array(60))).toThrow(
-      /is not a history record/,
-    );
+    expect(() => recordKinds.version.decode('V/short', new Uint8Array(60))).toThrow(/is not a history record/);
   });
 
   it('of every table are among the kinds, and go into snapshots as tables', () => {

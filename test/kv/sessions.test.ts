@@ -7,17 +7,7 @@ import { Hash64 } from '../../src/base/hash.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
 import { iterations } from '../iterations.js';
-import {
-  Bench,
-  closeSession,
-  command,
-  del,
-  expireTables,
-  ifRevision,
-  put,
-  sessionId,
-  text,
-} from './helpers.js';
+import { Bench, closeSession, command, del, expireTables, ifRevision, put, sessionId, text } from './helpers.js';
 
 const sessionTtlMs = kvLimits.sessionTtlMs;
 
@@ -296,11 +286,7 @@ describe('session records', () => {
   it('survive a restart with all cached results', () => {
     const bench = new Bench();
     bench.nowMs = 77;
-    bench.entry(
-      command(put('a', '1'), 1),
-      command(put('a', '3', ifRevision(5)), 3),
-      command(del('a'), 4_096),
-    );
+    bench.entry(command(put('a', '1'), 1), command(put('a', '3', ifRevision(5)), 3), command(del('a'), 4_096));
     bench.entry(command(put('a', '9'), 9, { acknowledged: 2 }));
     bench.write();
     const before = bench.machine.nextDeadlineMs;

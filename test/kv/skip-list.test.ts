@@ -14,8 +14,7 @@ function written(bench: Bench, count: number, seed: number): (string | undefined
   const values: (string | undefined)[] = [undefined];
   while (values.length <= count) {
     const exists = values.at(-1) !== undefined;
-    const value =
-      exists && random.chance(0.1) ? undefined : `${'v'.repeat(random.integer(0, 30))}${values.length}`;
+    const value = exists && random.chance(0.1) ? undefined : `${'v'.repeat(random.integer(0, 30))}${values.length}`;
     bench.run(value === undefined ? del('hot') : put('hot', value));
     values.push(value);
     // A version may be in the store, in a memtable being flushed, or in the active one.
@@ -28,9 +27,7 @@ describe('a key with a long history', () => {
   test('has the right value at each revision', () => {
     const bench = new Bench();
     const values = written(bench, 1_500, 1);
-    const seen = values.map((_, revision) =>
-      revision === 0 ? undefined : text(bench.machine.getAt('hot', revision)),
-    );
+    const seen = values.map((_, revision) => (revision === 0 ? undefined : text(bench.machine.getAt('hot', revision))));
     expect(seen).toEqual(values);
     bench.write();
     bench.restart();

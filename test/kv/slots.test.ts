@@ -16,16 +16,7 @@ import { sessionKey } from '../../src/kv/records/schema.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
 import { Slots } from '../../src/kv/tables/slots.js';
 import { FakeStore } from './fake-store.js';
-import {
-  Bench,
-  closeSession,
-  command,
-  expireTables,
-  machineOf,
-  openMachine,
-  put,
-  sessionId,
-} from './helpers.js';
+import { Bench, closeSession, command, expireTables, machineOf, openMachine, put, sessionId } from './helpers.js';
 import { runTransfer } from './snapshot-source.js';
 
 const sessionTtlMs = kvLimits.sessionTtlMs;
@@ -43,12 +34,7 @@ function open(bench: Bench, session: string, principal?: string): SlotClaim {
   return claimIn(bench, session);
 }
 
-function bySlot(
-  claim: SlotClaim,
-  sequence: number,
-  operation: ClientOperation = write,
-  principal?: string,
-): Command {
+function bySlot(claim: SlotClaim, sequence: number, operation: ClientOperation = write, principal?: string): Command {
   const session = { ...claim, sequence, acknowledgedThrough: sequence - 1 };
   return { kind: 'client', session, operation, principal };
 }

@@ -242,10 +242,7 @@ export function runTransfer(staging: FakeStore, { source, chunksMax, limits }: T
     if (!write(writer.takeEnd([record]).operations)) return false;
   } catch (error) {
     // This source has compacted less than an earlier sender, so it also waits.
-    if (
-      KvorumError.is(error, 'PROTOCOL') &&
-      error.message.includes('but the history already received is compacted')
-    )
+    if (KvorumError.is(error, 'PROTOCOL') && error.message.includes('but the history already received is compacted'))
       return false;
     throw error;
   }

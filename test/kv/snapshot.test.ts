@@ -85,10 +85,9 @@ describe('a snapshot', () => {
     const property = fc.property(
       entriesOf,
       fc.array(fc.boolean(), { minLength: 25, maxLength: 25 }),
-      fc.array(
-        fc.record({ entries: fc.nat(25), chunksMax: fc.nat(12), limits: limitsOf, removals: fc.nat(3) }),
-        { maxLength: 6 },
-      ),
+      fc.array(fc.record({ entries: fc.nat(25), chunksMax: fc.nat(12), limits: limitsOf, removals: fc.nat(3) }), {
+        maxLength: 6,
+      }),
       limitsOf,
       (entries: EntryToApply[], groups, legs, limits) => {
         let staging = new FakeStore();
@@ -214,9 +213,7 @@ describe('a snapshot', () => {
     const source = sampleStore();
     const staging = new FakeStore();
     // With one record per batch, the tombstone is already stored when the key is recreated.
-    expect(
-      runTransfer(staging, { source, chunksMax: Infinity, limits: { bytesMax: 1, recordsMax: 1 } }),
-    ).toBe(true);
+    expect(runTransfer(staging, { source, chunksMax: Infinity, limits: { bytesMax: 1, recordsMax: 1 } })).toBe(true);
     expect(staging.records.has(liveKey('a'))).toBe(true);
     expect(staging.records.has(tombstoneKey('a'))).toBe(false);
     expect(dump(staging)).toEqual(dump(source));
@@ -387,18 +384,14 @@ describe('the writer rejects', () => {
     expect(expected).not.toBe(found);
     expect(error.message).toContain(expected);
     expect(error.message).toContain(found);
-    expect(errorOf(() => writer.takeEnd([otherRevision])).message).toMatch(
-      /declares revision 14 .* have revision 13/,
-    );
+    expect(errorOf(() => writer.takeEnd([otherRevision])).message).toMatch(/declares revision 14 .* have revision 13/);
     for (const records of [[], [applied, applied], history.slice(0, 1)]) {
       expect(errorOf(() => writer.takeEnd(records)).code).toBe('PROTOCOL');
     }
     const newer = Uint8Array.from(applied.value);
     newer[3] = 9;
     writeChecksum(Buffer.from(newer.buffer));
-    expect(errorOf(() => writer.takeEnd([{ key: appliedKey, value: newer }])).message).toMatch(
-      /newer kvorum/,
-    );
+    expect(errorOf(() => writer.takeEnd([{ key: appliedKey, value: newer }])).message).toMatch(/newer kvorum/);
     expect(writer.takeEnd([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
   });
 

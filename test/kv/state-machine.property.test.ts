@@ -316,8 +316,7 @@ class World {
       if (generation !== this.generation) return;
       this.readsOpen--;
       if (this.isCompacted(after, error)) return;
-      const isWithin = (key: string): boolean =>
-        key >= span.start && (span.end === undefined || key < span.end);
+      const isWithin = (key: string): boolean => key >= span.start && (span.end === undefined || key < span.end);
       const changed = [...this.twin.lastWrites.keys()].filter(isWithin);
       const expected = changed.flatMap((key) => this.changesOf(key, after, at));
       const inOrder = (a: ReportedChange, b: ReportedChange): number =>

@@ -173,9 +173,7 @@ describe('a table of the registry', () => {
     expect(keys).toEqual([keyOf(3), keyOf(4), keyOf(5)]);
     const before = { ticks: [...table().ticks.values()], hash: machine.stateHash, next: 600 };
     const next = open(store.crash(false), kinds);
-    expect({ ticks: [...table().ticks.values()], hash: next.stateHash, next: next.nextDeadlineMs }).toEqual(
-      before,
-    );
+    expect({ ticks: [...table().ticks.values()], hash: next.stateHash, next: next.nextDeadlineMs }).toEqual(before);
     expect(next.tableSize('sessions')).toBe(5);
   });
 
@@ -293,14 +291,7 @@ describe('a table of the registry', () => {
 
   it('is ordered by key prefix, regardless of registry order', () => {
     const { kinds } = withTicks();
-    expect(orderedKinds(kinds).map(({ record }) => record.keys)).toEqual([
-      'A/',
-      'C/',
-      'E/',
-      'Q/',
-      'R/',
-      'S/',
-    ]);
+    expect(orderedKinds(kinds).map(({ record }) => record.keys)).toEqual(['A/', 'C/', 'E/', 'Q/', 'R/', 'S/']);
   });
 });
 

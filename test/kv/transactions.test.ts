@@ -53,14 +53,7 @@ describe('a transaction', () => {
     const bench = new Bench();
     bench.runAll([put('a', '1'), put('b', '2'), put('c', '3')]);
     const range = { kind: 'range', start: 'a', end: 'd', limit: 2, reverse: false, keysOnly: false } as const;
-    const steps = [
-      step(put('aa', 'new')),
-      step(del('b')),
-      get('aa'),
-      get('b'),
-      range,
-      step(deleteRange('b', 'd')),
-    ];
+    const steps = [step(put('aa', 'new')), step(del('b')), get('aa'), get('b'), range, step(deleteRange('b', 'd'))];
     const operation = txn([{ kind: 'value', of: 'a', relation: '=', value: Buffer.from('1') }], steps);
     const outcome = bench.run(operation);
     expect(outcome).toEqual({ code: 'OK', revision: 4, count: 3, path: '\x01' });
@@ -170,10 +163,7 @@ describe('a transaction', () => {
       txn([], [step(put('x', '')), step(deleteRange('k', undefined))]),
       txn([], [step(put('x', '')), { kind: 'range', ...everything }]),
       txn([], [step(put('x', '')), get('large'), get('large'), get('large')]),
-      txn(
-        [{ kind: 'version', of: { start: 'k', end: undefined }, relation: '=', number: 1 }],
-        [step(del('k1'))],
-      ),
+      txn([{ kind: 'version', of: { start: 'k', end: undefined }, relation: '=', number: 1 }], [step(del('k1'))]),
     ];
     for (const operation of tooLarge) {
       const result = bench.run(operation);
@@ -188,8 +178,7 @@ describe('a transaction', () => {
 
 describe('unchanged', () => {
   const span = { start: 'k', end: 'l' };
-  const since = (revision: number) =>
-    txn([{ kind: 'unchanged', of: span, since: revision }], [step(put('x', ''))]);
+  const since = (revision: number) => txn([{ kind: 'unchanged', of: span, since: revision }], [step(put('x', ''))]);
 
   it('sees only writes and deletions in its span, in memory or in the store', () => {
     for (const isWritten of [false, true]) {
@@ -320,9 +309,7 @@ describe('atomic updates', () => {
     expect(now?.slice(0, 100)).toBe((after ?? before)?.slice(0, 100));
     // All or nothing.
     expect(bench.machine.get('b') !== undefined).toBe(after !== undefined);
-    expect(outcome).toMatchObject(
-      after === undefined ? { code: 'INVALID_ARGUMENT', count: 1 } : { count: 2 },
-    );
+    expect(outcome).toMatchObject(after === undefined ? { code: 'INVALID_ARGUMENT', count: 1 } : { count: 2 });
   });
 
   it('never generate a sequential key that a client has already written', () => {

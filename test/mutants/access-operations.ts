@@ -11,10 +11,7 @@ const tests = {
   bytes: ['user-limits', 'a write over the byte rate delays later writes, but no reads and no keep-alives'],
   streams: ['user-limits', 'a stream over the limit is refused until another one closes'],
   stalled: ['audit', 'a stalled output loses refusals before access changes, and the loss is counted'],
-  etcd: [
-    'user-limits',
-    'an etcd connection counts once for its user until it closes, and a JSON call while it runs',
-  ],
+  etcd: ['user-limits', 'an etcd connection counts once for its user until it closes, and a JSON call while it runs'],
   address: ['gateway', 'decisions about HTTP and etcd requests name the address of their client'],
   lease: ['audit', "the refusal to use another user's lease is recorded at every level"],
 } as const;
@@ -60,21 +57,13 @@ const rows: readonly Row[] = [
     "name !== 'Lease.LeaseKeepAlive'",
     'false',
   ],
-  [
-    'clients at different addresses share an address',
-    'address',
-    'gateway/context.ts',
-    "${address ?? ''}",
-    '',
-  ],
+  ['clients at different addresses share an address', 'address', 'gateway/context.ts', "${address ?? ''}", ''],
   ['a refused lease is not audited', 'lease', 'server/access/gate.ts', " && result.code !== 'DENIED'", ''],
 ];
 
-export const accessOperationMutants: readonly Mutant[] = rows.map(
-  ([name, test, file, find, replace], at) => ({
-    id: `AO${at + 1}`,
-    name,
-    test: { file: findTestFile(`test/access/${tests[test][0]}`), name: tests[test][1] },
-    edits: [{ file, find, replace }],
-  }),
-);
+export const accessOperationMutants: readonly Mutant[] = rows.map(([name, test, file, find, replace], at) => ({
+  id: `AO${at + 1}`,
+  name,
+  test: { file: findTestFile(`test/access/${tests[test][0]}`), name: tests[test][1] },
+  edits: [{ file, find, replace }],
+}));

@@ -29,10 +29,7 @@ const tests = {
   catchingUp: ['access/gate', 'a node that is catching up serves no keys by a table that predates enable'],
   newLeader: ['access/gate', 'a new leader changes the cluster only by a table that includes earlier terms'],
   probe: ['access/gate', 'the probe key reads as absent without a grant, and decisions are observed'],
-  watch: [
-    'access/revocation',
-    'a watch ends when it loses its right, before any later change, and others continue',
-  ],
+  watch: ['access/revocation', 'a watch ends when it loses its right, before any later change, and others continue'],
   closes: ['access/revocation', 'revoking a token closes its connections on all nodes within a second'],
   expires: ['access/revocation', 'an expired token closes its connections'],
   waiting: ['access/revocation', 'a read that waits while its right is taken away returns nothing'],
@@ -40,10 +37,7 @@ const tests = {
     'access/revocation',
     "a user sees only its own leases, root sees all, and an undo can stay within a user's keys",
   ],
-  forwarded: [
-    'access/gateway',
-    'a follower logs in, and the leader authorizes forwarded writes by user and token',
-  ],
+  forwarded: ['access/gateway', 'a follower logs in, and the leader authorizes forwarded writes by user and token'],
   backOff: ['access/gateway', 'failed logins delay only the same user at the same address'],
   restart: [
     'access/replay',
@@ -74,13 +68,7 @@ const leaseAccess = 'kv/operations/lease-access.ts';
 
 /** New rows go last, because a row's position is its id. */
 const rows: readonly Row[] = [
-  [
-    'a guard needs no read',
-    'table',
-    rights,
-    "if (guard !== undefined) keys.push(keyRight('read', guard.key));",
-    '',
-  ],
+  ['a guard needs no read', 'table', rights, "if (guard !== undefined) keys.push(keyRight('read', guard.key));", ''],
   [
     'a condition needs no read',
     'table',
@@ -96,13 +84,7 @@ const rows: readonly Row[] = [
     "keyRight('write', step.key)",
   ],
   ['compares need no read', 'table', rights, 'of step.compare)', 'of step.compare.slice(0, 0))'],
-  [
-    'the failure branch is not checked',
-    'table',
-    rights,
-    'for (const inner of step.failure) addStep(keys, inner);',
-    '',
-  ],
+  ['the failure branch is not checked', 'table', rights, 'for (const inner of step.failure) addStep(keys, inner);', ''],
   [
     'a watch needs no read',
     'table',
@@ -112,13 +94,7 @@ const rows: readonly Row[] = [
   ],
   ['any user has every verb', 'table', rejections, '!permissions.verbs.has(privilege)', 'false'],
   ['any user may change access', 'table', rights, "? 'user' : 'root'; }", "? 'user' : 'user'; }"],
-  [
-    'an unknown user is allowed',
-    'table',
-    'server/access/authorizer.ts',
-    '? unknownUser(principal) :',
-    '? undefined :',
-  ],
+  ['an unknown user is allowed', 'table', 'server/access/authorizer.ts', '? unknownUser(principal) :', '? undefined :'],
   ['a stream topic without a rule is open', 'topics', rights, "? 'operate' : 'root'", "? 'operate' : 'user'"],
   [
     'only the start of a range is checked',
@@ -127,13 +103,7 @@ const rows: readonly Row[] = [
     '(end !== undefined && end <= coveredEnd)',
     'start < coveredEnd',
   ],
-  [
-    'any grant covers the reserved keys',
-    'model',
-    'kv/access/intervals.ts',
-    '!overlaps(whole, reservedSpan)',
-    'true',
-  ],
+  ['any grant covers the reserved keys', 'model', 'kv/access/intervals.ts', '!overlaps(whole, reservedSpan)', 'true'],
   [
     'cached permissions outlive a change of their role',
     'model',
@@ -163,20 +133,8 @@ const rows: readonly Row[] = [
     'coversKeys(access.permissions.of(principal)?.write, lease.keys)',
     'true',
   ],
-  [
-    'a user may take all sessions',
-    'share',
-    'kv/execute.ts',
-    "access.userLimit(principal, 'sessions')",
-    'Infinity',
-  ],
-  [
-    'a user may take all leases',
-    'share',
-    'kv/operations/leases/grant-lease.ts',
-    'if (isOverShare &&',
-    'if (false &&',
-  ],
+  ['a user may take all sessions', 'share', 'kv/execute.ts', "access.userLimit(principal, 'sessions')", 'Infinity'],
+  ['a user may take all leases', 'share', 'kv/operations/leases/grant-lease.ts', 'if (isOverShare &&', 'if (false &&'],
   [
     'a login ignores a new password',
     'raced',
@@ -224,13 +182,7 @@ const rows: readonly Row[] = [
     'return false;',
   ],
   ['a partitioned node keeps its watches', 'stale', gate, 'this.streams.endUnconfirmed();', ';'],
-  [
-    'a node that is catching up trusts its table',
-    'catchingUp',
-    gate,
-    ' || this.options.mayHaveMissedEnable()',
-    '',
-  ],
+  ['a node that is catching up trusts its table', 'catchingUp', gate, ' || this.options.mayHaveMissedEnable()', ''],
   ['the probe key is readable without a grant', 'probe', gate, "{ ...frame, key: '' }", 'frame'],
   ['streams are not reviewed', 'watch', gate, 'this.streams.reauthorize(false);', ''],
   [
@@ -248,13 +200,7 @@ const rows: readonly Row[] = [
     '!access.allows(read.caller, read.frame)',
     'false',
   ],
-  [
-    'every user sees every lease',
-    'leases',
-    'server/access/authorizer.ts',
-    'isOwner(owner, name) ||',
-    'true ||',
-  ],
+  ['every user sees every lease', 'leases', 'server/access/authorizer.ts', 'isOwner(owner, name) ||', 'true ||'],
   ['a token works for another user', 'forwarded', rejections, 'token.user === userNameOf(name)', 'true'],
   [
     'queued guesses are all tried',
@@ -277,20 +223,8 @@ const rows: readonly Row[] = [
     'for (const item of part.items) {',
     "for (const item of part.items.filter(({ name }) => name !== 's')) {",
   ],
-  [
-    'a backup holds tokens',
-    'restore',
-    'kv/backup/access.ts',
-    "if (key.startsWith(accessKey('token'))) return;",
-    '',
-  ],
-  [
-    'a new leader changes members by a stale table',
-    'newLeader',
-    gate,
-    'this.options.isLaggingLeader()',
-    'false',
-  ],
+  ['a backup holds tokens', 'restore', 'kv/backup/access.ts', "if (key.startsWith(accessKey('token'))) return;", ''],
+  ['a new leader changes members by a stale table', 'newLeader', gate, 'this.options.isLaggingLeader()', 'false'],
   [
     'a restarted node forgets that access control was on',
     'restart',

@@ -49,9 +49,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS7',
     name: 'a connection verified for one role is admitted in the other',
     test: ofNodes('is refused with a reason: a user on the peer path'),
-    edits: [
-      { file: 'transport/listener.ts', find: 'verified?.kind !== kind', replace: 'verified === undefined' },
-    ],
+    edits: [{ file: 'transport/listener.ts', find: 'verified?.kind !== kind', replace: 'verified === undefined' }],
   },
   {
     id: 'TLS8',

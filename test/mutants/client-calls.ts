@@ -87,9 +87,7 @@ export const clientCallMutants: readonly Mutant[] = [
     id: 'CC8',
     name: 'a key gets a shared lease that ends before its TTL',
     test: { file: ttlKeys, name: 'keys with the longest TTL renew their lease' },
-    edits: [
-      { file: shared, find: 'if (lease.ttlMs - elapsedMs >= ttlMs) return lease;', replace: 'return lease;' },
-    ],
+    edits: [{ file: shared, find: 'if (lease.ttlMs - elapsedMs >= ttlMs) return lease;', replace: 'return lease;' }],
   },
   {
     id: 'CC9',

@@ -44,8 +44,7 @@ export const compactionMutants: readonly Mutant[] = [
       {
         file: 'kv/state-machine.ts',
         find: 'new GarbageCollector(store, () => this.durable.prunedRevision);',
-        replace:
-          'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durable.prunedRevision));',
+        replace: 'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durable.prunedRevision));',
       },
     ],
   },
@@ -136,9 +135,7 @@ export const compactionMutants: readonly Mutant[] = [
     id: 'K10',
     name: 'removal keeps pausing although it falls behind the writes',
     test: paceTest,
-    edits: [
-      { file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.isBehind', replace: '' },
-    ],
+    edits: [{ file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.isBehind', replace: '' }],
   },
   {
     id: 'K11',

@@ -42,8 +42,6 @@ export const consoleMutants: readonly Mutant[] = [
     id: 'CON5',
     name: 'a forwarded write whose connection broke is reported as not applied',
     test: { file, name: 'a write whose connection breaks is not sent to another node' },
-    edits: [
-      { file: 'gateway/console/upstream.ts', find: "? 'none' : 'unknown'", replace: "? 'none' : 'none'" },
-    ],
+    edits: [{ file: 'gateway/console/upstream.ts', find: "? 'none' : 'unknown'", replace: "? 'none' : 'none'" }],
   },
 ];

@@ -8,12 +8,7 @@ const ofQuota = (name: string): Killer => ['test/server/store-quota.test.ts', na
 const ofSchedule = (name: string): Killer => ['test/server/scheduled-backups.test.ts', name];
 const ofSalvage = (name: string): Killer => ['test/server/salvage.test.ts', name];
 
-function mutant(
-  id: string,
-  name: string,
-  [file, find, replace]: [string, string, string],
-  killer: Killer,
-): Mutant {
+function mutant(id: string, name: string, [file, find, replace]: [string, string, string], killer: Killer): Mutant {
   return { id, name, edits: [{ file, find, replace }], test: { file: killer[0], name: killer[1] } };
 }
 

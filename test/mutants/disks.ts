@@ -175,8 +175,7 @@ export const diskMutants: readonly Mutant[] = [
       {
         file: recovery,
         find: '      active,\n      offset: this.offset,\n',
-        replace:
-          '      active,\n      offset: torn === undefined ? this.offset : Math.ceil(torn.to / 8) * 8,\n',
+        replace: '      active,\n      offset: torn === undefined ? this.offset : Math.ceil(torn.to / 8) * 8,\n',
       },
     ],
   },
@@ -246,8 +245,7 @@ export const diskMutants: readonly Mutant[] = [
         file: 'sim/world/disk/store.ts',
         find: '    else if (batch.undo === undefined) this.apply(batch);\n',
         replace:
-          '    else if (batch.undo === undefined) this.apply(batch);\n' +
-          '    if (!fails) this.unsynced = batch;\n',
+          '    else if (batch.undo === undefined) this.apply(batch);\n' + '    if (!fails) this.unsynced = batch;\n',
       },
       {
         file: 'sim/world/disk/store.ts',

@@ -57,8 +57,7 @@ export const electionMutants: readonly Mutant[] = [
       {
         file: roles,
         find: '  if (term > state.currentTerm) {\n    state.currentTerm = term;',
-        replace:
-          "  if (term > state.currentTerm || role.name !== 'follower') {\n    state.currentTerm = term;",
+        replace: "  if (term > state.currentTerm || role.name !== 'follower') {\n    state.currentTerm = term;",
       },
     ],
   },
@@ -186,8 +185,7 @@ export const electionMutants: readonly Mutant[] = [
       {
         file: 'raft/heartbeat.ts',
         find: '  leader.round++;\n',
-        replace:
-          '  leader.round++;\n  leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;\n',
+        replace: '  leader.round++;\n  leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;\n',
       },
     ],
   },

@@ -40,9 +40,7 @@ export const etcdStateMutants: readonly Mutant[] = [
   {
     id: 'ES4',
     name: 'the kept changes of a compaction are removed after a restart',
-    test: level(
-      'a watch can start at a revision whose changes were kept, also after a restart and a snapshot',
-    ),
+    test: level('a watch can start at a revision whose changes were kept, also after a restart and a snapshot'),
     edits: [
       {
         file: 'kv/state-machine.ts',
@@ -54,9 +52,7 @@ export const etcdStateMutants: readonly Mutant[] = [
   {
     id: 'ES5',
     name: 'garbage collection removes the kept changes of a compaction',
-    test: level(
-      'a watch can start at a revision whose changes were kept, also after a restart and a snapshot',
-    ),
+    test: level('a watch can start at a revision whose changes were kept, also after a restart and a snapshot'),
     edits: [
       {
         file: 'kv/state-machine.ts',
@@ -69,9 +65,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     id: 'ES6',
     name: 'a restored store has an unexplained gap after an empty first revision',
     test: level('an empty first revision and 2 writes survive a restart, a snapshot and a restore'),
-    edits: [
-      { file: 'kv/backup/reader.ts', find: '=== undefined ? 1 : 0;', replace: '=== undefined ? 0 : 0;' },
-    ],
+    edits: [{ file: 'kv/backup/reader.ts', find: '=== undefined ? 1 : 0;', replace: '=== undefined ? 0 : 0;' }],
   },
   {
     id: 'ES7',
@@ -89,9 +83,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     id: 'ES8',
     name: 'each bulk delete of a transaction gets the whole limit',
     test: level('the bulk deletes of a transaction share one limit, and delete nothing above it'),
-    edits: [
-      { file: 'kv/operations/transactions/plan.ts', find: 'this.bulkBytes += load.foundBytes;', replace: '' },
-    ],
+    edits: [{ file: 'kv/operations/transactions/plan.ts', find: 'this.bulkBytes += load.foundBytes;', replace: '' }],
   },
   {
     id: 'ES9',
@@ -99,17 +91,13 @@ export const etcdStateMutants: readonly Mutant[] = [
     test: level(
       'a retry of a transaction that was rejected for its readable step gets the same result after a restart',
     ),
-    edits: [
-      { file: 'kv/operations/transactions/plan.ts', find: 'this.rejected ??= this.unreadable;', replace: '' },
-    ],
+    edits: [{ file: 'kv/operations/transactions/plan.ts', find: 'this.rejected ??= this.unreadable;', replace: '' }],
   },
   {
     id: 'ES10',
     name: 'a count takes the stored keys of a newer revision for those of its own',
     test: level('a count over several slices is exact while keys change and are flushed'),
-    edits: [
-      { file: 'kv/reading/count.ts', find: 'if (!isRecent || isEmpty(span)', replace: 'if (isEmpty(span)' },
-    ],
+    edits: [{ file: 'kv/reading/count.ts', find: 'if (!isRecent || isEmpty(span)', replace: 'if (isEmpty(span)' }],
   },
   {
     id: 'ES11',
@@ -126,9 +114,7 @@ export const etcdStateMutants: readonly Mutant[] = [
   {
     id: 'ES12',
     name: 'a cancelled lock call deletes the key that its retry waits with',
-    test: concurrency(
-      'a cancelled call leaves the queue, unless a retry through another node has taken over its key',
-    ),
+    test: concurrency('a cancelled call leaves the queue, unless a retry through another node has taken over its key'),
     edits: [
       {
         file: 'gateway/etcd/concurrency/queue.ts',
@@ -140,9 +126,7 @@ export const etcdStateMutants: readonly Mutant[] = [
   {
     id: 'ES13',
     name: 'a waiter does not notice that its own key is gone',
-    test: concurrency(
-      'a waiter whose lease has ended is not granted the lock, and its successor waits for the holder',
-    ),
+    test: concurrency('a waiter whose lease has ended is not granted the lock, and its successor waits for the holder'),
     edits: [
       {
         file: 'gateway/etcd/concurrency/queue.ts',

@@ -95,9 +95,7 @@ export const eventLogMutants: readonly Mutant[] = [
       file: logs,
       name: 'with another keepMs is refused, also when two processes create the log at once',
     },
-    edits: [
-      { file: 'kit/log/store.ts', find: 'compare: [{ key: keys.about, exists: false }],', replace: '' },
-    ],
+    edits: [{ file: 'kit/log/store.ts', find: 'compare: [{ key: keys.about, exists: false }],', replace: '' }],
   },
   {
     id: 'KL10',
@@ -115,9 +113,7 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL11',
     name: 'a follower runs although its cursor is ahead of the store',
     test: { file: logs, name: 'is refused while an event or a cursor is ahead of the store' },
-    edits: [
-      { file: 'kit/log/event-reader.ts', find: 'checkNotAhead(what, position, revision);', replace: '' },
-    ],
+    edits: [{ file: 'kit/log/event-reader.ts', find: 'checkNotAhead(what, position, revision);', replace: '' }],
   },
   {
     id: 'KL12',
@@ -133,8 +129,7 @@ export const eventLogMutants: readonly Mutant[] = [
       {
         file: 'client/transactions/attempt.ts',
         find: 'const compare: Compare[] = [...extra.compare];',
-        replace:
-          'const compare: Compare[] = [...extra.compare];\nif (this.isDetached) this.keysRead.clear();',
+        replace: 'const compare: Compare[] = [...extra.compare];\nif (this.isDetached) this.keysRead.clear();',
       },
     ],
   },
@@ -226,9 +221,7 @@ export const eventLogMutants: readonly Mutant[] = [
       file: migrations,
       name: 'a migration does not commit after a restore has undone the migration before it',
     },
-    edits: [
-      { file: 'kit/migrate/run.ts', find: '{ guard, signal, timeoutMs:', replace: '{ signal, timeoutMs:' },
-    ],
+    edits: [{ file: 'kit/migrate/run.ts', find: '{ guard, signal, timeoutMs:', replace: '{ signal, timeoutMs:' }],
   },
   {
     id: 'KL23',
@@ -261,9 +254,7 @@ export const eventLogMutants: readonly Mutant[] = [
       file: migrations,
       name: 'each resumes after the last committed page, even if up caught its error',
     },
-    edits: [
-      { file: 'kit/migrate/run.ts', find: 'if (progress.calls > call.index) return true;', replace: '' },
-    ],
+    edits: [{ file: 'kit/migrate/run.ts', find: 'if (progress.calls > call.index) return true;', replace: '' }],
   },
   {
     id: 'KL26',

@@ -24,11 +24,7 @@ export const httpMutants: readonly Mutant[] = [
   mutant(
     'HT2',
     'a write ignores a condition that its route does not have',
-    [
-      'router',
-      'unsupportedHeaders(route.headers ?? [])',
-      'unsupportedHeaders(route.headers ?? []).slice(0, 0)',
-    ],
+    ['router', 'unsupportedHeaders(route.headers ?? [])', 'unsupportedHeaders(route.headers ?? []).slice(0, 0)'],
     ['bad-input', 'with a condition or a body that its route does not have'],
   ),
   mutant(
@@ -104,11 +100,7 @@ export const httpMutants: readonly Mutant[] = [
   mutant(
     'HT14',
     'any Origin is accepted with TLS',
-    [
-      'browser',
-      'origin.toLowerCase() === own.toLowerCase()',
-      'isSecure || origin.toLowerCase() === own.toLowerCase()',
-    ],
+    ['browser', 'origin.toLowerCase() === own.toLowerCase()', 'isSecure || origin.toLowerCase() === own.toLowerCase()'],
     ['bad-input', 'refuse the pages of other origins, with TLS true'],
   ),
   mutant(

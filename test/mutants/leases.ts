@@ -45,9 +45,7 @@ export const leaseMutants: readonly Mutant[] = [
       file: 'test/server/cluster-clock.test.ts',
       name: 'a timestamp that was truncated from the log does not count',
     },
-    edits: [
-      { file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;', replace: '' },
-    ],
+    edits: [{ file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;', replace: '' }],
   },
   {
     id: 'M34b',
@@ -160,9 +158,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QP4',
     name: 'pages are written at a level that older software reads',
     test: { file: 'test/kv/deadline-pages.test.ts', name: 'an earlier format level writes no pages' },
-    edits: [
-      { file: table, find: 'hasPages && this.pages.update(lease)', replace: 'this.pages.update(lease)' },
-    ],
+    edits: [{ file: table, find: 'hasPages && this.pages.update(lease)', replace: 'this.pages.update(lease)' }],
   },
   {
     id: 'G6',

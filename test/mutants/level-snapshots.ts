@@ -14,14 +14,7 @@ const ofRebuild = (name: string): KillingTest => ({ file: 'test/server/store-reb
 const newestValue = onLevel('returns the newest value after compactions that ran during a slow read');
 const simulated = { file: 'test/sim/store-snapshots.test.ts', name: 'keeps batches and fetches apart' };
 
-function mutant(
-  id: string,
-  name: string,
-  test: KillingTest,
-  file: string,
-  find: string,
-  replace: string,
-): Mutant {
+function mutant(id: string, name: string, test: KillingTest, file: string, find: string, replace: string): Mutant {
   return { id, name, test, edits: [{ file, find, replace }] };
 }
 
@@ -34,14 +27,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     '      if (next.isWrite && this.readers > 0) return;\n',
     '',
   ),
-  mutant(
-    'LS2',
-    'a snapshot is opened during a write',
-    simulated,
-    gate,
-    '      if (this.isWriting) return;\n',
-    '',
-  ),
+  mutant('LS2', 'a snapshot is opened during a write', simulated, gate, '      if (this.isWriting) return;\n', ''),
   mutant(
     'LS3',
     'the main database is written past its gate',

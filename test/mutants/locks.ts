@@ -14,9 +14,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK1',
     name: 'a waiter takes the lock when its predecessor gives up',
     test: keepsWaiting,
-    edits: [
-      { file: waiter, find: '} else if (this.#isComplete) {', replace: '} else if (this.#token > 0) {' },
-    ],
+    edits: [{ file: waiter, find: '} else if (this.#isComplete) {', replace: '} else if (this.#token > 0) {' }],
   },
   {
     id: 'LK2',
@@ -46,9 +44,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK5',
     name: 'a waiter whose key was deleted takes the lock',
     test: inWaiters('does not take the lock after its own key was deleted'),
-    edits: [
-      { file: waiter, find: 'compare: [{ key, createRevision: this.#token }]', replace: 'compare: []' },
-    ],
+    edits: [{ file: waiter, find: 'compare: [{ key, createRevision: this.#token }]', replace: 'compare: []' }],
   },
   {
     id: 'LK6',
@@ -78,9 +74,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK9',
     name: 'withLock ignores that the release found no key',
     test: inEndings('fails when the lock was taken away, although the client has not noticed'),
-    edits: [
-      { file: 'client/recipes/open-lock.ts', find: '= !existed &&', replace: '= !existed && existed &&' },
-    ],
+    edits: [{ file: 'client/recipes/open-lock.ts', find: '= !existed &&', replace: '= !existed && existed &&' }],
   },
   {
     id: 'LK10',
@@ -95,8 +89,6 @@ export const lockMutants: readonly Mutant[] = [
       file: 'test/client/queue-workers.slow.test.ts',
       name: 'with waitMs 0 gets a free job, also beside others, and TIMEOUT otherwise',
     },
-    edits: [
-      { file: 'client/recipes/queue/claimer.ts', find: '        { key, exists: false },\n', replace: '' },
-    ],
+    edits: [{ file: 'client/recipes/queue/claimer.ts', find: '        { key, exists: false },\n', replace: '' }],
   },
 ];

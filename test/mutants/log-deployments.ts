@@ -16,9 +16,7 @@ export const logDeploymentMutants: readonly Mutant[] = [
     id: 'LD2',
     name: 'a batch commits over a restored cursor at the same position',
     test: { file: deploy, name: 'is told from a restore, after which the running batch must not commit' },
-    edits: [
-      { file: 'kit/log/cursors.ts', find: 'after.createRevision === before.createRevision &&', replace: '' },
-    ],
+    edits: [{ file: 'kit/log/cursors.ts', find: 'after.createRevision === before.createRevision &&', replace: '' }],
   },
   {
     id: 'LD3',
@@ -60,8 +58,6 @@ export const logDeploymentMutants: readonly Mutant[] = [
       file: 'test/kit/follow.slow.test.ts',
       name: 'is trimmed neither early nor never because one clock is a year ahead',
     },
-    edits: [
-      { file: 'kit/log/retention.ts', find: 'nowMs = clock.wallMs()', replace: 'nowMs = kv.clock.wallMs()' },
-    ],
+    edits: [{ file: 'kit/log/retention.ts', find: 'nowMs = clock.wallMs()', replace: 'nowMs = kv.clock.wallMs()' }],
   },
 ];

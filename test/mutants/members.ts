@@ -165,8 +165,7 @@ export const memberMutants: readonly Mutant[] = [
       {
         file: 'server/members/member-changes.ts',
         find: 'this.submit(change, { caller, requestId, respond });',
-        replace:
-          'this.submit(change, { caller, requestId, respond: () => (this.propose(change), respond()) });',
+        replace: 'this.submit(change, { caller, requestId, respond: () => (this.propose(change), respond()) });',
       },
     ],
   },

@@ -109,9 +109,7 @@ export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C9',
     name: 'explicitly configured parts may exceed the memory budget',
-    edits: [
-      { file: 'server/config/memory-budget.ts', find: 'sumBytes > bounds.budgetBytes', replace: 'false' },
-    ],
+    edits: [{ file: 'server/config/memory-budget.ts', find: 'sumBytes > bounds.budgetBytes', replace: 'false' }],
     test: {
       file: 'test/server/memory-budget.test.ts',
       name: 'is never exceeded, and is rejected only if the parts cannot fit',

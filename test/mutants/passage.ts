@@ -37,10 +37,7 @@ function blankComments(source: string): string {
   const characters = source.split('');
   const visit = (node: ts.Node): void => {
     if (ts.isJSDoc(node)) return;
-    const comments = [
-      ts.getLeadingCommentRanges(source, node.pos),
-      ts.getTrailingCommentRanges(source, node.end),
-    ];
+    const comments = [ts.getLeadingCommentRanges(source, node.pos), ts.getTrailingCommentRanges(source, node.end)];
     for (const { pos, end } of comments.flatMap((ranges) => ranges ?? [])) characters.fill(' ', pos, end);
     node.getChildren().forEach(visit);
   };

@@ -39,8 +39,7 @@ let service: ts.LanguageService | undefined;
 function createService(): ts.LanguageService {
   const json: unknown = ts.readConfigFile(configPath, (path) => ts.sys.readFile(path)).config;
   const { options } = ts.parseJsonConfigFileContent(json, ts.sys, root);
-  const readFile = (path: string): string | undefined =>
-    patched.get(resolve(path))?.text ?? ts.sys.readFile(path);
+  const readFile = (path: string): string | undefined => patched.get(resolve(path))?.text ?? ts.sys.readFile(path);
   return ts.createLanguageService({
     getCompilationSettings: () => ({ ...options, declaration: false }),
     getScriptFileNames: () => [...roots],

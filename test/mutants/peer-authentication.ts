@@ -101,9 +101,7 @@ export const peerAuthenticationMutants: readonly Mutant[] = [
   {
     id: 'P8',
     name: 'the certificate of an inbound peer is not compared with the name it claims',
-    edits: [
-      { file: peers, find: '    if (certificateError !== undefined) throw certificateError;\n', replace: '' },
-    ],
+    edits: [{ file: peers, find: '    if (certificateError !== undefined) throw certificateError;\n', replace: '' }],
   },
   {
     id: 'P9',

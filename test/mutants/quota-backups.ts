@@ -2,14 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-type Row = readonly [
-  name: string,
-  file: string,
-  find: string,
-  replace: string,
-  testFile: string,
-  test: string,
-];
+type Row = readonly [name: string, file: string, find: string, replace: string, testFile: string, test: string];
 
 const quota = 'server/resources/store-quota.ts';
 const quotaTests = 'test/server/store-quota.test.ts';
@@ -83,11 +76,9 @@ const rows: readonly Row[] = [
   ],
 ];
 
-export const quotaBackupMutants: readonly Mutant[] = rows.map(
-  ([name, file, find, replace, testFile, test], at) => ({
-    id: `QB${at + 1}`,
-    name,
-    edits: [{ file, find, replace }],
-    test: { file: testFile, name: test },
-  }),
-);
+export const quotaBackupMutants: readonly Mutant[] = rows.map(([name, file, find, replace, testFile, test], at) => ({
+  id: `QB${at + 1}`,
+  name,
+  edits: [{ file, find, replace }],
+  test: { file: testFile, name: test },
+}));

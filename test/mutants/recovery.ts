@@ -22,9 +22,7 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR2',
     name: 'a store that ends in a raise is taken for corrupt',
     test: model,
-    edits: [
-      { file: 'kv/state-machine.ts', find: 'if (mayFollowGap(revision)) return done(undefined);', replace: '' },
-    ],
+    edits: [{ file: 'kv/state-machine.ts', find: 'if (mayFollowGap(revision)) return done(undefined);', replace: '' }],
   },
   {
     id: 'DR3',
@@ -61,12 +59,8 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'DR7',
     name: 'a piece of a large revision is recorded as the whole of it',
-    test: mirror(
-      'a revision too large for one transaction is written in pieces, and again after an interruption',
-    ),
-    edits: [
-      { file: 'mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' },
-    ],
+    test: mirror('a revision too large for one transaction is written in pieces, and again after an interruption'),
+    edits: [{ file: 'mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' }],
   },
   {
     id: 'DR8',

@@ -26,9 +26,7 @@ export const replicationMutants: readonly Mutant[] = [
   {
     id: 'M6',
     name: 'entries of earlier terms are committed by counting',
-    edits: [
-      { file: replication, find: '  if (log.termAt(index) !== state.currentTerm) return;\n', replace: '' },
-    ],
+    edits: [{ file: replication, find: '  if (log.termAt(index) !== state.currentTerm) return;\n', replace: '' }],
   },
   {
     id: 'M9',

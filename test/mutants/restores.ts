@@ -168,8 +168,6 @@ export const restoreMutants: readonly Mutant[] = [
       file: 'test/cli/mirror.slow.test.ts',
       name: 'under faults of both clusters nothing is skipped or written twice: seed 1',
     },
-    edits: [
-      { file: 'mirror/mirror.ts', find: 'from: record.revision,', replace: 'from: record.revision + 1,' },
-    ],
+    edits: [{ file: 'mirror/mirror.ts', find: 'from: record.revision,', replace: 'from: record.revision + 1,' }],
   },
 ];

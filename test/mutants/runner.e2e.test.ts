@@ -27,10 +27,7 @@ describe('the mutation runner', () => {
 
   test('does not kill a change that has no effect', async () => {
     const edits = [{ file: 'raft/quorum.ts', find: 'let granted = 0;', replace: 'let granted = 0 + 0;' }];
-    const { verdict, seeds } = await runMutant(
-      { id: 'X', name: 'nothing', edits },
-      { ...options, seedsMax: 1 },
-    );
+    const { verdict, seeds } = await runMutant({ id: 'X', name: 'nothing', edits }, { ...options, seedsMax: 1 });
     expect({ verdict, seeds }).toEqual({ verdict: 'survived', seeds: 1 });
   });
 

@@ -11,9 +11,7 @@ export const scanMutants: readonly Mutant[] = [
     id: 'SCAN1',
     name: 'a page is used without a check of its iterator',
     test: onLevel('fails a page however it is cut, and the next attempt is complete'),
-    edits: [
-      { file: pages, find: 'if (await endAndCheck(iterator, signal)) lastChunkBytes = 0;', replace: '' },
-    ],
+    edits: [{ file: pages, find: 'if (await endAndCheck(iterator, signal)) lastChunkBytes = 0;', replace: '' }],
   },
   {
     id: 'SCAN2',
@@ -25,17 +23,13 @@ export const scanMutants: readonly Mutant[] = [
     id: 'SCAN3',
     name: 'a log that LevelDB could not open is lost',
     test: onLevel('keeps the batches of a log that LevelDB cannot open'),
-    edits: [
-      { file: database, find: 'await replay(database, logs);', replace: 'await replay(database, []);' },
-    ],
+    edits: [{ file: database, find: 'await replay(database, logs);', replace: 'await replay(database, []);' }],
   },
   {
     id: 'SCAN4',
     name: 'a log that LevelDB could not read to its end is lost',
     test: onLevel('keeps the batches of a log that LevelDB cannot read'),
-    edits: [
-      { file: database, find: 'hasOpenedAll && !/ignoring error/i.test(text)', replace: 'hasOpenedAll' },
-    ],
+    edits: [{ file: database, find: 'hasOpenedAll && !/ignoring error/i.test(text)', replace: 'hasOpenedAll' }],
   },
   {
     id: 'SCAN5',

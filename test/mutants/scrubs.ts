@@ -18,11 +18,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC1',
     'the Bloom filter of a table is not verified',
-    [
-      'storage/leveldb/tables.ts',
-      'metaindex, { ...options, findRecordProblem: undefined })',
-      'metaindex, undefined)',
-    ],
+    ['storage/leveldb/tables.ts', 'metaindex, { ...options, findRecordProblem: undefined })', 'metaindex, undefined)'],
     [blocks, 'a flipped bit is found anywhere in a table but in the padding of its footer'],
   ),
   mutant(
@@ -34,11 +30,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC3',
     'a table that a compaction deleted counts as corruption',
-    [
-      'storage/leveldb/scrub.ts',
-      '      if (problem !== undefined) manifest = await readManifest(directory);\n',
-      '',
-    ],
+    ['storage/leveldb/scrub.ts', '      if (problem !== undefined) manifest = await readManifest(directory);\n', ''],
     [scrub, 'tables that a compaction deletes during a scrub are not corruption, and their data is verified'],
   ),
   mutant(
@@ -62,11 +54,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC7',
     'space is reclaimed by the number of records alone',
-    [
-      'storage/leveldb/reclaimer.ts',
-      'if (bytes < garbageBytesMin) return false;',
-      'if (bytes >= 0) return false;',
-    ],
+    ['storage/leveldb/reclaimer.ts', 'if (bytes < garbageBytesMin) return false;', 'if (bytes >= 0) return false;'],
     ['test/storage/leveldb-reclaim.test.ts', 'deletions add up over batches'],
   ),
 ];

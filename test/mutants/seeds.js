@@ -10,10 +10,7 @@ const [directory, first, count] = process.argv.slice(2);
 process.on('disconnect', () => process.exit());
 
 const load = (path) => import(pathToFileURL(`${directory}/${path}`).href);
-const [{ planOf }, { runSimulation }] = await Promise.all([
-  load('sim/plan/generate.js'),
-  load('sim/run/simulator.js'),
-]);
+const [{ planOf }, { runSimulation }] = await Promise.all([load('sim/plan/generate.js'), load('sim/run/simulator.js')]);
 
 for (let seed = Number(first); seed < Number(first) + Number(count); seed++) {
   const violation = runOne(seed);

@@ -46,8 +46,7 @@ export const slotMutants: readonly Mutant[] = [
       {
         file: sessions,
         find: '    this.bytes += bytesOfOutcomes(session);',
-        replace:
-          'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
+        replace: 'if (slot !== undefined) this.slots.mark(slot, false);\nthis.bytes += bytesOfOutcomes(session);',
       },
     ],
   },

@@ -44,8 +44,7 @@ export const snapshotMutants: readonly Mutant[] = [
         file: install,
         find: '      bootstrap,\n      current,\n',
         replace:
-          '      bootstrap,\n      current,\n' +
-          '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
+          '      bootstrap,\n      current,\n' + '      lastIndex: ((last) => () => last)(replica.raft.lastIndex),\n',
       },
     ],
   },
@@ -253,8 +252,7 @@ export const snapshotMutants: readonly Mutant[] = [
       {
         file: 'kv/state-machine.ts',
         find: '    if (found === expected) return;\n    throw corrupt(appliedKey, `records the table hash',
-        replace:
-          '    if (found !== undefined) return;\n    throw corrupt(appliedKey, `records the table hash',
+        replace: '    if (found !== undefined) return;\n    throw corrupt(appliedKey, `records the table hash',
       },
     ],
   },

@@ -29,19 +29,15 @@ export const taskDeploymentMutants: readonly Mutant[] = [
     'waits for its code, and undoes nothing, after a handler that throws',
     ['task/execution', 'if (!steps.coversJournal) throw JournalMismatch.causedBy(error);', ''],
   ),
-  mutant(
-    ['TD4', 'a kept step can move to another index'],
-    'waits if an undone step before a kept one was removed',
-    ['task/journal', 'this.#inheritedLength = index + 1;', ''],
-  ),
+  mutant(['TD4', 'a kept step can move to another index'], 'waits if an undone step before a kept one was removed', [
+    'task/journal',
+    'this.#inheritedLength = index + 1;',
+    '',
+  ]),
   mutant(
     ['TD5', 'a retry does not ask about a step that follows an undone one'],
     'with the steps aBcd (keep) gives new ids only to undone steps',
-    [
-      'task/admin',
-      'if (index < 0) return undefined;',
-      'if (index < 0 || choice === undefined) return undefined;',
-    ],
+    ['task/admin', 'if (index < 0) return undefined;', 'if (index < 0 || choice === undefined) return undefined;'],
   ),
   mutant(
     ['TD6', 'a worker runs a journal of a later release'],
@@ -53,11 +49,11 @@ export const taskDeploymentMutants: readonly Mutant[] = [
     'a task whose id is reused generates new ids, and the same ones in each attempt',
     ['task/run', 'if (nonce === undefined)', 'if (true)'],
   ),
-  mutant(
-    ['TD8', 'an outage counts against the tasks'],
-    'of the cluster costs no attempt and no parallelism',
-    ['task/session', 'isLeaseLost && stalls.hasStalled', 'isLeaseLost'],
-  ),
+  mutant(['TD8', 'an outage counts against the tasks'], 'of the cluster costs no attempt and no parallelism', [
+    'task/session',
+    'isLeaseLost && stalls.hasStalled',
+    'isLeaseLost',
+  ]),
   mutant(
     ['TD9', 'a task that blocks its process never runs out of attempts'],
     'is not assumed when the process itself has stalled',
@@ -76,11 +72,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD12', 'a busy key parks tasks that have left their lane'],
     'a task that has left its lane is not parked with its busy key',
-    [
-      'task/claimer',
-      '[isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))]',
-      '[isQueued]',
-    ],
+    ['task/claimer', '[isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))]', '[isQueued]'],
     'races.slow',
   ),
   mutant(

@@ -57,16 +57,11 @@ export async function findMissingTests(tests: readonly KillingTest[]): Promise<K
   // The list joins suites and title with " > ", where a name pattern sees a space.
   const plain = (name: string): string => name.replaceAll(' > ', ' ');
   return tests.filter(
-    ({ file, name }) =>
-      !declared.some((one) => one.file.endsWith(file) && plain(one.name).endsWith(plain(name))),
+    ({ file, name }) => !declared.some((one) => one.file.endsWith(file) && plain(one.name).endsWith(plain(name))),
   );
 }
 
-async function resultsOf(
-  file: string,
-  names: readonly string[],
-  mutant: string | undefined,
-): Promise<TestResult[]> {
+async function resultsOf(file: string, names: readonly string[], mutant: string | undefined): Promise<TestResult[]> {
   const pattern = `(${names.map((name) => name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`;
   const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
   const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_MUTANT: mutant });

@@ -73,9 +73,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     id: 'T6',
     name: 'of several compares only the last one counts',
-    edits: [
-      { file: plan, find: 'if (!holds || this.isTooLarge) break;', replace: 'if (this.isTooLarge) break;' },
-    ],
+    edits: [{ file: plan, find: 'if (!holds || this.isTooLarge) break;', replace: 'if (this.isTooLarge) break;' }],
   },
   {
     id: 'T7',

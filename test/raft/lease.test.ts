@@ -43,9 +43,7 @@ function requestVote(to: string, term: number, leadershipTransfer = false): Mess
 
 function isGranted(cluster: VirtualCluster, nodeId: string, message: Message): boolean {
   const output = cluster.step(nodeId, { kind: 'message', message });
-  return [...output.messages, ...output.messagesAfterPersist].some(
-    (sent) => 'voteGranted' in sent && sent.voteGranted,
-  );
+  return [...output.messages, ...output.messagesAfterPersist].some((sent) => 'voteGranted' in sent && sent.voteGranted);
 }
 
 describe('a leader', () => {
@@ -127,9 +125,7 @@ describe('a leader', () => {
     cluster.stabilize();
     expect([cluster.raft('n1').role, cluster.raft('n2').role]).toEqual(['leader', 'leader']);
     expect(readsAtOnce(cluster)).toBe(false);
-    const answered = late
-      .splice(0)
-      .flatMap((message) => cluster.step('n1', { kind: 'message', message }).reads);
+    const answered = late.splice(0).flatMap((message) => cluster.step('n1', { kind: 'message', message }).reads);
     expect(answered.map(({ requestId }) => requestId)).toEqual([early]);
   });
 

@@ -193,8 +193,7 @@ describe('log', () => {
           expect(slice.length).toBeLessThanOrEqual(entriesMax);
           expect(slice.length === 1 || total <= bytesMax).toBe(true);
           const next = entries[first - 1 + slice.length];
-          const isFull =
-            slice.length === entriesMax || next === undefined || total + next.payload.length > bytesMax;
+          const isFull = slice.length === entriesMax || next === undefined || total + next.payload.length > bytesMax;
           expect(isFull, 'no room is left unused').toBe(true);
         },
       ),

@@ -300,9 +300,7 @@ describe('pre-vote and check-quorum', () => {
     expect(cluster.raft('n3').role).toBe('precandidate');
     cluster.passes = () => true;
     cluster.pass(2_000);
-    expect(cluster.running.map((raft) => [raft.leaderId, raft.currentTerm])).toEqual(
-      three.map(() => ['n1', 1]),
-    );
+    expect(cluster.running.map((raft) => [raft.leaderId, raft.currentTerm])).toEqual(three.map(() => ['n1', 1]));
   });
 
   it('§4.2.3: a member with a live leader grants no vote and adopts no term, except in a transfer', () => {

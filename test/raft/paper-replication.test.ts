@@ -31,13 +31,9 @@ describe('AppendEntries at the follower', () => {
   it('§5.3: rejects a request whose previous entry is missing, and hints at the end of an older term', () => {
     const cluster = follower([1, 1, 2, 2, 2]);
     cluster.step('n1', append([9, 4], [5]));
-    expect(lastSent(cluster, 'n1')).toMatchObject([
-      { success: false, matchIndex: 9, hintIndex: 5, hintTerm: 2 },
-    ]);
+    expect(lastSent(cluster, 'n1')).toMatchObject([{ success: false, matchIndex: 9, hintIndex: 5, hintTerm: 2 }]);
     cluster.step('n1', append([4, 1], [5]));
-    expect(lastSent(cluster, 'n1')).toMatchObject([
-      { success: false, matchIndex: 4, hintIndex: 2, hintTerm: 1 },
-    ]);
+    expect(lastSent(cluster, 'n1')).toMatchObject([{ success: false, matchIndex: 4, hintIndex: 2, hintTerm: 1 }]);
     expect(termsOf(cluster, 'n1')).toEqual([1, 1, 2, 2, 2]);
   });
 
@@ -55,9 +51,7 @@ describe('AppendEntries at the follower', () => {
     expect(output.truncateSuffix).toBeUndefined();
     expect(output.entries).toEqual([]);
     expect(termsOf(cluster, 'n1')).toEqual([1, 1, 2, 2]);
-    expect(output.messagesAfterPersist, 'only what it verified').toMatchObject([
-      { success: true, matchIndex: 3 },
-    ]);
+    expect(output.messagesAfterPersist, 'only what it verified').toMatchObject([{ success: true, matchIndex: 3 }]);
   });
 
   it('§5.3: writes only the new entries of a partly known request', () => {

@@ -42,8 +42,7 @@ describe('quorum', () => {
 
   it('of a joint configuration needs a majority of each half, not of their union', () => {
     const configuration = { voters: ['a', 'b', 'c'], outgoingVoters: ['c', 'd', 'e'], learners: [] };
-    const grantedBy = (...nodes: NodeId[]) =>
-      voteResult(configuration, new Map(nodes.map((node) => [node, true])));
+    const grantedBy = (...nodes: NodeId[]) => voteResult(configuration, new Map(nodes.map((node) => [node, true])));
     expect(grantedBy('a', 'b', 'd')).toBe('pending');
     expect(grantedBy('c', 'd', 'e')).toBe('pending');
     expect(grantedBy('a', 'c', 'd')).toBe('won');

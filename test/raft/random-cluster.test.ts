@@ -6,8 +6,7 @@ import { isFullRun, iterations } from '../iterations.js';
 import { emptyCoverage, randomRun } from './random-cluster.js';
 
 const firstSeed = Number(process.env['KVORUM_SEED'] ?? 1);
-const seeds =
-  process.env['KVORUM_SEED'] === undefined ? Number(process.env['KVORUM_SEEDS'] ?? iterations(150)) : 1;
+const seeds = process.env['KVORUM_SEED'] === undefined ? Number(process.env['KVORUM_SEEDS'] ?? iterations(150)) : 1;
 const stepsPerSeed = 4_000;
 
 describe('random clusters', () => {

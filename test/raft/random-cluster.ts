@@ -75,8 +75,7 @@ class RandomRun {
     const learners = prng.chance(0.2) ? ['l1'] : [];
     this.nodeIds = [...voters, ...learners];
     this.tempoMs = prng.pick([10, 60, 200]);
-    const often = (probability: number, most: number) =>
-      prng.chance(probability) ? prng.fraction() * most : 0;
+    const often = (probability: number, most: number) => (prng.chance(probability) ? prng.fraction() * most : 0);
     this.faults = {
       lose: often(0.5, 0.2),
       double: often(0.5, 0.2),
@@ -183,10 +182,7 @@ class RandomRun {
     const nodeId = leader === undefined || prng.chance(0.1) ? prng.pick(this.nodeIds) : leader.nodeId;
     if (cluster.member(nodeId).raft === undefined) return;
     const count = prng.integer(1, 3);
-    const payloads = Array.from(
-      { length: count },
-      () => `${++this.proposed}${'x'.repeat(prng.integer(0, 30))}`,
-    );
+    const payloads = Array.from({ length: count }, () => `${++this.proposed}${'x'.repeat(prng.integer(0, 30))}`);
     cluster.propose(nodeId, ...payloads);
   }
 

@@ -9,8 +9,7 @@ import { isFullRun, iterations } from '../iterations.js';
 import { VirtualCluster } from './virtual-cluster.js';
 
 const firstSeed = Number(process.env['KVORUM_SEED'] ?? 1);
-const seeds =
-  process.env['KVORUM_SEED'] === undefined ? Number(process.env['KVORUM_SEEDS'] ?? iterations(250)) : 1;
+const seeds = process.env['KVORUM_SEED'] === undefined ? Number(process.env['KVORUM_SEEDS'] ?? iterations(250)) : 1;
 const stepsPerSeed = 3_000;
 
 const coverage = { changes: 0, completed: 0, removedLeaders: 0, undone: 0 };

@@ -174,9 +174,7 @@ export class SnapshotFaults {
   private corrupt(nodeId: NodeId): void {
     const { prng, cluster } = this;
     const voters = [...cluster.members.values()].filter((member) => cluster.isVoter(member.nodeId));
-    const corrupted = voters.filter(
-      ({ isCatchingUp, recovering }) => isCatchingUp || recovering !== undefined,
-    );
+    const corrupted = voters.filter(({ isCatchingUp, recovering }) => isCatchingUp || recovering !== undefined);
     const corruptedMax = Math.ceil(voters.length / 2) - 1;
     if (this.nodeIds.length < 2 || cluster.member(nodeId).recovering !== undefined) return;
     if (cluster.isVoter(nodeId) && corrupted.length >= corruptedMax) return;

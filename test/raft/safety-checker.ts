@@ -41,17 +41,14 @@ export class SafetyChecker {
     if (raft.role !== 'leader') return;
     const known = this.leaders.get(raft.currentTerm);
     if (known === raft.nodeId) return;
-    if (known !== undefined)
-      this.fail(`Election Safety: ${known} and ${raft.nodeId} lead term ${raft.currentTerm}`);
+    if (known !== undefined) this.fail(`Election Safety: ${known} and ${raft.nodeId} lead term ${raft.currentTerm}`);
     this.leaders.set(raft.currentTerm, raft.nodeId);
     this.noteBase(raft);
     for (let index = raft.baseIndex + 1; index <= this.committedIndex; index++) {
       if (raft.termAt(index) === this.committedTerms[index]) continue;
       // A leader elected by delayed votes may lack entries committed in later terms.
       if ((this.committedIn[index] as Term) > raft.currentTerm) continue;
-      this.fail(
-        `Leader Completeness: ${raft.nodeId} leads term ${raft.currentTerm} without committed entry ${index}`,
-      );
+      this.fail(`Leader Completeness: ${raft.nodeId} leads term ${raft.currentTerm} without committed entry ${index}`);
     }
   }
 
@@ -117,15 +114,11 @@ export class SafetyChecker {
       this.noteVote(message.from, message.term, message.to, disk);
     }
     if (message.kind === 'appendEntriesResult' && message.success && lastIndex < message.matchIndex) {
-      this.fail(
-        `durable ack: ${message.from} acknowledged ${message.matchIndex}, its disk ends at ${lastIndex}`,
-      );
+      this.fail(`durable ack: ${message.from} acknowledged ${message.matchIndex}, its disk ends at ${lastIndex}`);
     }
     const carriesTerm = message.kind !== 'preVote' && message.kind !== 'preVoteResult';
     if (carriesTerm && hardState.currentTerm < message.term) {
-      this.fail(
-        `durable term: ${message.from} speaks in ${message.term}, its disk knows ${hardState.currentTerm}`,
-      );
+      this.fail(`durable term: ${message.from} speaks in ${message.term}, its disk knows ${hardState.currentTerm}`);
     }
   }
 
@@ -135,8 +128,7 @@ export class SafetyChecker {
 
   noteReadCompleted(nodeId: NodeId, requestId: number, readIndex: LogIndex): void {
     const floor = this.readFloors.get(`${nodeId} ${requestId}`);
-    if (floor === undefined)
-      this.fail(`${nodeId} answered read ${requestId}, which was not asked or was answered`);
+    if (floor === undefined) this.fail(`${nodeId} answered read ${requestId}, which was not asked or was answered`);
     else if (readIndex < floor)
       this.fail(`stale read: ${nodeId} reads at ${readIndex}; ${floor} was committed before it asked`);
     this.readFloors.delete(`${nodeId} ${requestId}`);
@@ -154,15 +146,13 @@ export class SafetyChecker {
   }
 
   noteReadFailed(nodeId: NodeId, requestId: number): void {
-    if (!this.readFloors.delete(`${nodeId} ${requestId}`))
-      this.fail(`${nodeId} failed read ${requestId}, not open`);
+    if (!this.readFloors.delete(`${nodeId} ${requestId}`)) this.fail(`${nodeId} failed read ${requestId}, not open`);
   }
 
   private noteVote(voter: NodeId, term: Term, candidate: NodeId, disk: VirtualDisk): void {
     const { currentTerm, votedFor } = disk.hardState;
     const isDurable = currentTerm > term || (currentTerm === term && votedFor === candidate);
-    if (!isDurable)
-      this.fail(`durable vote: ${voter} voted for ${candidate} in ${term}, its disk does not say so`);
+    if (!isDurable) this.fail(`durable vote: ${voter} voted for ${candidate} in ${term}, its disk does not say so`);
     const known = this.votes.get(`${voter} ${term}`);
     if (known !== undefined && known !== candidate)
       this.fail(`${voter} voted for ${known} and ${candidate} in ${term}`);

@@ -56,12 +56,9 @@ class ScenarioRunner {
       try {
         this.run(command, rest);
       } catch (error) {
-        throw new Error(
-          `scenario line '${line}': ${error instanceof Error ? error.message : String(error)}`,
-          {
-            cause: error,
-          },
-        );
+        throw new Error(`scenario line '${line}': ${error instanceof Error ? error.message : String(error)}`, {
+          cause: error,
+        });
       }
     }
     return [commands, '----', ...this.lines].join('\n');
@@ -83,8 +80,7 @@ class ScenarioRunner {
       pass: () => this.cluster.pass(Number(first)),
       propose: () => this.cluster.propose(first, ...words.slice(1)),
       read: () => this.cluster.step(first, { kind: 'readIndex', requestId: Number(second) }),
-      transfer: () =>
-        this.input(first, { kind: 'transferLeadership', ...(second === '' ? {} : { to: second }) }),
+      transfer: () => this.input(first, { kind: 'transferLeadership', ...(second === '' ? {} : { to: second }) }),
       down: () => this.input(first, { kind: 'peerDown', peer: second }),
       up: () => this.input(first, { kind: 'peerUp', peer: second }),
       deliver: () => this.onMessages(words, (position) => this.cluster.deliver(position)),

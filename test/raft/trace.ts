@@ -9,9 +9,7 @@ import type { VirtualInput } from './virtual-cluster.js';
 /** `index/term` of each entry, runs of a term shortened. */
 export function entriesText(entries: readonly LogEntry[]): string {
   if (entries.length === 0) return 'none';
-  return entries
-    .map(({ index, term, kind }) => `${index}/${term}${kind === 'noop' ? '(noop)' : ''}`)
-    .join(' ');
+  return entries.map(({ index, term, kind }) => `${index}/${term}${kind === 'noop' ? '(noop)' : ''}`).join(' ');
 }
 
 export function messageText(message: Message): string {
@@ -104,9 +102,7 @@ export function outputLines(output: Output): string[] {
   for (const message of output.messagesAfterPersist) lines.push(`sends when durable ${messageText(message)}`);
   if (output.committed.length > 0) lines.push(`applies ${entriesText(output.committed)}`);
   for (const { reader, firstIndex, lastIndex } of output.readEntries) {
-    lines.push(
-      `reads ${firstIndex} to ${lastIndex} from disk, ${reader.for === 'apply' ? 'to apply' : reader.peer}`,
-    );
+    lines.push(`reads ${firstIndex} to ${lastIndex} from disk, ${reader.for === 'apply' ? 'to apply' : reader.peer}`);
   }
   for (const peer of output.sendSnapshots) lines.push(`needs a snapshot sent to ${peer}`);
   for (const { requestId, readIndex } of output.reads) lines.push(`read ${requestId} at ${readIndex}`);

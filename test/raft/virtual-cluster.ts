@@ -257,9 +257,7 @@ export class VirtualCluster {
     const member = this.member(nodeId);
     this.halt(member);
     // Drop the responses to the crashed process, because its links end with it.
-    this.network = this.network.filter(
-      (message) => message.to !== nodeId || message.kind !== 'readIndexResult',
-    );
+    this.network = this.network.filter((message) => message.to !== nodeId || message.kind !== 'readIndexResult');
   }
 
   restart(nodeId: NodeId): void {

@@ -3,15 +3,7 @@
 
 import type { Message } from '../../src/raft/messages.js';
 import type { Output, Persist, ReadEntriesRequest } from '../../src/raft/io.js';
-import type {
-  HardState,
-  LogEntry,
-  LogIndex,
-  NodeId,
-  RecoveredState,
-  Term,
-  TermRun,
-} from '../../src/raft/types.js';
+import type { HardState, LogEntry, LogIndex, NodeId, RecoveredState, Term, TermRun } from '../../src/raft/types.js';
 
 interface WalUnit {
   readonly persist: Persist;
@@ -125,10 +117,7 @@ export class VirtualDisk {
   }
 
   /** A log that was there before the test begins: one entry of each term given. */
-  preset(
-    terms: readonly Term[],
-    hardState: { currentTerm: Term; votedFor?: NodeId; commitIndex?: LogIndex },
-  ): void {
+  preset(terms: readonly Term[], hardState: { currentTerm: Term; votedFor?: NodeId; commitIndex?: LogIndex }): void {
     this.entries = terms.map((term, position) => ({
       index: position + 1,
       term,

@@ -76,9 +76,7 @@ describe('member addresses', () => {
     view.setConfiguration(view.firstConfiguration(bootstrap, undefined), 0);
     expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
     const members = began.members.map((member) =>
-      member.nodeId === 'n2'
-        ? { ...member, nodeId: 'n2.0a1b2c3d', instanceId: '0a1b2c3d'.repeat(4) }
-        : member,
+      member.nodeId === 'n2' ? { ...member, nodeId: 'n2.0a1b2c3d', instanceId: '0a1b2c3d'.repeat(4) } : member,
     );
     view.recordClaim('n1', claimOf({ ...began, members, removed: ['n2'] }, 7));
     expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2.0a1b2c3d']);
@@ -208,12 +206,9 @@ describe('membership', () => {
 });
 
 describe('the listen host name', () => {
-  const failure = (errno: string): KvorumError =>
-    new KvorumError('CONFIG', 'cannot listen', { details: { errno } });
+  const failure = (errno: string): KvorumError => new KvorumError('CONFIG', 'cannot listen', { details: { errno } });
 
-  async function listenAfter(
-    errors: readonly KvorumError[],
-  ): Promise<{ events: NodeEvent[]; tries: number }> {
+  async function listenAfter(errors: readonly KvorumError[]): Promise<{ events: NodeEvent[]; tries: number }> {
     const events: NodeEvent[] = [];
     let tries = 0;
     const listen = async (): Promise<void> => {

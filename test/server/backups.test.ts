@@ -89,8 +89,7 @@ class World {
   }
 }
 
-const keysOf = ({ frames }: Reader): string[] =>
-  versionsIn(partsOf(Buffer.concat(frames))).map(({ key }) => key);
+const keysOf = ({ frames }: Reader): string[] => versionsIn(partsOf(Buffer.concat(frames))).map(({ key }) => key);
 
 function readAll(world: World, reader: Reader): void {
   for (let quiet = 0; quiet < 5 && reader.ending === undefined; quiet++) {

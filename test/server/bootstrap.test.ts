@@ -105,8 +105,7 @@ describe('first start', () => {
     for (const reported of [raised, bootstrapped]) {
       const step = forming('n2').receiveMembership('n3', reported);
       expect(step).toMatchObject({ kind: 'stop', error: { code: 'FORMAT' } });
-      const message =
-        'node n2 supports format levels up to 1, but the store of node n3 is at level 2: upgrade node n2';
+      const message = 'node n2 supports format levels up to 1, but the store of node n3 is at level 2: upgrade node n2';
       expect(step.kind === 'stop' && step.error.message).toBe(message);
     }
   });
@@ -158,8 +157,7 @@ describe('first start', () => {
     const of = (code: PeerRejection['code']): PeerRejection => ({ kind: 'refusal', code, message: code });
     expect(toFatalError(of('otherData'))).toMatchObject({ code: 'IDENTITY', message: 'otherData' });
     expect(toFatalError(of('noMember'))).toMatchObject({ code: 'IDENTITY' });
-    for (const code of ['PROTOCOL', 'IDENTITY', 'FORMAT'] as const)
-      expect(toFatalError(of(code))).toBeUndefined();
+    for (const code of ['PROTOCOL', 'IDENTITY', 'FORMAT'] as const) expect(toFatalError(of(code))).toBeUndefined();
   });
 
   test('a single-node cluster bootstraps alone', () => {
@@ -176,16 +174,11 @@ describe('first start', () => {
 describe('format levels', () => {
   test('a peer below the level of the store is rejected with its id, both levels and advice', () => {
     expect(checkPeerLevel(own('n1'), 1, hello('n2'))).toBeUndefined();
-    const rejection = checkPeerLevel(
-      { ...own('n1'), formatLevelMax: 3 },
-      3,
-      hello('n2', { formatLevelMax: 2 }),
-    );
+    const rejection = checkPeerLevel({ ...own('n1'), formatLevelMax: 3 }, 3, hello('n2', { formatLevelMax: 2 }));
     expect(rejection).toEqual({
       kind: 'refusal',
       code: 'FORMAT',
-      message:
-        'node n2 supports format levels up to 2, but the store of node n1 is at level 3: upgrade node n2',
+      message: 'node n2 supports format levels up to 2, but the store of node n1 is at level 3: upgrade node n2',
     });
   });
 
@@ -226,13 +219,7 @@ describe('identity', () => {
       /different data directory/,
     ],
     ['a stranger while forming', undefined, hello('n9'), 'IDENTITY', /not in the cluster file/],
-    [
-      'another cluster file while forming',
-      undefined,
-      hello('n2', { memberIds: ['n1', 'n2'] }),
-      'IDENTITY',
-      /differ/,
-    ],
+    ['another cluster file while forming', undefined, hello('n2', { memberIds: ['n1', 'n2'] }), 'IDENTITY', /differ/],
   ] as const)('rejects %s', (_name, known, hello, code, message) => {
     const rejection = checkPeer(own('n1'), known, hello);
     expect(rejection?.code).toBe(code);

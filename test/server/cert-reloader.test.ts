@@ -112,9 +112,7 @@ test('a half-written file is not used by any part of the node', () => {
 });
 
 test('a change during startup is picked up', () => {
-  const { reported, poll } = watched((certs) =>
-    writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'),
-  );
+  const { reported, poll } = watched((certs) => writeFileSync(join(certs, 'denied'), 'kvorum://shop/user/lost'));
   poll();
   expect(reported).toEqual(['certificatesRead']);
 });
@@ -147,8 +145,7 @@ test('the deny list takes effect even if other files are broken, and no extra cl
 
 test('the certificate of another node is rejected, with advice that works', () => {
   const { certs } = watched();
-  for (const end of ['crt', 'key'])
-    copyFileSync(join(certs, `node-n1.${end}`), join(certs, `node-n2.${end}`));
+  for (const end of ['crt', 'key']) copyFileSync(join(certs, `node-n1.${end}`), join(certs, `node-n2.${end}`));
   const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
   // While the file exists, `kvorum cert node` refuses to issue another, and `renew` refuses to sign this one.
   const message =
@@ -179,11 +176,7 @@ test('the log warns once at 30, 7 and 1 days before expiry, and the status durin
     [-0.1, false, 'the certificate of this node has expired: run kvorum cert renew'],
   ] as const) {
     leave(days);
-    expect([days, reported.splice(0), own.warnings]).toEqual([
-      days,
-      isWarned ? ['certificateEnds'] : [],
-      warning,
-    ]);
+    expect([days, reported.splice(0), own.warnings]).toEqual([days, isWarned ? ['certificateEnds'] : [], warning]);
   }
   // The warnings restart after a reload.
   own.read();

@@ -161,9 +161,7 @@ describe('the expiry of a CA', () => {
   });
 
   test('is not announced for a replaced or long expired CA that the node does not depend on', () => {
-    const { own, events } = watch(
-      secretOf([root, makeCa('root', lasting(1)), makeCa('old', lasting(-5))], n1),
-    );
+    const { own, events } = watch(secretOf([root, makeCa('root', lasting(1)), makeCa('old', lasting(-5))], n1));
     expect([events, own.warnings]).toEqual([[], '']);
   });
 });

@@ -14,9 +14,7 @@ const v1Unlimited = '9223372036854771712';
 
 /** `limits` has the files below /sys/fs/cgroup. */
 function limitOf(cgroup: string, mountinfo: string, limits: Record<string, string>): number {
-  const files = new Map(
-    Object.entries(limits).map(([path, text]) => [`/sys/fs/cgroup/${path}`, `${text}\n`]),
-  );
+  const files = new Map(Object.entries(limits).map(([path, text]) => [`/sys/fs/cgroup/${path}`, `${text}\n`]));
   files.set('/proc/self/cgroup', cgroup).set('/proc/self/mountinfo', mountinfo);
   return cgroupMemoryLimit((path) => files.get(path) ?? '');
 }

@@ -108,11 +108,7 @@ describe('cluster file', () => {
       /members\.0\.address must have a port .*70000/,
     ],
     ['an id twice', { members: [...members, { id: 'n1', address: 'h:1' }] }, /members\.2\.id.*members\.0/],
-    [
-      'an address twice',
-      { members: [...members, { id: 'n3', address: '127.0.0.1:7401' }] },
-      /members\.2\.address/,
-    ],
+    ['an address twice', { members: [...members, { id: 'n3', address: '127.0.0.1:7401' }] }, /members\.2\.address/],
     ['a lease that is neither on nor off', { members, leaderLease: 1 }, /leaderLease must be a boolean/],
     ['an unknown field', { members, colour: 1 }, /colour/],
     ['an unknown number', { members, raft: { heartBeat: 1 } }, /raft.*heartBeat/],
@@ -121,19 +117,11 @@ describe('cluster file', () => {
       { members, raft: { heartbeatIntervalMs: 400, electionTimeoutMsMin: 1_000 } },
       /raft\.heartbeatIntervalMs/,
     ],
-    [
-      'entries that no peer takes',
-      { members, raft: { appendEntriesMax: 10_001 } },
-      /appendEntriesMax.*10,000/,
-    ],
+    ['entries that no peer takes', { members, raft: { appendEntriesMax: 10_001 } }, /appendEntriesMax.*10,000/],
     ['half an entry', { members, raft: { appendEntriesMax: 1.5 } }, /raft\.appendEntriesMax.*whole number/],
     ['appends over a message', { members, raft: { appendBytesMax: 4e6 } }, /raft\.appendBytesMax/],
     ['elections that never come', { members, raft: { electionTimeoutMsMax: 1e12 } }, /electionTimeoutMsMax/],
-    [
-      'a link that is down for long',
-      { members, raft: { linkDownElectionMsMax: 60_001 } },
-      /linkDownElection/,
-    ],
+    ['a link that is down for long', { members, raft: { linkDownElectionMsMax: 60_001 } }, /linkDownElection/],
     ['half a read', { members, limits: { pendingReadsMax: 1.5 } }, /limits\.pendingReadsMax.*whole/],
     ['text for a number', { members, wal: { segmentBytes: '1' } }, /wal\.segmentBytes/],
     ['a log of no entries', { members, snapshot: { logEntriesMax: 0.5 } }, /snapshot\.logEntriesMax/],
@@ -157,10 +145,7 @@ describe('cluster file', () => {
     [{ members: [{ id: 5, address: 'h:1' }] }, 'test.json: members.0.id must be a string, not a number'],
     [{ members: [{ id: 'a', address: 'h' }] }, 'test.json: members.0.address must be host:port'],
     [{ members: [] }, 'test.json: members must have at least 1 entry'],
-    [
-      { members, raft: { heartbeatIntervalMs: 'a' } },
-      'raft.heartbeatIntervalMs must be a number, not a string',
-    ],
+    [{ members, raft: { heartbeatIntervalMs: 'a' } }, 'raft.heartbeatIntervalMs must be a number, not a string'],
     [
       { members, wal: { segmentBytes: -1 } },
       'test.json: wal.segmentBytes must be a whole number from 65,536 to 1,073,741,824, not -1',
@@ -177,8 +162,7 @@ describe('cluster file', () => {
     ],
     [
       { members, raft: { heartBeat: 1 } },
-      'test.json: raft has no field "heartBeat"; ' +
-        `the fields are ${Object.keys(defaultNodeConfig.raft).join(', ')}`,
+      'test.json: raft has no field "heartBeat"; ' + `the fields are ${Object.keys(defaultNodeConfig.raft).join(', ')}`,
     ],
   ])('explains what is wrong and what is expected: %j', (json, message) => {
     expect(messageOf(json)).toContain(message);

@@ -36,10 +36,7 @@ const around = (...silent: readonly string[]): LeaderView => ({
   addressOf: (nodeId) => (/^n[1-3]$/.test(nodeId) ? `${nodeId}:1` : undefined),
 });
 
-const joining = (
-  name: string,
-  more: Partial<Extract<MemberChange, { kind: 'join' }>> = {},
-): MemberChange => ({
+const joining = (name: string, more: Partial<Extract<MemberChange, { kind: 'join' }>> = {}): MemberChange => ({
   kind: 'join',
   name,
   instanceId: 'abcdef01'.repeat(4),
@@ -83,18 +80,14 @@ describe('a node that joins', () => {
     // The next leader's clock is ahead, and that of the one after it is not.
     const later = { ...around(), wallMs: 3_600_000 };
     const second = nextMembers(first as ClusterMembers, { kind: 'remove', nodeId: 'n4' }, later);
-    expect(refusalOf(second as ClusterMembers, joining('n5'))).toMatch(
-      /^DENIED: the token was used by node n4/,
-    );
+    expect(refusalOf(second as ClusterMembers, joining('n5'))).toMatch(/^DENIED: the token was used by node n4/);
   });
 
   test('is rejected when the table of used tokens is full', () => {
     const usedTokens = Array.from({ length: fieldLimits.usedTokensMax }, (_, i) => {
       return { tokenId: (i + 1).toString(16).padStart(16, '0'), nodeId: 'n9', expiresMs: 2_000 };
     });
-    expect(refusalOf({ ...three, usedTokens }, joining('n4'))).toMatch(
-      /^OVERLOADED: 256 join tokens were used/,
-    );
+    expect(refusalOf({ ...three, usedTokens }, joining('n4'))).toMatch(/^OVERLOADED: 256 join tokens were used/);
   });
 
   test('never gets the id of a removed member', () => {
@@ -126,9 +119,7 @@ describe('a node that joins', () => {
     const joined = nextMembers(three, joining('n4', { replaces: 'n2' }), around()) as ClusterMembers;
     expect(refusalOf(joined, joining('n4', { replaces: 'n2' }))).toBe('no change');
     for (const other of [{}, { replaces: 'n3' }, { isLearner: true }]) {
-      expect(refusalOf(joined, joining('n4', other))).toMatch(
-        /^CONFLICT: .* has already joined with --replace n2:/,
-      );
+      expect(refusalOf(joined, joining('n4', other))).toMatch(/^CONFLICT: .* has already joined with --replace n2:/);
     }
     const learns = nextMembers(three, joining('n4', { isLearner: true }), around()) as ClusterMembers;
     expect(refusalOf(learns, joining('n4'))).toMatch(/^CONFLICT: .* has already joined with --learner:/);
@@ -138,13 +129,9 @@ describe('a node that joins', () => {
   });
 
   test('needs an unused name and address', () => {
-    expect(refusalOf(three, joining('n2'))).toMatch(
-      /^CONFLICT: there is a node n2 at n2:1: choose another name/,
-    );
+    expect(refusalOf(three, joining('n2'))).toMatch(/^CONFLICT: there is a node n2 at n2:1: choose another name/);
     expect(refusalOf(three, joining('n4', { address: 'n3:1' }))).toMatch(/n3:1 is the address of node n3/);
-    expect(refusalOf(three, joining('n4', { replaces: 'n9' }))).toMatch(
-      /no member n9; the members are n1, n2, n3/,
-    );
+    expect(refusalOf(three, joining('n4', { replaces: 'n9' }))).toMatch(/no member n9; the members are n1, n2, n3/);
   });
 });
 
@@ -177,9 +164,7 @@ describe('a replacement under the same name', () => {
   });
 
   test('does not take the address of a running voter that the majority needs', () => {
-    expect(refusalOf(three, again, around('n2'))).toMatch(
-      /^CONFLICT: node n3 would lose its current address/,
-    );
+    expect(refusalOf(three, again, around('n2'))).toMatch(/^CONFLICT: node n3 would lose its current address/);
   });
 });
 
@@ -197,11 +182,7 @@ describe('a voter', () => {
 
   test('is replaced in one step, and never comes back', () => {
     const newcomer = { ...member('n4', 'newcomer'), replaces: 'n2' };
-    const next = nextMembers(
-      of(...three.members, newcomer),
-      { kind: 'promote', nodeIds: ['n4'] },
-      around('n2'),
-    );
+    const next = nextMembers(of(...three.members, newcomer), { kind: 'promote', nodeIds: ['n4'] }, around('n2'));
     expect(rolesIn(next)).toBe('n1 voter, n2 leaving, n3 voter, n4 joining');
     expect(settled(next)).toMatchObject({ removed: ['n2'] });
     expect(rolesIn(settled(next))).toBe('n1 voter, n3 voter, n4 voter');
@@ -212,9 +193,7 @@ describe('a voter', () => {
     const next = settled(nextMembers(of(...three.members, member('n4', 'learner')), replace, around()));
     expect(rolesIn(next)).toBe('n1 voter, n3 voter, n4 voter');
     expect(refusalOf(next, replace)).toBe('no change');
-    expect(refusalOf(next, { ...replace, nodeId: 'n4' })).toMatch(
-      /^INVALID_ARGUMENT: node n4 cannot replace itself/,
-    );
+    expect(refusalOf(next, { ...replace, nodeId: 'n4' })).toMatch(/^INVALID_ARGUMENT: node n4 cannot replace itself/);
     expect(refusalOf(three, { ...replace, by: 'n3' })).toMatch(
       /^INVALID_ARGUMENT: node n3 is already a voter: .*kvorum member remove/,
     );
@@ -236,14 +215,10 @@ describe('a voter', () => {
     expect(refusalOf(three, { kind: 'remove', nodeId: 'n3' }, damaged)).toMatch(
       /no majority .*n2 is recovering from disk corruption/,
     );
-    expect(rolesIn(settled(nextMembers(three, { kind: 'remove', nodeId: 'n2' }, damaged)))).toBe(
-      'n1 voter, n3 voter',
-    );
+    expect(rolesIn(settled(nextMembers(three, { kind: 'remove', nodeId: 'n2' }, damaged)))).toBe('n1 voter, n3 voter');
     expect(refusalOf(of(member('n1')), { kind: 'remove', nodeId: 'n1' })).toMatch(/n1 is the only voter/);
     const seven = of(...'1234567'.split('').map((i) => member(`n${i}`)), member('n8', 'newcomer'));
-    expect(refusalOf(seven, { kind: 'promote', nodeIds: ['n8'] })).toMatch(
-      /would have 8 voters and the limit is 7/,
-    );
+    expect(refusalOf(seven, { kind: 'promote', nodeIds: ['n8'] })).toMatch(/would have 8 voters and the limit is 7/);
   });
 });
 
@@ -258,9 +233,7 @@ test('a member moves to an address that is free', () => {
     expect(refusalOf(three, { kind: 'move', nodeId: 'n3', address })).toMatch(message);
     expect(refusalOf(three, joining('n4', { address }))).toMatch(message);
   }
-  expect(refusalOf(three, { kind: 'move', nodeId: 'n3', address: 'n1:1' })).toMatch(
-    /is the address of node n1/,
-  );
+  expect(refusalOf(three, { kind: 'move', nodeId: 'n3', address: 'n1:1' })).toMatch(/is the address of node n1/);
 });
 
 describe('the membership entry', () => {

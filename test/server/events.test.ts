@@ -79,17 +79,14 @@ describe('the log', () => {
       log.write({ kind: 'roundTripLong', peer, roundTripMs, electionTimeoutMsMin: 1_000 });
     }
     const [settable, beyond] = lines.map(([, text]) => text);
-    expect(settable).toMatch(
-      `set it to ${electionTimeoutMsMax.max / 2} and raft.electionTimeoutMsMax to twice that`,
-    );
+    expect(settable).toMatch(`set it to ${electionTimeoutMsMax.max / 2} and raft.electionTimeoutMsMax to twice that`);
     expect(beyond).toMatch('too high for network latency');
     expect(beyond).not.toMatch('set it to');
   });
 
   test('summarizes repeats from one source after ten seconds', () => {
     const { log, lines, time } = bench();
-    const begun = (peer: string, sendingId: number): void =>
-      log.write({ kind: 'snapshotSendBegun', peer, sendingId });
+    const begun = (peer: string, sendingId: number): void => log.write({ kind: 'snapshotSendBegun', peer, sendingId });
     for (let i = 0; i < 12_346; i++) begun('n2', i);
     begun('n3', 0);
     const first = ['sending a snapshot to node n2', 'sending a snapshot to node n3'];

@@ -175,9 +175,7 @@ describe('a format upgrade', () => {
     expect(bench.take()).toEqual([expect.stringMatching(message)]);
     expect(bench.proposed).toEqual([]);
     const code = message.source.match(/^\^([A-Z_]+)/)?.[1] ?? 'UNSUPPORTED';
-    expect(bench.events).toEqual([
-      { kind: 'formatRaiseRefused', level, code, reason: expect.stringMatching(/./) },
-    ]);
+    expect(bench.events).toEqual([{ kind: 'formatRaiseRefused', level, code, reason: expect.stringMatching(/./) }]);
     // Nothing is left pending.
     bench.raise.applied(40, 7);
     expect(bench.take()).toEqual([]);

@@ -14,29 +14,26 @@ test.each([
   { free: 7, spares: 3, isScarce: true, isLow: false },
   { free: 1, spares: 3, isScarce: true, isLow: false },
   { free: 1, spares: 2, isScarce: true, isLow: true },
-])(
-  'spares count as free, and are removed long before the disk is low: %j',
-  ({ free, spares, isScarce, isLow }) => {
-    const reported: boolean[] = [];
-    const env = {
-      clock: { nowMs: () => 0 },
-      disk: {
-        freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, free * segmentBytes),
-      },
-      report: () => undefined,
-    };
-    const wal = {
-      isOverQuota: false,
-      logBytes: 0,
-      spareBytes: spares * segmentBytes,
-      setSpaceLow: (scarce: boolean) => void reported.push(scarce),
-    };
-    const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
-    space.check();
-    expect(reported).toEqual([isScarce]);
-    expect(space.claimTransferAttempt()).toBe(isLow);
-  },
-);
+])('spares count as free, and are removed long before the disk is low: %j', ({ free, spares, isScarce, isLow }) => {
+  const reported: boolean[] = [];
+  const env = {
+    clock: { nowMs: () => 0 },
+    disk: {
+      freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, free * segmentBytes),
+    },
+    report: () => undefined,
+  };
+  const wal = {
+    isOverQuota: false,
+    logBytes: 0,
+    spareBytes: spares * segmentBytes,
+    setSpaceLow: (scarce: boolean) => void reported.push(scarce),
+  };
+  const space = new FreeSpace(env as unknown as ServerEnv, wal, defaultNodeConfig.wal);
+  space.check();
+  expect(reported).toEqual([isScarce]);
+  expect(space.claimTransferAttempt()).toBe(isLow);
+});
 
 test('the log keeps as many spares as a truncation frees, plus one', () => {
   expect(spareSegmentLimit(defaultNodeConfig)).toBe(3);

@@ -68,9 +68,7 @@ describe('the health monitor', () => {
     Object.assign(state, { role: 'leader', leaderId: 'n1', roundTripMs: 334 });
     monitor.check();
     monitor.check();
-    expect(events).toEqual([
-      { kind: 'roundTripLong', peer: 'n2', roundTripMs: 334, electionTimeoutMsMin: 1_000 },
-    ]);
+    expect(events).toEqual([{ kind: 'roundTripLong', peer: 'n2', roundTripMs: 334, electionTimeoutMsMin: 1_000 }]);
     expect(monitor.warnings).toMatch(/high latency to node n2/);
   });
 

@@ -38,8 +38,7 @@ describe('conflicts on a large value', () => {
     world.apply(bigPut(1, 'big', mebibyte));
     const caller = new FakeCaller();
     caller.writableBytes = 0;
-    for (let id = 1; id <= 32_000; id++)
-      world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
+    for (let id = 1; id <= 32_000; id++) world.requests.respondToWrite(conflictingWrite(caller, id), conflict);
     world.ticks(10);
     expect(world.store.bytesRead).toBeLessThan(32_000 * 100);
     expect(caller.responses).toEqual([]);

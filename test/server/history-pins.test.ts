@@ -135,9 +135,9 @@ describe('a view', () => {
     world.settle();
     world.apply(put('a', 'later'), del('a'), 'compact', put('a', 'again'), put('b', 'again'));
     world.heartbeat();
-    expect(world.save(view, true).map(({ key, value }) => `${key}=${Buffer.from(value).toString()}`)).toEqual(
-      ['a=pinned'],
-    );
+    expect(world.save(view, true).map(({ key, value }) => `${key}=${Buffer.from(value).toString()}`)).toEqual([
+      'a=pinned',
+    ]);
   });
 
   test('saves what a copy of the store would, whatever is written and compacted afterwards', () => {
@@ -154,10 +154,7 @@ describe('a view', () => {
     fc.assert(
       fc.property(groups, groups, (before, after) => {
         const world = new World();
-        const run = (group: (ClientOperation | 'compact')[]): void => (
-          world.apply(...group),
-          world.heartbeat()
-        );
+        const run = (group: (ClientOperation | 'compact')[]): void => (world.apply(...group), world.heartbeat());
         [[put('a', 'v')], ...before].forEach(run);
         const copy = world.bench.store.openView();
         const view = world.writer.openView(backupTables);

@@ -116,9 +116,7 @@ function world() {
     node.apply(command({ kind: 'put', key: 'big', value }, sequence));
   }
   node.apply(command(put('small', 'v'), 5));
-  const listener = new ClientsWorld({ requestsMax: 32_768 }, (caller, frame) =>
-    node.requests.receive(caller, frame),
-  );
+  const listener = new ClientsWorld({ requestsMax: 32_768 }, (caller, frame) => node.requests.receive(caller, frame));
   listener.connect(1);
   listener.connect(2);
   // The hostile client does not read, so its send buffer never drains.

@@ -25,13 +25,10 @@ function rowOf(start: string): string {
   return rows.find((row) => row.startsWith(`| ${start}`)) ?? expect.unreachable(`no row ${start}`);
 }
 
-test.each(Object.entries<Setting>(nodeSettings.limits))(
-  'limits.%s is documented with its default',
-  (name, setting) => {
-    const row = rows.find((line) => line.includes(`\`limits.${name}\``)) ?? '';
-    expect(row).toContain(name.endsWith('Percent') ? `${setting.default} %` : message(setting.default));
-  },
-);
+test.each(Object.entries<Setting>(nodeSettings.limits))('limits.%s is documented with its default', (name, setting) => {
+  const row = rows.find((line) => line.includes(`\`limits.${name}\``)) ?? '';
+  expect(row).toContain(name.endsWith('Percent') ? `${setting.default} %` : message(setting.default));
+});
 
 test.each([
   ['file descriptors', loadingFilesMin],

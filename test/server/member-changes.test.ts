@@ -252,8 +252,7 @@ test('a node that is too old for the cluster is rejected, and can join later wit
   const world = new World();
   const request = world.introduce('d', { formatLevelMax: 4 });
   world.request(request);
-  const message =
-    'node d supports format levels up to 4, but the cluster is at 5: upgrade its software first';
+  const message = 'node d supports format levels up to 4, but the cluster is at 5: upgrade its software first';
   expect(world.responses).toMatchObject([{ kind: 'error', code: 'FORMAT', message }]);
   expect(world.view.current.members).toHaveLength(3);
   // Newer than the cluster is fine.

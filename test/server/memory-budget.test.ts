@@ -107,9 +107,7 @@ describe('--memory-budget', () => {
       token: `kvorum-join.${'0'.repeat(16)}.1.${'A'.repeat(43)}`,
     };
     expect(await sizesWith(joining)).toEqual([1_024, 960, 8, 32]);
-    await expect(sizesWith({ ...joining, memoryBudget: 1 })).rejects.toThrow(
-      /^--memory-budget: .* 16,777,216/,
-    );
+    await expect(sizesWith({ ...joining, memoryBudget: 1 })).rejects.toThrow(/^--memory-budget: .* 16,777,216/);
     await expect(sizesWith({ cluster, memoryBudget: 1 })).rejects.toThrow('json with --memory-budget: ');
   });
 

@@ -46,9 +46,7 @@ export function lintMetrics(text: string): string[] {
         if (!isSized && labels.includes(`${label}="`)) problems.push(`${sample}: label ${label}`);
       }
       const names = [...labels.matchAll(/(\w+)="/g)].map(([, label]) => label ?? '');
-      problems.push(
-        ...names.filter((n) => !/^[a-z][a-z0-9_]*$/.test(n)).map((n) => `${sample}: characters of ${n}`),
-      );
+      problems.push(...names.filter((n) => !/^[a-z][a-z0-9_]*$/.test(n)).map((n) => `${sample}: characters of ${n}`));
     }
   }
   return problems;

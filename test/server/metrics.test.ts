@@ -52,8 +52,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
   });
 }
 
-const linesOf = (text: string): string[] =>
-  text.split('\n').filter((line) => /^kvorum_(snapshots|is_)/.test(line));
+const linesOf = (text: string): string[] => text.split('\n').filter((line) => /^kvorum_(snapshots|is_)/.test(line));
 
 describe('the metrics', () => {
   it('include garbage collection before the first one has run', async () => {
@@ -155,9 +154,7 @@ describe('the metrics for alerts', () => {
     expect(of('raft_follower_silence_seconds')[1]).toBe('raft_follower_silence_seconds{peer="n3"} 0.25');
     expect(of('apply_lag_entries')).toEqual(['apply_lag_entries 3']);
     // The other follower has no measurement yet.
-    expect(of('raft_follower_round_trip_seconds')).toEqual([
-      'raft_follower_round_trip_seconds{peer="n2"} 0.012',
-    ]);
+    expect(of('raft_follower_round_trip_seconds')).toEqual(['raft_follower_round_trip_seconds{peer="n2"} 0.012']);
     raft.progress = () => [];
     time.run(1_000);
     expect(samplesOf(await stats.text(), 'kvorum_raft_follower_lag_entries')).toEqual([]);
@@ -188,9 +185,7 @@ describe('the metrics for alerts', () => {
     ]) {
       expect(text.split('\n')).toContain(line);
     }
-    expect(Number(samplesOf(text, 'kvorum_log_sync_duration_seconds_sum')[0]?.split(' ')[1])).toBeCloseTo(
-      7.1013,
-    );
+    expect(Number(samplesOf(text, 'kvorum_log_sync_duration_seconds_sum')[0]?.split(' ')[1])).toBeCloseTo(7.1013);
     expect(text).toContain('# TYPE kvorum_log_sync_duration_seconds histogram');
   });
 
@@ -233,9 +228,7 @@ describe('the Prometheus output', () => {
     }).text();
     // prom-client names these three, and dashboards for Node rely on the names.
     const misnamed = ['resources', 'handles', 'requests'];
-    expect(lintMetrics(text)).toEqual(
-      misnamed.map((name) => `nodejs_active_${name}_total: _total of a gauge`),
-    );
+    expect(lintMetrics(text)).toEqual(misnamed.map((name) => `nodejs_active_${name}_total: _total of a gauge`));
     for (const name of Object.keys(metrics)) expect(text).toContain(`# TYPE ${name} `);
   });
 

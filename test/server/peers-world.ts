@@ -32,11 +32,7 @@ export const bootstrap = {
   formatLevel: 1,
 };
 
-export function memberSide(
-  nodeId: string,
-  change: Partial<AuthenticatedPeer> = {},
-  known = secret,
-): MemberIdentity {
+export function memberSide(nodeId: string, change: Partial<AuthenticatedPeer> = {}, known = secret): MemberIdentity {
   const { formatLevelMax = ownVersions.formatLevelMax, ...others } = change;
   const claim = { incarnation: 'b'.repeat(32), formatLevel: 1, currentTerm: 5, catchingUp: false, ...others };
   return { kind: 'member', nodeId, formatLevelMax, bootstrap, secret: known, claim };

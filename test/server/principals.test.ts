@@ -109,9 +109,7 @@ describe('a write that is denied', () => {
   test('for a lease names it, and has no effect', () => {
     const none = { kind: 'error', code: 'DENIED', outcome: 'none' };
     for (const operation of [underLease, { kind: 'revokeLease', leaseId: 5 } as const]) {
-      const message = expect.stringContaining(
-        'lease 5, or the session, belongs to another client identity',
-      ) as string;
+      const message = expect.stringContaining('lease 5, or the session, belongs to another client identity') as string;
       expect(responseTo(operation)).toMatchObject({ ...none, message });
     }
     const message = expect.stringMatching(/^lease 5 belongs to another client identity/) as string;
@@ -127,8 +125,7 @@ describe('a write that is denied', () => {
 describe('leases', () => {
   const table = new LeaseTable();
   const bob = toPrincipal({ cluster: 'shop', kind: 'user', name: 'bob' });
-  const ownerOf = (principal: Principal): string | undefined =>
-    principal === anonymous ? undefined : principal.name;
+  const ownerOf = (principal: Principal): string | undefined => (principal === anonymous ? undefined : principal.name);
   // Interleaved with more leases of other principals than fit in one batch.
   for (let id = 1; id <= 3_000; id++) {
     const owner = id % 1_500 === 0 ? ada : id % 1_000 === 0 ? anonymous : bob;

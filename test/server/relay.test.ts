@@ -171,7 +171,5 @@ test('a member may relay only requests', () => {
   const caller = { callerId: 1, principal: 'ada', tokenId: undefined, address: undefined };
   const batch = { kind: 'relayRequests', ...caller, supportsSlots: true, supportsHealth: true } as const;
   for (const message of [encodeClientFrames([{ kind: 'relay', requestId: 1 }]), Uint8Array.of(0xc1)])
-    expect(() => leader.receive('f', { ...batch, message })).toThrow(
-      expect.objectContaining({ code: 'PROTOCOL' }),
-    );
+    expect(() => leader.receive('f', { ...batch, message })).toThrow(expect.objectContaining({ code: 'PROTOCOL' }));
 });

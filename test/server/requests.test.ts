@@ -186,9 +186,6 @@ test('a put without a condition that repeats the sequence of a conflict learns n
   });
   const caller = new FakeCaller();
   const write = writeOf(caller, 1, 'key');
-  requests.respondToWrite(
-    { ...write, command: { ...write.command, operation: put('other', 'v') } },
-    conflict,
-  );
+  requests.respondToWrite({ ...write, command: { ...write.command, operation: put('other', 'v') } }, conflict);
   expect(caller.responses).toMatchObject([{ code: 'CONFLICT', current: undefined }]);
 });

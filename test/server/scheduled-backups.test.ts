@@ -25,10 +25,7 @@ function framesOf(fields: Partial<BackupHeader>): Uint8Array[] {
   return [encoder.begin({ ...header, ...fields }), encoder.end()];
 }
 
-function directoryAt(
-  directory: string,
-  { clusterId = header.clusterId, nodeName = 'n1', reservedBytes = 0 } = {},
-) {
+function directoryAt(directory: string, { clusterId = header.clusterId, nodeName = 'n1', reservedBytes = 0 } = {}) {
   const backups = new BackupDirectory({ directory, clusterId, nodeName, dataDirectory: root, reservedBytes });
   const save = (savedMs: number) => backups.save(Readable.from(framesOf({ clusterId, savedMs })), step);
   return { backups, save };
@@ -68,12 +65,7 @@ describe('the directory', () => {
   test('retention does not count a backup that cannot be restored', async () => {
     const path = mkdtempSync(join(root, 'd'));
     const { backups, save } = directoryAt(path);
-    const [oldest, good, bad, newest] = [
-      await save(1_000),
-      await save(2_000),
-      await save(3_000),
-      await save(4_000),
-    ];
+    const [oldest, good, bad, newest] = [await save(1_000), await save(2_000), await save(3_000), await save(4_000)];
     // As an older release saves them: without verifying the content.
     writeFileSync(good.file, readFileSync(good.file));
     writeFileSync(bad.file, Buffer.concat(framesOf({ savedMs: 3_000, contentHash: '1'.repeat(16) })));

@@ -46,9 +46,7 @@ describe('sessions', () => {
     expect(fromOne.reduce((sum, opened) => sum + opened, 0)).toBe(kvLimits.sessionsMax / 4);
     expect(open(1, callerOf('10.0.0.2'))).toBe(1);
     // This machine is exempt, so a benchmark or a local proxy can have thousands of clients.
-    expect(Array.from({ length: 5_000 }, () => open(1, callerOf(''))).every((opened) => opened === 1)).toBe(
-      true,
-    );
+    expect(Array.from({ length: 5_000 }, () => open(1, callerOf(''))).every((opened) => opened === 1)).toBe(true);
   });
 
   test('are counted when writes arrive, but not for writes of an open session', () => {

@@ -6,10 +6,7 @@ import { nodeSettings } from '../../src/server/config/node-config.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 
 const all: [name: string, setting: Setting][] = Object.entries(nodeSettings).flatMap(([group, settings]) =>
-  Object.entries<Setting>(settings).map(([name, setting]): [string, Setting] => [
-    `${group}.${name}`,
-    setting,
-  ]),
+  Object.entries<Setting>(settings).map(([name, setting]): [string, Setting] => [`${group}.${name}`, setting]),
 );
 
 describe('settings', () => {

@@ -99,16 +99,13 @@ test.each([
   ['never confirmed', { startedMs: 10, confirmedMs: undefined, appliedMs: undefined }, [10, 190, 0, 0]],
   ['never applied', { startedMs: 10, confirmedMs: 30, appliedMs: undefined }, [10, 20, 170, 0]],
   ['serializable', undefined, [0, 0, 0, 200]],
-])(
-  'a read that was %s is split into phases',
-  (_name, times, [queueMs, replicationMs, applyMs, executeMs]) => {
-    const { at, events } = setUp();
-    at(99).readFinished(readOf('range', times), false);
-    at(200).readFinished(readOf('range', times), false);
-    const phases = { totalMs: 200, queueMs, replicationMs, applyMs, executeMs };
-    expect(events).toEqual([{ kind: 'slowRead', operation: 'range', principal: 'anonymous', ...phases }]);
-  },
-);
+])('a read that was %s is split into phases', (_name, times, [queueMs, replicationMs, applyMs, executeMs]) => {
+  const { at, events } = setUp();
+  at(99).readFinished(readOf('range', times), false);
+  at(200).readFinished(readOf('range', times), false);
+  const phases = { totalMs: 200, queueMs, replicationMs, applyMs, executeMs };
+  expect(events).toEqual([{ kind: 'slowRead', operation: 'range', principal: 'anonymous', ...phases }]);
+});
 
 test('the clock is read per entry and per round, not per request', () => {
   const { at, clockReads } = setUp();

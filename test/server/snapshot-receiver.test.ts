@@ -309,11 +309,7 @@ describe('a sender that violates the protocol', () => {
       (fixture) => fixture.chunk('history', fixture.history(), { sequence: 2 }),
       /expected chunk 1,/,
     ],
-    [
-      'a wrong hash',
-      (fixture) => fixture.chunk('history', fixture.history(), { hash: '0'.repeat(16) }),
-      /has hash/,
-    ],
+    ['a wrong hash', (fixture) => fixture.chunk('history', fixture.history(), { hash: '0'.repeat(16) }), /has hash/],
     ['another part', (fixture) => fixture.chunk('history', fixture.history(), { part: 'tables' }), /has hash/],
     [
       'a gap',

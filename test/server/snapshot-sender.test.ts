@@ -190,9 +190,7 @@ describe('a transfer fails', () => {
     fixture.run(10);
     expect(fixture.offersTo('n2')).toBe(2);
     // Repeated attempts do not flood the log.
-    expect(fixture.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(
-      1,
-    );
+    expect(fixture.source.lines.filter((line) => line.includes('sending a snapshot to node n2'))).toHaveLength(1);
     // The link goes down during the backoff, so there is nothing to wait for.
     fixture.respond('n2', 0, 'refused');
     fixture.source.sender.linkDown('n2');

@@ -294,32 +294,29 @@ function flipped(chunk: SnapshotChunk, where: number): SnapshotChunk {
 }
 
 describe('a corrupt chunk', () => {
-  test.each([0, 1, 2])(
-    'with a bit flipped at position %i is rejected, and the valid data is kept',
-    (where) => {
-      for (let target = 1; ; target++) {
-        const world = new World();
-        const source = filled(world, 'n1', 12, 360);
-        const receiver = world.machine('n2');
-        let chunks = 0;
-        let hit = false;
-        world.tamper = (frame) => {
-          if (frame.kind !== 'snapshotChunk' || ++chunks !== target || hit) return frame;
-          hit = true;
-          return flipped(frame, where);
-        };
-        keepSending(world, () => source, receiver);
-        expectStaged(world, receiver);
-        if (!hit) {
-          expect(target).toBeGreaterThan(5);
-          return;
-        }
-        expect(receiver.receiver.failed).toBe(1);
-        expect(receiver.lines.join()).toMatch(/chunk \d+ of a snapshot has hash/);
-        expect(receiver.stores.removed).toEqual([]);
+  test.each([0, 1, 2])('with a bit flipped at position %i is rejected, and the valid data is kept', (where) => {
+    for (let target = 1; ; target++) {
+      const world = new World();
+      const source = filled(world, 'n1', 12, 360);
+      const receiver = world.machine('n2');
+      let chunks = 0;
+      let hit = false;
+      world.tamper = (frame) => {
+        if (frame.kind !== 'snapshotChunk' || ++chunks !== target || hit) return frame;
+        hit = true;
+        return flipped(frame, where);
+      };
+      keepSending(world, () => source, receiver);
+      expectStaged(world, receiver);
+      if (!hit) {
+        expect(target).toBeGreaterThan(5);
+        return;
       }
-    },
-  );
+      expect(receiver.receiver.failed).toBe(1);
+      expect(receiver.lines.join()).toMatch(/chunk \d+ of a snapshot has hash/);
+      expect(receiver.stores.removed).toEqual([]);
+    }
+  });
 
   /** Sends each chunk as modified by `change`, with a matching hash. */
   function forge(change: (chunk: SnapshotChunk) => SnapshotChunk['records']): Machine {

@@ -284,9 +284,7 @@ describe('a member whose history has diverged from its cluster', () => {
     const bench = StorageBench.fresh(1);
     writeCorruptionMarker(bench.world.disk, note);
     const left = bench.afterPowerCut(2);
-    expect(() => left.describe()).toThrow(
-      /entry 8 as committed\. To adopt .* remove the directory wal\. To keep/,
-    );
+    expect(() => left.describe()).toThrow(/entry 8 as committed\. To adopt .* remove the directory wal\. To keep/);
     expect(() => left.afterPowerCut(3).describe()).toThrow(KvorumError);
     left.world.disk.removeSync('damaged.json');
     expect(left.describe()).toBe(old);

@@ -80,11 +80,7 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
 const reserveBytes = 524_288;
 const kibibyte = 'x'.repeat(1_024);
 
-function txn(
-  success: ClientOperation[],
-  compare: Compare[] = [],
-  failure: ClientOperation[] = [],
-): ClientOperation {
+function txn(success: ClientOperation[], compare: Compare[] = [], failure: ClientOperation[] = []): ClientOperation {
   return { kind: 'transaction', compare, success, failure } as TransactionOperation;
 }
 
@@ -115,31 +111,25 @@ test('the measured size equals the live data, across restarts and with writes du
       key.map((name) => deleteRange(name, undefined)),
     ),
   );
-  const property = fc.property(
-    operations,
-    operations,
-    operations,
-    operations,
-    (stored, early, during, late) => {
-      const bench = new Bench();
-      bench.runAll(stored);
-      restartAfterOlderRelease(bench);
-      bench.runAll(early);
-      bench.machine.measureData(
-        (proceed) => bench.store.fetchMany([], (error) => proceed(error)),
-        (error) => expect(error).toBeUndefined(),
-      );
-      bench.runAll(during);
-      bench.write();
-      bench.runAll(late);
-      const sizes = bench.range().records.map((record) => 64 + record.key.length + record.value.length);
-      expect(bench.machine.dataBytes).toBe(sizes.reduce((sum, size) => sum + size, 0));
-      const { dataBytes } = bench.machine;
-      bench.write();
-      bench.restart();
-      expect(bench.machine.dataBytes).toBe(dataBytes);
-    },
-  );
+  const property = fc.property(operations, operations, operations, operations, (stored, early, during, late) => {
+    const bench = new Bench();
+    bench.runAll(stored);
+    restartAfterOlderRelease(bench);
+    bench.runAll(early);
+    bench.machine.measureData(
+      (proceed) => bench.store.fetchMany([], (error) => proceed(error)),
+      (error) => expect(error).toBeUndefined(),
+    );
+    bench.runAll(during);
+    bench.write();
+    bench.runAll(late);
+    const sizes = bench.range().records.map((record) => 64 + record.key.length + record.value.length);
+    expect(bench.machine.dataBytes).toBe(sizes.reduce((sum, size) => sum + size, 0));
+    const { dataBytes } = bench.machine;
+    bench.write();
+    bench.restart();
+    expect(bench.machine.dataBytes).toBe(dataBytes);
+  });
   fc.assert(property, { numRuns: iterations(400) });
 });
 
@@ -160,11 +150,7 @@ test('the quota warns, then rejects writes that add data, and a delete clears it
   expect([send(del('a')), send(deleteRange('a', undefined))]).toEqual(['proposed', 'proposed']);
   bench.run(del('a'));
   quota.check();
-  expect([events.at(-1), send(put('b', '')), quota.shortage]).toEqual([
-    'storeQuotaCleared',
-    'proposed',
-    undefined,
-  ]);
+  expect([events.at(-1), send(put('b', '')), quota.shortage]).toEqual(['storeQuotaCleared', 'proposed', undefined]);
 });
 
 test('a retry of the applied write that reached the quota is not rejected', () => {
@@ -256,8 +242,7 @@ test('writes that do not grow the data are admitted, however large', () => {
   const bench = benchWith(large.length);
   bench.run(put('n', '8'));
   const { send } = leaderOf(bench);
-  const increment = (by: string) =>
-    txn([{ kind: 'mutate', key: 'n', how: 'increment', operand: bytes(by) } as never]);
+  const increment = (by: string) => txn([{ kind: 'mutate', key: 'n', how: 'increment', operand: bytes(by) } as never]);
   const admitted = [
     put('a', large),
     txn([del('a'), put('b', large)]),
@@ -316,9 +301,7 @@ test('a full store gains a bounded number of leases', () => {
 test('a store far above a lowered quota has a reserve too', () => {
   const bench = benchWith(1_000_000);
   bench.run(put('k0', ''));
-  const size = leaderOf(bench).fill((at) =>
-    txn([del(`k${at}`), put(`k${at + 1}`, kibibyte.repeat(50 * (at + 1)))]),
-  );
+  const size = leaderOf(bench).fill((at) => txn([del(`k${at}`), put(`k${at + 1}`, kibibyte.repeat(50 * (at + 1)))]));
   expect(Math.round((size - 1_000_000) / 1_024)).toBe(500);
 });
 

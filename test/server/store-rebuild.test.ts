@@ -16,12 +16,7 @@ type Records = Map<string, Uint8Array>;
 /** The records of one store before and after keys were overwritten and deleted, and history was removed. */
 function history(compacts: boolean): { early: Records; final: Records } {
   const bench = new Bench();
-  bench.runAll([
-    { kind: 'grantLease', leaseId: 7, ttlMs: 60_000 },
-    put('a', 'old'),
-    put('b', 'old'),
-    put('c', '1'),
-  ]);
+  bench.runAll([{ kind: 'grantLease', leaseId: 7, ttlMs: 60_000 }, put('a', 'old'), put('b', 'old'), put('c', '1')]);
   bench.write();
   const early = new Map(bench.store.records);
   bench.runAll([put('a', 'new'), del('b'), { kind: 'revokeLease', leaseId: 7 }]);
@@ -83,10 +78,7 @@ function expectUntouched(bench: StorageBench, records: Records): void {
 }
 
 /** The final records, with some as they were early on. */
-function reverted(
-  { early, final }: ReturnType<typeof history>,
-  isReverted: (key: string) => boolean,
-): Records {
+function reverted({ early, final }: ReturnType<typeof history>, isReverted: (key: string) => boolean): Records {
   return new Map([...final, ...[...early].filter(([key]) => isReverted(key))]);
 }
 
@@ -143,15 +135,10 @@ test('a rebuild survives a power cut at every step', () => {
 
 test('a rebuild on a full disk stops the node, and is not mistaken for corruption', () => {
   const { final } = history(false);
-  const bench = upgraded(
-    benchWith(final),
-    () => new KvorumError('DISK', 'full', { details: { errno: 'ENOSPC' } }),
-  );
+  const bench = upgraded(benchWith(final), () => new KvorumError('DISK', 'full', { details: { errno: 'ENOSPC' } }));
   const errors: unknown[] = [];
   openStorage(bench.options, openDataDir(bench.options), (error) => errors.push(error));
   bench.world.run();
-  expect(errors).toMatchObject([
-    { code: 'DISK', message: expect.stringContaining('too full to rebuild') as unknown },
-  ]);
+  expect(errors).toMatchObject([{ code: 'DISK', message: expect.stringContaining('too full to rebuild') as unknown }]);
   expectUntouched(bench, final);
 });

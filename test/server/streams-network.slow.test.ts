@@ -188,10 +188,7 @@ describe.each([1, 2, 3])('streams over simulated links, seed %i', (seed) => {
     const requestedMs = streams.nowMs;
     client.send({ kind: 'ping', requestId: 2 }, { kind: 'status', requestId: 3, timeoutMs: 1_000 });
     streams.until(() => client.others.length >= 2, 'the answers');
-    expect(client.others.map(({ kind }) => kind).filter((kind) => kind !== 'leader')).toEqual([
-      'pong',
-      'status',
-    ]);
+    expect(client.others.map(({ kind }) => kind).filter((kind) => kind !== 'leader')).toEqual(['pong', 'status']);
     expect(streams.nowMs - requestedMs).toBeLessThan(100);
     expect(client.numbers).toHaveLength(100);
   });

@@ -504,14 +504,8 @@ describe('a stream that cannot be opened', () => {
 
   test('because its topic rejects it ends with that code, and is not counted as open', () => {
     const world = connected(1);
-    expect(endOf(world, openNumbers(1, 0, 1, 1))).toEqual([
-      1,
-      'INVALID_ARGUMENT',
-      'count must be at least 1',
-    ]);
-    expect(endOf(world, { ...openNumbers(2, 1, 1, 1), argument: text('no JSON') } as ClientFrame)[1]).toBe(
-      'INTERNAL',
-    );
+    expect(endOf(world, openNumbers(1, 0, 1, 1))).toEqual([1, 'INVALID_ARGUMENT', 'count must be at least 1']);
+    expect(endOf(world, { ...openNumbers(2, 1, 1, 1), argument: text('no JSON') } as ClientFrame)[1]).toBe('INTERNAL');
     expect(world.streams.count).toBe(0);
   });
 
@@ -568,11 +562,7 @@ describe('protocol violations', () => {
     ['closing a stream never opened', close(3), /stream 3 was never opened/],
     ['a number twice', openHeld(2), /stream 2 cannot be opened: .* the last one was 2/],
     ['a number below the last one', openHeld(1), /stream 1 cannot be opened/],
-    [
-      'more credit than a window',
-      credit(2, wireLimits.streamCreditBytesMax),
-      /would have a credit of 167772\d\d/,
-    ],
+    ['more credit than a window', credit(2, wireLimits.streamCreditBytesMax), /would have a credit of 167772\d\d/],
   ];
 
   test.each(cases)('%s closes only its connection', (_, frame, reason) => {

@@ -193,8 +193,7 @@ describe('a cluster with certificates', () => {
       await new Promise((resolve) => socket.once('secureConnect', resolve).once('close', resolve));
       return socket.authorized ? 'old' : 'new';
     };
-    for (const port of cluster.ports)
-      await until(async () => (await shown(port)) === 'new', 'a new certificate');
+    for (const port of cluster.ports) await until(async () => (await shown(port)) === 'new', 'a new certificate');
     expect(guests.map(({ isClosed }) => isClosed)).toEqual([false, false, false]);
     tls = issued(next, 'user/stock');
     cluster.write('ca.crt', next.pem);
@@ -232,9 +231,7 @@ describe('a cluster with certificates', () => {
     await expect(client.get('greeting')).rejects.toMatchObject(denied);
     await expect(client.put('greeting', 'bye')).rejects.toMatchObject(denied);
     await expect(client.status()).rejects.toMatchObject(denied);
-    await expect(connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs })).rejects.toMatchObject(
-      denied,
-    );
+    await expect(connectClient({ endpoints, tls: own, timeoutMs: waitTimeoutMs })).rejects.toMatchObject(denied);
     expect((await other.get('greeting'))?.text()).toBe('hello');
     await other.put('greeting', 'again');
   });

@@ -103,18 +103,9 @@ describe('each watch receives exactly its changes from the log', () => {
       } catch (error) {
         throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : ''}`, { cause: error });
       }
-      for (const reader of world.readers)
-        for (const kind of [...reader.met, reader.ended]) met.add(`${kind}`);
+      for (const reader of world.readers) for (const kind of [...reader.met, reader.ended]) met.add(`${kind}`);
     }
-    expect([...met].sort()).toEqual([
-      'COMPACTED',
-      'begun',
-      'changes',
-      'entries',
-      'mark',
-      'resync',
-      'undefined',
-    ]);
+    expect([...met].sort()).toEqual(['COMPACTED', 'begun', 'changes', 'entries', 'mark', 'resync', 'undefined']);
   });
 });
 
@@ -139,34 +130,30 @@ describe('ranges', () => {
 
   test('are found by the keys they contain, after any additions and removals', () => {
     fc.assert(
-      fc.property(
-        fc.array(fc.record({ span, who: fc.nat(3), adds: fc.boolean() })),
-        fc.nat(),
-        (steps, seed) => {
-          const index = new RangeIndex<number>(seed);
-          const all = new Map<string, { span: KeySpan; who: number }>();
-          for (const { span: of, who, adds } of steps) {
-            const name = JSON.stringify([of.start, of.end, who]);
-            if (adds) {
-              index.add(of, who);
-              all.set(name, { span: of, who });
-            } else {
-              index.remove(of, who);
-              all.delete(name);
-            }
+      fc.property(fc.array(fc.record({ span, who: fc.nat(3), adds: fc.boolean() })), fc.nat(), (steps, seed) => {
+        const index = new RangeIndex<number>(seed);
+        const all = new Map<string, { span: KeySpan; who: number }>();
+        for (const { span: of, who, adds } of steps) {
+          const name = JSON.stringify([of.start, of.end, who]);
+          if (adds) {
+            index.add(of, who);
+            all.set(name, { span: of, who });
+          } else {
+            index.remove(of, who);
+            all.delete(name);
           }
-          for (const key of [...keys, '', 'e']) {
-            const found: number[] = [];
-            index.visitAt(key, (who) => found.push(who));
-            const expected = [...all.values()].filter(
-              ({ span: { start, end } }) => key >= start && (end === undefined || key < end),
-            );
-            expect(found.sort()).toEqual(expected.map(({ who }) => who).sort());
-          }
-          for (const { span: of, who } of all.values()) index.remove(of, who);
-          expect(index.size).toBe(0);
-        },
-      ),
+        }
+        for (const key of [...keys, '', 'e']) {
+          const found: number[] = [];
+          index.visitAt(key, (who) => found.push(who));
+          const expected = [...all.values()].filter(
+            ({ span: { start, end } }) => key >= start && (end === undefined || key < end),
+          );
+          expect(found.sort()).toEqual(expected.map(({ who }) => who).sort());
+        }
+        for (const { span: of, who } of all.values()) index.remove(of, who);
+        expect(index.size).toBe(0);
+      }),
     );
   });
 

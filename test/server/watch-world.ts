@@ -273,9 +273,7 @@ export class Reader implements StreamSink {
   }
 
   private isOwn(key: string): boolean {
-    return this.request.ranges.some(
-      ({ start, end }: KeySpan) => key >= start && (end === undefined || key < end),
-    );
+    return this.request.ranges.some(({ start, end }: KeySpan) => key >= start && (end === undefined || key < end));
   }
 
   private wrong(given: string): Error {

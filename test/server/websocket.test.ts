@@ -217,9 +217,7 @@ describe('a connection', () => {
     world.connect(1);
     world.clients.accept(2);
     world.time.run(60_000);
-    expect([...world.closed]).toEqual([
-      [2, 'TIMEOUT: the client sent no hello before the handshake timeout'],
-    ]);
+    expect([...world.closed]).toEqual([[2, 'TIMEOUT: the client sent no hello before the handshake timeout']]);
   });
 });
 

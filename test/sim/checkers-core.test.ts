@@ -114,8 +114,7 @@ describe('a leader', () => {
   });
 
   it('must run its timer while busy, but may be paused', () => {
-    const busyFrom = (fromMs: number): Input[] =>
-      Array.from({ length: 16 }, (_, i) => received(fromMs + 20 * (i + 1)));
+    const busyFrom = (fromMs: number): Input[] => Array.from({ length: 16 }, (_, i) => received(fromMs + 20 * (i + 1)));
     expect(led(timer(0), ...busyFrom(0))).toEqual(['leaderUnchecked']);
     expect(led(timer(0), ...busyFrom(0).slice(0, 15), timer(310), ...busyFrom(310).slice(0, 15))).toEqual([]);
     expect(led(timer(0), received(10), received(5_000), timer(5_001))).toEqual([]);

@@ -139,8 +139,7 @@ describe('members that lost their disk', () => {
   });
 
   it('must report that they are catching up, and keep later acknowledgements', () => {
-    const bench = (): CheckerFixture =>
-      new CheckerFixture().see('b', whole).see('a', whole).send(stored('a', 3));
+    const bench = (): CheckerFixture => new CheckerFixture().see('b', whole).see('a', whole).send(stored('a', 3));
     const silent = { ...rebuilt, catchingUp: false };
     expect(bench().seeRepaired('a', silent, 2.001).ids).toContain('durableAcknowledgement');
     const later = bench()
@@ -163,8 +162,7 @@ describe('members that lost their disk', () => {
   });
 
   it('must not restart below the term of a leader that they followed', () => {
-    const bench = (): CheckerFixture =>
-      new CheckerFixture().see('b', whole).see('a', whole).send(stored('a', 3));
+    const bench = (): CheckerFixture => new CheckerFixture().see('b', whole).see('a', whole).send(stored('a', 3));
     expect(bench().seeRepaired('a', { ...rebuilt, term: 1 }, 2.001).ids).toContain('durableVote');
     expect(bench().seeRepaired('a', rebuilt, 2.001).ids).toEqual([]);
   });
@@ -206,16 +204,13 @@ describe('outgoing messages', () => {
   it('must not acknowledge entries that are not durable', () => {
     const writing = { ...whole, durable: 2 };
     expect(new CheckerFixture().see('a', writing).send(stored('a', 2)).ids).toEqual([]);
-    expect(new CheckerFixture().see('a', writing).send(stored('a', 3)).ids).toEqual([
-      'durableAcknowledgement',
-    ]);
+    expect(new CheckerFixture().see('a', writing).send(stored('a', 3)).ids).toEqual(['durableAcknowledgement']);
     // A response to a former leader may refer to entries that were since replaced.
     expect(new CheckerFixture().see('a', writing).send(stored('a', 3, 1)).ids).toEqual([]);
   });
 
   it('must not carry a vote that is not durable', () => {
-    const bench = (): CheckerFixture =>
-      new CheckerFixture().see('a', whole).start('a', whole).vote('a', 1, 3, 'c');
+    const bench = (): CheckerFixture => new CheckerFixture().see('a', whole).start('a', whole).vote('a', 1, 3, 'c');
     expect(bench().send(granted('a', 'c', 3)).ids).toEqual(['durableVote']);
     expect(
       bench()
@@ -310,12 +305,8 @@ describe('the replica comparison', () => {
     expect(verify(changed('M/applied', otherHash))).toEqual([expect.stringContaining('content hash')]);
     const outsider = [...store, { key: 'X/1', value: new Uint8Array(1) }];
     expect(verify(outsider)).toEqual([expect.stringContaining('the record "X/1" has an unknown kind')]);
-    expect(verify(changed('L/', () => undefined))).toEqual([
-      expect.stringContaining('the current record of key'),
-    ]);
-    expect(verify(changed('T/', () => undefined))).toEqual([
-      expect.stringContaining('the current record of key'),
-    ]);
+    expect(verify(changed('L/', () => undefined))).toEqual([expect.stringContaining('the current record of key')]);
+    expect(verify(changed('T/', () => undefined))).toEqual([expect.stringContaining('the current record of key')]);
     const [head] = store.filter(({ key }) => key.startsWith('L/'));
     const extra = [...store, { key: 'L/zz', value: head?.value ?? new Uint8Array(0) }];
     expect(verify(extra)).toEqual([expect.stringContaining('current records for')]);

@@ -124,9 +124,7 @@ describe('the checker reports a watch that', () => {
 
   it('omits, duplicates or reorders an event', () => {
     expect(foundAfter([...all.slice(0, 1), ...all.slice(2)])).toMatch(/missed revision 2, key b: .*3, key a/);
-    expect(foundAfter([...all.slice(0, 2), ...all.slice(1)])).toMatch(
-      /revision 2 wrongly marked as its first part/,
-    );
+    expect(foundAfter([...all.slice(0, 2), ...all.slice(1)])).toMatch(/revision 2 wrongly marked as its first part/);
     expect(foundAfter([...all.slice(0, 3), ...all.slice(0, 1)])).toMatch(/received revision 1, key a twice/);
     const { events } = changes(3);
     const turned = given({ ...changes(3), events: events.toReversed() });
@@ -153,19 +151,13 @@ describe('the checker reports a watch that', () => {
 
   it('delivers an incomplete revision', () => {
     const torn = given({ ...changes(3, [0]), more: false });
-    expect(foundAfter([...all.slice(0, 2), torn])).toMatch(
-      /treated revision 3 as complete without revision 3, key b/,
-    );
+    expect(foundAfter([...all.slice(0, 2), torn])).toMatch(/treated revision 3 as complete without revision 3, key b/);
     const endless = given({ ...changes(2), more: true });
-    expect(foundAfter([...all.slice(0, 1), endless])).toMatch(
-      /waiting for the remaining events of revision 2/,
-    );
+    expect(foundAfter([...all.slice(0, 1), endless])).toMatch(/waiting for the remaining events of revision 2/);
   });
 
   it('reports progress past undelivered events', () => {
-    expect(foundAfter([...all.slice(0, 1), mark(2)])).toMatch(
-      /^watchMark: .*progress through 2, but did not receive/,
-    );
+    expect(foundAfter([...all.slice(0, 1), mark(2)])).toMatch(/^watchMark: .*progress through 2, but did not receive/);
     const part = given(changes(3, [0]));
     expect(foundAfter([...all.slice(0, 2), part, mark(3)])).toMatch(/^watchMark: /);
   });
@@ -174,9 +166,7 @@ describe('the checker reports a watch that', () => {
     const state = [put(3, 'b', 2, 2)];
     const [one, two] = all as [WatchObservation, WatchObservation];
     expect(foundAfter([one, two, given(entries(4, state), 2)])).toMatch(/^watchResync: .*unnecessarily/);
-    expect(foundAfter([one, two, given(entries(4, state, { reason: 'current' }), 3)])).toMatch(
-      /unnecessarily/,
-    );
+    expect(foundAfter([one, two, given(entries(4, state, { reason: 'current' }), 3)])).toMatch(/unnecessarily/);
     expect(foundAfter([one, given(entries(4, []), 3)])).toMatch(/entry 1 at revision 4 is nothing, not b/);
     expect(foundAfter([one, given(entries(4, [...state, put(5, 'a')]), 3)])).toMatch(/entry 1|entry 2/);
     expect(foundAfter([one, given(entries(4, state, { isFirst: false }), 3)])).toMatch(/that never began/);

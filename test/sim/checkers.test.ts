@@ -41,12 +41,8 @@ describe('the Raft checkers', () => {
 
   it('report logs that differ at or below a shared entry', () => {
     const log: Fake = { term: 2, terms: [1, 1, 2] };
-    expect(new CheckerFixture().see('a', log).see('b', { ...log, payloads: { 3: 9 } }).ids).toContain(
-      'logMatching',
-    );
-    expect(new CheckerFixture().see('a', log).see('b', { ...log, payloads: { 1: 9 } }).ids).toContain(
-      'logMatching',
-    );
+    expect(new CheckerFixture().see('a', log).see('b', { ...log, payloads: { 3: 9 } }).ids).toContain('logMatching');
+    expect(new CheckerFixture().see('a', log).see('b', { ...log, payloads: { 1: 9 } }).ids).toContain('logMatching');
     expect(new CheckerFixture().see('a', log).see('b', { ...log, terms: [1, 1] }).ids).toEqual([]);
     expect(new CheckerFixture().see('a', { term: 2, terms: [2, 1] }).ids).toContain('logMatching');
   });
@@ -64,9 +60,7 @@ describe('the Raft checkers', () => {
 
   it('report different committed entries or states at one index', () => {
     const a: Fake = { term: 2, terms: [1], committed: 1, applied: 1, stateHashes: { 1: 'x' } };
-    expect(new CheckerFixture().see('a', a).see('b', { ...a, terms: [2] }).ids).toContain(
-      'stateMachineSafety',
-    );
+    expect(new CheckerFixture().see('a', a).see('b', { ...a, terms: [2] }).ids).toContain('stateMachineSafety');
     expect(new CheckerFixture().see('a', a).see('b', { ...a, stateHashes: { 1: 'y' } }).ids).toContain(
       'stateMachineSafety',
     );
@@ -116,18 +110,10 @@ describe('the Raft checkers', () => {
 
   it('report decreasing terms and indexes, a changed vote, and indexes out of order', () => {
     const node: Fake = { term: 5, votedFor: 'a', terms: [1, 1, 1], committed: 2, applied: 1 };
-    expect(new CheckerFixture().see('a', node).see('a', { ...node, term: 4 }).ids).toContain(
-      'monotonicState',
-    );
-    expect(new CheckerFixture().see('a', node).see('a', { ...node, committed: 1 }).ids).toContain(
-      'monotonicState',
-    );
-    expect(new CheckerFixture().see('a', node).see('a', { ...node, applied: 0 }).ids).toContain(
-      'monotonicState',
-    );
-    expect(new CheckerFixture().see('a', node).see('a', { ...node, votedFor: 'b' }).ids).toContain(
-      'monotonicState',
-    );
+    expect(new CheckerFixture().see('a', node).see('a', { ...node, term: 4 }).ids).toContain('monotonicState');
+    expect(new CheckerFixture().see('a', node).see('a', { ...node, committed: 1 }).ids).toContain('monotonicState');
+    expect(new CheckerFixture().see('a', node).see('a', { ...node, applied: 0 }).ids).toContain('monotonicState');
+    expect(new CheckerFixture().see('a', node).see('a', { ...node, votedFor: 'b' }).ids).toContain('monotonicState');
     expect(new CheckerFixture().see('a', node).see('a', { ...node, votedFor: undefined }).ids).toContain(
       'monotonicState',
     );
@@ -154,9 +140,7 @@ describe('the Raft checkers', () => {
     expect(promised().see('a', { ...node, votedFor: undefined }, 2).ids).toContain('durableVote');
     expect(promised().see('a', { ...node, term: 1 }, 2).ids).toContain('durableVote');
     expect(promised().send({ ...granted, to: 'c' }).ids).toContain('durableVote');
-    expect(promised().send({ kind: 'requestVote', from: 'a', to: 'c', term: 2 }).ids).toContain(
-      'durableVote',
-    );
+    expect(promised().send({ kind: 'requestVote', from: 'a', to: 'c', term: 2 }).ids).toContain('durableVote');
 
     const stored = {
       kind: 'appendEntriesResult',
@@ -229,10 +213,7 @@ const failed = (outcome: 'none' | 'unknown'): OperationResult => ({
   code: 'TIMEOUT',
   outcome,
 });
-const read = (
-  revision: number,
-  ...records: [key: string, value: string, modRevision: number][]
-): OperationResult => ({
+const read = (revision: number, ...records: [key: string, value: string, modRevision: number][]): OperationResult => ({
   kind: 'read',
   revision,
   records: records.map(([key, value, modRevision]) => ({
@@ -320,9 +301,7 @@ describe('the response checkers', () => {
 
   it('report responses that go back in time', () => {
     const write = operation(0, 10, put('y', 'v2'), ok(2));
-    expect(verify(facts, write, operation(11, 20, get('x'), read(1, ['x', 'v1', 1])))).toContain(
-      'realTimeOrder',
-    );
+    expect(verify(facts, write, operation(11, 20, get('x'), read(1, ['x', 'v1', 1])))).toContain('realTimeOrder');
     expect(verify(facts, write, operation(10, 20, get('x'), read(1, ['x', 'v1', 1])))).toEqual([]);
     const late = operation(11, 20, put('x', 'v1'), ok(1));
     expect(verify(facts, write, late)).toContain('realTimeOrder');

@@ -6,11 +6,7 @@ import { Prng } from '../../src/base/prng.js';
 import { checkExactlyOnce } from '../../src/sim/checkers/clients/exactly-once.js';
 import { checkLinearizability } from '../../src/sim/checkers/clients/linearizability.js';
 import { checkByRevisions } from '../../src/sim/checkers/clients/revisions.js';
-import {
-  describeHistoryOperation,
-  type HistoryOperation,
-  type HistoryOutcome,
-} from '../../src/sim/history/file.js';
+import { describeHistoryOperation, type HistoryOperation, type HistoryOutcome } from '../../src/sim/history/file.js';
 import { corruptedHistory, type CorruptionName, corruptions } from './corruptions.js';
 import { type ClientOptions, drawIntents, serve, Store } from './faulty-store.js';
 import { isPossible } from './revision-model.js';

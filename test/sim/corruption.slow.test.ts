@@ -16,8 +16,7 @@ import { processOn, runFor } from './world.js';
 
 const times: DiskTimes = { writeUsMin: 5, writeUsMean: 50, syncUsMin: 20, syncUsMean: 200 };
 const filled = (length: number, byte: number): Uint8Array => new Uint8Array(length).fill(byte);
-const errnoOf = (error: unknown): unknown =>
-  KvorumError.is(error, 'DISK') ? error.details['errno'] : String(error);
+const errnoOf = (error: unknown): unknown => (KvorumError.is(error, 'DISK') ? error.details['errno'] : String(error));
 
 function diskWith(more: Partial<DiskTimes> = {}) {
   const scheduler = new Scheduler();

@@ -6,16 +6,11 @@ import type { HistoryOperation, HistoryOutcome } from '../../src/sim/history/fil
 import { type ClientOptions, drawIntents, type Intent, serve, Store } from './faulty-store.js';
 
 /** Returns `undefined` if these clients offer no suitable operation. */
-type Corruption = (
-  clients: readonly Intent[],
-  prng: Prng,
-  isTerse: boolean,
-) => HistoryOperation[] | undefined;
+type Corruption = (clients: readonly Intent[], prng: Prng, isTerse: boolean) => HistoryOperation[] | undefined;
 
 type Responses = readonly (readonly [HistoryOperation, HistoryOutcome])[];
 
-const isBefore = (one: HistoryOperation, other: HistoryOperation): boolean =>
-  (one.ret ?? Infinity) < other.call;
+const isBefore = (one: HistoryOperation, other: HistoryOperation): boolean => (one.ret ?? Infinity) < other.call;
 const isPut = ({ op, out }: HistoryOperation): boolean => (op === 'put' || op === 'cas') && out.st === 'ok';
 const keysOf = ({ k, keys }: HistoryOperation): readonly string[] => keys ?? [k];
 
@@ -84,9 +79,7 @@ type Reported = ReturnType<Store['put']>;
 
 /** The next operation reads, after the put has returned and before another write starts. */
 const isSeen = (put: HistoryOperation, [next, ...others]: readonly HistoryOperation[]): boolean =>
-  next?.op === 'get' &&
-  isBefore(put, next) &&
-  others.every((other) => other.op === 'get' || isBefore(next, other));
+  next?.op === 'get' && isBefore(put, next) && others.every((other) => other.op === 'get' || isBefore(next, other));
 /** The next operation overwrites the put blindly, and only then is the key read. */
 const isCovered = (_put: HistoryOperation, [next, after]: readonly HistoryOperation[]): boolean =>
   next?.op === 'put' && next.out.st === 'ok' && after?.op === 'get';
@@ -177,11 +170,7 @@ export const corruptions = {
 export type CorruptionName = keyof typeof corruptions;
 
 /** The first history, from a given seed on, that has a suitable operation. */
-export function corruptedHistory(
-  name: CorruptionName,
-  prng: Prng,
-  options: ClientOptions,
-): HistoryOperation[] {
+export function corruptedHistory(name: CorruptionName, prng: Prng, options: ClientOptions): HistoryOperation[] {
   for (;;) {
     const history = corruptions[name](drawIntents(prng, options), prng, options.isTerse);
     if (history !== undefined) return history;

@@ -110,9 +110,7 @@ describe('files', () => {
           const kept = new Set<number>();
           for (let start = 0; start < after.length; start += sectorBytes) {
             const unit = Buffer.from(after.subarray(start, start + sectorBytes));
-            const state = states.findLastIndex((bytes) =>
-              unit.equals(bytes.subarray(start, start + sectorBytes)),
-            );
+            const state = states.findLastIndex((bytes) => unit.equals(bytes.subarray(start, start + sectorBytes)));
             expect(state).toBeGreaterThanOrEqual(0);
             kept.add(state);
           }

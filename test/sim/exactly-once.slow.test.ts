@@ -79,14 +79,7 @@ const put = (c: string, call: number, v: string, rev: number, ver: number): Hist
   ret: call + 5,
   out: { st: 'ok', rev, ver },
 });
-const get = (
-  c: string,
-  call: number,
-  v: string,
-  rev: number,
-  mod: number,
-  ver: number,
-): HistoryOperation => ({
+const get = (c: string, call: number, v: string, rev: number, mod: number, ver: number): HistoryOperation => ({
   c,
   op: 'get',
   k: 'x',
@@ -103,9 +96,7 @@ describe('the replay by revision', () => {
   });
 
   it('reports two writes with one revision, even if no read shows it', () => {
-    expect(byRevisions([writes[0] as HistoryOperation, put('b', 2, 'v2', 1, 1)])).toContain(
-      'revisionSequence',
-    );
+    expect(byRevisions([writes[0] as HistoryOperation, put('b', 2, 'v2', 1, 1)])).toContain('revisionSequence');
   });
 
   it('reports a write applied twice in a row', () => {
@@ -176,9 +167,7 @@ describe('the replay by revision', () => {
     const out = { st: 'ok', v: 'v2', mod: 2, ver: 2 } as const;
     expect(byRevisions([...writes, elsewhere, { ...get('c', 30, 'v2', 2, 2, 2), out }])).toEqual([]);
     const older = { st: 'ok', v: 'v1', mod: 1, ver: 1 } as const;
-    expect(byRevisions([...writes, { ...get('c', 30, 'v1', 1, 1, 1), out: older }])).toEqual([
-      'realTimeOrder',
-    ]);
+    expect(byRevisions([...writes, { ...get('c', 30, 'v1', 1, 1, 1), out: older }])).toEqual(['realTimeOrder']);
   });
 
   it('reports different values at one revision, and a value that was never written', () => {

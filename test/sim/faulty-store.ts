@@ -105,8 +105,7 @@ export function drawIntents(prng: Prng, options: ClientOptions): Intent[] {
     const { again } = client;
     const intent: Intent =
       again === undefined ? drawn : { ...drawn, kind: again.kind, keys: again.keys, value: again.value };
-    client.again =
-      intent.outcome !== 'known' && intent.kind === 'put' && prng.chance(0.5) ? intent : undefined;
+    client.again = intent.outcome !== 'known' && intent.kind === 'put' && prng.chance(0.5) ? intent : undefined;
     if (intent.outcome !== 'known') client.sessions++;
     if (intent.keys.length > 0) intents.push(intent);
   }

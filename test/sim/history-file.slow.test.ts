@@ -165,9 +165,7 @@ describe('a client runs one operation at a time', () => {
     expect(rejection(line({ call: 19, ret: 30 }), line({ call: 10, ret: 20 })).details).toMatchObject({
       lines: [2, 1],
     });
-    expect(parseHistory([line({ call: 20, ret: 30 }), line({ call: 10, ret: 20 })].join('\n'))).toHaveLength(
-      2,
-    );
+    expect(parseHistory([line({ call: 20, ret: 30 }), line({ call: 10, ret: 20 })].join('\n'))).toHaveLength(2);
   });
 
   it('an operation may follow an unknown one only if that one returned', () => {

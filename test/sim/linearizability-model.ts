@@ -50,11 +50,7 @@ function effectOf({ op, v, exp, out }: HistoryOperation, value: string | null): 
 }
 
 /** A few operations on one key with random responses. Most are not linearizable, but many nearly are. */
-export function anyHistory(
-  prng: Prng,
-  count: number,
-  values: readonly (string | null)[],
-): HistoryOperation[] {
+export function anyHistory(prng: Prng, count: number, values: readonly (string | null)[]): HistoryOperation[] {
   const operations: HistoryOperation[] = [];
   const span = prng.integer(2, 4 * count);
   for (let i = 0; i < count; i++) {
@@ -66,8 +62,7 @@ export function anyHistory(
     const end = st === 'unknown' && prng.chance(0.5) ? { ret: null } : {};
     const choice = prng.integer(0, 5);
     if (choice <= 1) operations.push({ ...base, op: 'get', out: { st: 'ok', v: a } });
-    else if (choice === 2)
-      operations.push({ ...base, ...end, op: 'put', v: prng.pick(written), out: { st } });
+    else if (choice === 2) operations.push({ ...base, ...end, op: 'put', v: prng.pick(written), out: { st } });
     else if (choice === 3) operations.push({ ...base, ...end, op: 'delete', out: { st } });
     else if (choice === 4) operations.push({ ...base, ...end, op: 'cas', exp: a, v: b, out: { st } });
     else {
@@ -235,8 +230,7 @@ export const corruptions: Readonly<Record<CorruptionName, Corruption>> = {
   lostWrite: (operations, prng) => {
     const places = certainReads(operations).filter(
       // A cas that built on the write would have to be forgotten as well.
-      ({ write }) =>
-        !operations.some(({ op, exp, out }) => op === 'cas' && out.st !== 'fail' && exp === write.v),
+      ({ write }) => !operations.some(({ op, exp, out }) => op === 'cas' && out.st !== 'fail' && exp === write.v),
     );
     if (places.length === 0) return undefined;
     const { write, before } = prng.pick(places);
@@ -265,9 +259,7 @@ export const corruptions: Readonly<Record<CorruptionName, Corruption>> = {
   swappedReads: (operations, prng) => {
     const places = certainReads(operations).flatMap(({ read, write }) =>
       operations
-        .filter(
-          ({ op, k, ret, out }) => op === 'get' && k === read.k && out.st === 'ok' && (ret ?? 0) < write.call,
-        )
+        .filter(({ op, k, ret, out }) => op === 'get' && k === read.k && out.st === 'ok' && (ret ?? 0) < write.call)
         .map((earlier) => ({ earlier, read })),
     );
     if (places.length === 0) return undefined;

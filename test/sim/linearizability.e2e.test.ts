@@ -2,10 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import {
-  checkLinearizability,
-  type LinearizabilityResult,
-} from '../../src/sim/checkers/clients/linearizability.js';
+import { checkLinearizability, type LinearizabilityResult } from '../../src/sim/checkers/clients/linearizability.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
 import { cpuTimeMs } from '../waiting.js';
 import { anyHistory, honestHistory, isLinearizable } from './linearizability-model.js';
@@ -75,30 +72,14 @@ describe('histories with known verdicts', () => {
     ['a lost write', ['w 1-2 a', 'r 3-4 -'], 'no delete had started by then'],
     ['a stale read', ['w 1-2 a', 'w 3-4 b', 'r 5-6 a'], 'had been overwritten'],
     ['a deposed leader', ['w 1-2 a', 'w 3-4 b', 'r 5-6 b', 'r 7-8 a'], 'had been overwritten'],
-    [
-      'new, then old, during a write',
-      ['w 1-2 a', 'w 3-9 b', 'r 4-5 b', 'r 6-7 a'],
-      'the later read is stale',
-    ],
-    [
-      'two reads, swapped',
-      ['w 1-2 a', 'w 3-9 b', 'r 3-4 b', 'r 5-6 a', 'r 7-8 b'],
-      'the later read is stale',
-    ],
-    [
-      'a write applied twice',
-      ['w 1-9 a', 'w 1-9 b', 'r 2-3 a', 'r 4-5 b', 'r 6-7 a'],
-      'restored the first value',
-    ],
+    ['new, then old, during a write', ['w 1-2 a', 'w 3-9 b', 'r 4-5 b', 'r 6-7 a'], 'the later read is stale'],
+    ['two reads, swapped', ['w 1-2 a', 'w 3-9 b', 'r 3-4 b', 'r 5-6 a', 'r 7-8 b'], 'the later read is stale'],
+    ['a write applied twice', ['w 1-9 a', 'w 1-9 b', 'r 2-3 a', 'r 4-5 b', 'r 6-7 a'], 'restored the first value'],
     ['two cas that both won', ['w 1-2 a', 'cas 3-9 a b', 'cas 3-9 a c'], 'restored it in between'],
     ['a cas that failed on what it expected', ['w 1-2 a', 'fail 3-4 a a'], 'had the expected value'],
     ['a cas that took what was gone', ['w 1-2 a', 'w 3-4 b', 'cas 5-6 a c'], 'had been overwritten'],
     ['a deleted key that is there', ['w 1-2 a', 'd 3-4', 'r 5-6 a'], 'had been overwritten'],
-    [
-      'an unknown write that came and went',
-      ['w 1-2 a', 'w 3-? b', 'r 4-5 b', 'r 6-7 a'],
-      'the later read is stale',
-    ],
+    ['an unknown write that came and went', ['w 1-2 a', 'w 3-? b', 'r 4-5 b', 'r 6-7 a'], 'the later read is stale'],
     ['an unknown delete, used twice', ['w 1-2 a', 'd 3-?', 'r 4-5 -', 'w 6-7 b', 'r 8-9 -'], 'no order'],
     ['split brain', ['w 1-9 a', 'w 1-9 b', 'r 10-20 a', 'r 10-12 b', 'r 13-15 a', 'r 16-18 b'], ''],
   ])('%s', (_name, lines, description) => {
@@ -182,9 +163,7 @@ describe('large histories', () => {
   it('one wrong response near the end of a hot key', () => {
     const options = { operations: 4_000, keys: 1, clients: 10, unknown: 0.02, ...mix };
     const operations = honestHistory(new Prng(4), options);
-    const place = operations.findLastIndex(
-      ({ op, out }) => op === 'get' && out.st === 'ok' && out.v !== null,
-    );
+    const place = operations.findLastIndex(({ op, out }) => op === 'get' && out.st === 'ok' && out.v !== null);
     const read = operations[place] as HistoryOperation;
     const old = operations.findLast(
       ({ op, out, ret }) => op === 'put' && out.st === 'ok' && (ret ?? 0) < read.call - 3_000,
@@ -269,9 +248,7 @@ describe('limits', () => {
 
   it('invalid limits are rejected', () => {
     expect(() => checkLinearizability([], { stepsMax: 0 })).toThrow('stepsMax is 0');
-    expect(() => checkLinearizability([], { configurationsMax: Number.NaN })).toThrow(
-      'configurationsMax is NaN',
-    );
+    expect(() => checkLinearizability([], { configurationsMax: Number.NaN })).toThrow('configurationsMax is NaN');
     expect(() => checkLinearizability([], { budgetMs: 10 })).toThrow('pass nowMs');
   });
 

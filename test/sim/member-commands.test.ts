@@ -67,8 +67,7 @@ describe('a move to an address where nothing responds', () => {
 async function stallApplying(c: TestCluster, kv: KvorumClient, name: string): Promise<void> {
   const machine = c.machines.find((one) => one.name === name) ?? expect.fail();
   machine.stores.stuckUntilUs = (c.now + 30_000) * 1_000;
-  const backlog = (): number =>
-    (machine.node?.raft?.commitIndex ?? 0) - (machine.node?.raft?.appliedIndex ?? 0);
+  const backlog = (): number => (machine.node?.raft?.commitIndex ?? 0) - (machine.node?.raft?.appliedIndex ?? 0);
   // As if a lot waited for the store: applying pauses for as long as a batch is being written.
   vi.spyOn(machine.node?.stateMachine ?? expect.fail(), 'activeBytes', 'get').mockReturnValue(2 ** 30);
   while (backlog() < 3) await kv.put('load', 'x');
@@ -102,9 +101,7 @@ describe('a member that has its log and has not applied it', () => {
     await c.add();
     await c.advance(3_000);
     const roles = async (): Promise<string> => (await kv.members.list()).map(({ role }) => role).join();
-    expect((await errorOf(kv.members.promote(slow, { timeoutMs: 2_000 }))).message).toContain(
-      'to apply its log',
-    );
+    expect((await errorOf(kv.members.promote(slow, { timeoutMs: 2_000 }))).message).toContain('to apply its log');
     expect(await roles()).toBe('voter,newcomer,newcomer');
     await c.advance(30_000);
     expect(await roles()).toBe('voter,voter,voter');

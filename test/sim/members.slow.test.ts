@@ -153,8 +153,7 @@ describe('the membership checker', () => {
   it('requires a leader to commit an entry of its own term first', () => {
     const leader = { role: 'leader', term: 2, terms: [1, 2, 2], configurations: { 3: first } };
     const seen = (committed: number): string[] =>
-      new CheckerFixture().see('b', { term: 2 }).see('a', { ...leader, committed, configurationIndex: 3 })
-        .ids;
+      new CheckerFixture().see('b', { term: 2 }).see('a', { ...leader, committed, configurationIndex: 3 }).ids;
     expect(seen(2)).not.toContain('members');
     expect(seen(1)).toContain('members');
   });

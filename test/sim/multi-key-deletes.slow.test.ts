@@ -54,15 +54,9 @@ describe('a delete of two keys', () => {
 
   it('with an unknown outcome removes both or neither', () => {
     const open = deleteBoth(10, null);
-    expect(checkLinearizability([...both, open, get('x', 50, true), get('y', 52, true)]).result).toBe(
-      'linearizable',
-    );
-    expect(checkLinearizability([...both, open, get('x', 50, false), get('y', 52, false)]).result).toBe(
-      'linearizable',
-    );
-    expect(checkLinearizability([...both, open, get('x', 50, false), get('y', 52, true)]).result).toBe(
-      'violation',
-    );
+    expect(checkLinearizability([...both, open, get('x', 50, true), get('y', 52, true)]).result).toBe('linearizable');
+    expect(checkLinearizability([...both, open, get('x', 50, false), get('y', 52, false)]).result).toBe('linearizable');
+    expect(checkLinearizability([...both, open, get('x', 50, false), get('y', 52, true)]).result).toBe('violation');
   });
 
   it('that found nothing is a read of both', () => {

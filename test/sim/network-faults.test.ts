@@ -215,16 +215,13 @@ describe('topologies', () => {
       expect(degrees(topologyRoutes(random, 'bridge', nodes))).toEqual([2, 2, 2, 2, 4]);
       expect(degrees(isolate('n2', nodes))).toEqual([0, 3, 3, 3, 3]);
       const [smallest, ...others] = degrees(splitBySize(random, nodes));
-      expect(smallest === 0 ? others : [smallest, ...others]).toEqual(
-        smallest === 0 ? [3, 3, 3, 3] : [1, 1, 2, 2, 2],
-      );
+      expect(smallest === 0 ? others : [smallest, ...others]).toEqual(smallest === 0 ? [3, 3, 3, 3] : [1, 1, 2, 2, 2]);
     }
   });
 
   it('leave the leader its followers when only clients are cut off', () => {
     const ways = leaderWithoutClients(new Prng(3), { nodes, clients: ['c1', 'c2', 'c3', 'c4'] });
     expect(ways.length).toBeGreaterThan(0);
-    for (const way of ways)
-      expect(way.filter((host) => host === 'leader' || host.startsWith('c'))).toEqual(way);
+    for (const way of ways) expect(way.filter((host) => host === 'leader' || host.startsWith('c'))).toEqual(way);
   });
 });

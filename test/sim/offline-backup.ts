@@ -60,10 +60,7 @@ function layOut(directories: VirtualDirectories, path: string, target: string): 
   }
 }
 
-async function layOutStores(
-  stores: ReadonlyMap<string, readonly StoreRecord[]>,
-  dataDirectory: string,
-): Promise<void> {
+async function layOutStores(stores: ReadonlyMap<string, readonly StoreRecord[]>, dataDirectory: string): Promise<void> {
   const made = new LevelStores(dataDirectory);
   for (const [name, records] of stores) {
     await new Promise<void>((resolve, reject) => {

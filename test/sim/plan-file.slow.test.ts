@@ -54,9 +54,7 @@ describe('a plan that is written and read', () => {
     const plan = planOf(3);
     const lines = writePlan(plan).split('\n');
     const { faults, operations, machines, clients } = plan;
-    expect(lines.length).toBeGreaterThan(
-      faults.length + operations.length + machines.length + clients.length,
-    );
+    expect(lines.length).toBeGreaterThan(faults.length + operations.length + machines.length + clients.length);
     for (const line of lines) expect(line.length).toBeLessThan(4_000);
   });
 
@@ -114,30 +112,18 @@ describe('a plan is rejected', () => {
     ['core', { nodes: [0], others: [1, 2, 3, 4].map((node) => ({ node, state: 'dead' })) }, 'a majority'],
     ['machines[1].clockRate', 1e9, 'machines[1].clockRate is 1000000000, but must be from 0.99 to 1.01'],
     ['machines[1].name', 'n'.repeat(65), 'machines[1].name has 65 bytes, the limit is 64'],
-    [
-      'machines[0].snapshotLogEntriesMax',
-      0.5,
-      'machines[0].snapshotLogEntriesMax is 0.5, not a whole number',
-    ],
+    ['machines[0].snapshotLogEntriesMax', 0.5, 'machines[0].snapshotLogEntriesMax is 0.5, not a whole number'],
     ['machines', Array(50).fill({}), 'machines has 50 items, the limit is 7'],
     ['clients', Array(101).fill({}), 'clients has 101 items, the limit is 100'],
     ['operations', Array(100_001).fill({}), 'operations has 100001 items, the limit is 100000'],
     ['faults', Array(20_001).fill({}), 'faults has 20001 items, the limit is 20000'],
     ['clients[0].concurrency', 1e6, 'clients[0].concurrency is 1000000, but must be from 1 to 1000'],
     ['clients[0].timeoutMs', 1e15, 'clients[0].timeoutMs is 1000000000000000, but must be from 1 to'],
-    [
-      'operations[4].valueBytes',
-      1e9,
-      'operations[4].valueBytes is 1000000000, but must be from 0 to 1048576',
-    ],
+    ['operations[4].valueBytes', 1e9, 'operations[4].valueBytes is 1000000000, but must be from 0 to 1048576'],
     ['operations[4].key', 'k'.repeat(5_000), 'operations[4].key has 5000 bytes, the limit is 4096'],
     ['operations[4].key', 'é'.repeat(2_049), 'operations[4].key has 4098 bytes, the limit is 4096'],
     ['safetyMs', 1e12, 'safetyMs is 1000000000000, but must be from 0 to 86400000'],
-    [
-      'knobs.segmentBytes',
-      1,
-      'knobs.segmentBytes must be a whole number from 65,536 to 1,073,741,824, not 1',
-    ],
+    ['knobs.segmentBytes', 1, 'knobs.segmentBytes must be a whole number from 65,536 to 1,073,741,824, not 1'],
     ['knobs.quotaBytes', 262_144, 'knobs.quotaBytes must be at least four segments'],
     ['knobs.sliceMs', 1e9, 'knobs.sliceMs must be a whole number from 1 to 60,000'],
     ['knobs.snapshotChunkBytes', 1, 'knobs.snapshotChunkBytes must be a whole number from 4,096'],
@@ -151,11 +137,7 @@ describe('a plan is rejected', () => {
     [[{ op: 'append', key: 'a' }], { kind: 'put' }, 'steps has 1 items for a put'],
     [[{ op: 'pop', key: 'a' }], {}, 'steps[0].op is "pop", not one of append, list, add, set'],
     [[{ op: 'list', key: 'b' }], {}, 'key is "a", but no step of the transaction uses that key'],
-    [
-      ['append', 'list'].map((op) => ({ op, key: 'a' })),
-      {},
-      'steps[1].key repeats the key of an earlier step',
-    ],
+    [['append', 'list'].map((op) => ({ op, key: 'a' })), {}, 'steps[1].key repeats the key of an earlier step'],
     [
       [{ op: 'add', key: 'a' }],
       { readsFirst: true },
@@ -163,9 +145,7 @@ describe('a plan is rejected', () => {
     ],
   ])('when a transaction cannot be done: %j', (steps, others, description) => {
     const operation = { atMs: 0, client: 0, kind: 'transaction', key: 'a', condition: 'any', valueBytes: 1 };
-    expect(rejectionOf('operations', [{ ...operation, steps, ...others }])).toContain(
-      `operations[0].${description}`,
-    );
+    expect(rejectionOf('operations', [{ ...operation, steps, ...others }])).toContain(`operations[0].${description}`);
   });
 
   it('when a field of any fault is missing or of another type', () => {
@@ -174,9 +154,7 @@ describe('a plan is rejected', () => {
     const fields = faults.flatMap((fault, i) => Object.keys(fault).map((field) => ({ i, field })));
     fc.assert(
       fc.property(fc.constantFrom(...fields), fc.constantFrom(undefined, null, {}), ({ i, field }, value) => {
-        fc.pre(
-          !(value === undefined && ['ways', 'refuses', 'during', 'nextStarts', 'thenPower'].includes(field)),
-        );
+        fc.pre(!(value === undefined && ['ways', 'refuses', 'during', 'nextStarts', 'thenPower'].includes(field)));
         expect(rejectionOf(`faults[${i}].${field}`, value)).toContain(`faults[${i}]`);
       }),
     );
@@ -193,9 +171,7 @@ describe('a plan is rejected', () => {
     );
     expect(rejection({ ...cut, ways: [['n1', 'n9']] })).toContain('faults[0].ways[0] names "n9"');
     expect(rejection({ ...cut, ways: [['n1']] })).toContain('faults[0].ways[0] is ["n1"], not [from, to]');
-    expect(rejection({ ...cut, until: 3 })).toContain(
-      'faults[0].until is not a known field; the fields are kind',
-    );
+    expect(rejection({ ...cut, until: 3 })).toContain('faults[0].until is not a known field; the fields are kind');
     const restart = { kind: 'restart', atMs: 500, node: 3, downMs: 10 };
     expect(rejection(restart)).toContain('faults[0].node is 3, but must be an index from -1 to 2');
     const wipe = (node: number): object => {

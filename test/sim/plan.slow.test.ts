@@ -65,9 +65,7 @@ describe('plans', () => {
   });
 
   it('have transactions of all kinds in some runs, sent by several clients at once', () => {
-    const transactions = plans.flatMap(({ operations }) =>
-      operations.filter(({ steps }) => steps !== undefined),
-    );
+    const transactions = plans.flatMap(({ operations }) => operations.filter(({ steps }) => steps !== undefined));
     const kinds = new Set(transactions.flatMap(({ steps = [] }) => steps.map(({ op }) => op)));
     expect([...kinds].sort()).toEqual([...stepKinds].sort());
     const withSome = share(({ operations }) => operations.some(({ kind }) => kind === 'transaction'));
@@ -143,9 +141,7 @@ describe('the corruption limits', () => {
       /corrupts 1 of 1 machines, but the cluster survives at most 0/,
     );
     expect(() => checkCorruptionLimits(5, [wipe(0), wipe(1)])).not.toThrow();
-    expect(() => checkCorruptionLimits(5, [wipe(0), rot(1)])).toThrow(
-      /wipes one machine and corrupts another/,
-    );
+    expect(() => checkCorruptionLimits(5, [wipe(0), rot(1)])).toThrow(/wipes one machine and corrupts another/);
   });
 });
 

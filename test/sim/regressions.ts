@@ -35,13 +35,11 @@ export function planWith(seed: number, faults: readonly Fault[], safetyMs = 8_00
 export const regressions: readonly Regression[] = [
   {
     found:
-      'server: a full disk while the log is made was taken for a fault of the peer ' +
-      'link; the node waited for ever',
+      'server: a full disk while the log is made was taken for a fault of the peer ' + 'link; the node waited for ever',
     plan: planWith(2, [{ kind: 'fullDisk', atMs: 0, untilMs: 6_000, node: 0, freeBytes: 30_000 }]),
   },
   {
-    found:
-      'server: the store of an idle node stayed behind by entries without effects that came during a batch',
+    found: 'server: the store of an idle node stayed behind by entries without effects that came during a batch',
     plan: planWith(4, [
       ...[0, 1, 2].map((node): Fault => {
         return { kind: 'slowDisk', atMs: 900, untilMs: 7_900, node, factor: 500 };

@@ -13,9 +13,7 @@ const gone: Version = { value: null, mod: 0, ver: 0 };
 
 export function isPossible(operations: readonly HistoryOperation[]): boolean {
   const reported = operations.flatMap(({ out }) => [out.mod ?? 0, out.rev ?? 0]);
-  const happened = operations.filter(
-    ({ op, out }) => out.st !== 'fail' || (op === 'cas' && out.v !== undefined),
-  );
+  const happened = operations.filter(({ op, out }) => out.st !== 'fail' || (op === 'cas' && out.v !== undefined));
   return tryOrders(happened, { revision: 0, keys: new Map() }, new Set(reported));
 }
 
@@ -49,8 +47,7 @@ function after(operation: HistoryOperation, state: State, reported: ReadonlySet<
   const version = before.ver + 1;
   if (out.ver !== undefined && v !== null && out.ver !== version) return [];
   const free = [state.revision + 1, ...reported].filter((revision) => revision > state.revision);
-  const revisions =
-    out.rev === undefined ? free : free.concat(out.rev).filter((revision) => revision === out.rev);
+  const revisions = out.rev === undefined ? free : free.concat(out.rev).filter((revision) => revision === out.rev);
   return [...new Set(revisions)]
     .filter((revision) => revision > state.revision)
     .map((revision) => {

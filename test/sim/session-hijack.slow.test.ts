@@ -32,9 +32,7 @@ describe("a user of another user's session", () => {
     expect(foundIn({ ...written, code: 'OK' })).toEqual([
       expect.stringMatching(/^stranger c1: .* written instead of DENIED$/),
     ]);
-    expect(foundIn(error('STALE'))).toEqual([
-      expect.stringMatching(/^stranger c1: .* STALE instead of DENIED$/),
-    ]);
+    expect(foundIn(error('STALE'))).toEqual([expect.stringMatching(/^stranger c1: .* STALE instead of DENIED$/)]);
   });
 });
 

@@ -112,9 +112,7 @@ describe('shrinking a steadiness violation', () => {
 
   it('keeps the workload, machines and settings that the limits assume', () => {
     const check = ({ faults }: Plan): Violation | undefined =>
-      faults.some(({ kind }) => kind === 'stuckDisk')
-        ? violation('steadiness', steadyPlan.safetyMs)
-        : undefined;
+      faults.some(({ kind }) => kind === 'stuckDisk') ? violation('steadiness', steadyPlan.safetyMs) : undefined;
     const { plan: small } = shrinkPlan(steadyPlan, { check });
     expect(small.faults).toMatchObject([{ kind: 'stuckDisk' }]);
     expect(small.safetyMs).toBeLessThan(steadyPlan.safetyMs);

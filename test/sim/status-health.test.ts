@@ -27,9 +27,7 @@ test('the failures tolerated fall with each voter that is killed or frozen', asy
   const status = await kv.status();
   expect(status).toMatchObject({ unavailable: [killed, frozen], failuresTolerated: 0, hasQuorum: true });
   expect(findClusterProblem(status)).toBeUndefined();
-  expect(statusLines(status, 200).join('\n')).toMatch(
-    new RegExp(`^voters: .*${killed} \\(unavailable\\)`, 'm'),
-  );
+  expect(statusLines(status, 200).join('\n')).toMatch(new RegExp(`^voters: .*${killed} \\(unavailable\\)`, 'm'));
   const names = ['cluster_voters', 'cluster_voters_available', 'cluster_failures_tolerated'];
   expect(names.map((name) => metricOf(c, c.leader, name))).toEqual([5, 3, 0]);
 });

@@ -5,8 +5,7 @@ import { planOf } from '../../src/sim/plan/generate.js';
 import { countQuorumGaps } from '../../src/sim/plan/scenarios/quorum-gaps.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 
-const pauses = (...spans: [number, number][]) =>
-  spans.map(([atMs, endMs]) => ({ atMs, forMs: endMs - atMs }));
+const pauses = (...spans: [number, number][]) => spans.map(([atMs, endMs]) => ({ atMs, forMs: endMs - atMs }));
 
 // The leader hears from its followers at 500 ms, sends heartbeats again at 1,100 ms, and runs at 1,600 ms.
 const leader = pauses([0, 500], [550, 1_100], [1_150, 1_600]);

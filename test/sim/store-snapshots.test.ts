@@ -32,9 +32,7 @@ describe.each(['L/a', 'V/1'])('the virtual store, for the key %s,', (key) => {
   });
 
   it.each(['read', 'write'] as const)('fails if a %s bypasses the gate', (access) => {
-    const bypass = vi
-      .spyOn(SnapshotGate.prototype, access)
-      .mockImplementation((start) => start(() => undefined));
+    const bypass = vi.spyOn(SnapshotGate.prototype, access).mockImplementation((start) => start(() => undefined));
     try {
       expect(() => overlap(key, put(key, 2))).toThrow('google/leveldb#320');
     } finally {

@@ -159,9 +159,7 @@ describe('closing the cluster', () => {
       () => c.leader,
     ];
     for (const use of uses) {
-      expect(use).toThrow(
-        expect.objectContaining({ code: 'CLOSED', message: expect.stringMatching(/disposed/) }),
-      );
+      expect(use).toThrow(expect.objectContaining({ code: 'CLOSED', message: expect.stringMatching(/disposed/) }));
     }
     expect(await errorOf(c.advance(1))).toMatchObject({ code: 'CLOSED' });
     expect(await errorOf(c.waitFor(() => true))).toMatchObject({ code: 'CLOSED' });

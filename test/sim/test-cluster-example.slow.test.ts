@@ -34,11 +34,7 @@ async function increment(kv: KvorumClient, key: string): Promise<void> {
 }
 
 /** Writes a heartbeat until it is stopped. `sleep` is a parameter so that a test can use virtual time. */
-async function beat(
-  kv: KvorumClient,
-  sleep: (ms: number) => Promise<void>,
-  stop: AbortSignal,
-): Promise<number> {
+async function beat(kv: KvorumClient, sleep: (ms: number) => Promise<void>, stop: AbortSignal): Promise<number> {
   let beats = 0;
   while (!stop.aborted) {
     await kv.put('beat', String(++beats));
@@ -80,9 +76,7 @@ describe('a queue of writes', () => {
   test('continues when the leader fails midway', async () => {
     await using c = await testCluster({ nodes: 5, seed: 11 });
     const kv = c.client();
-    const writes = Array.from({ length: 200 }, (_, i) =>
-      kv.put(`orders/${String(i).padStart(3, '0')}`, `${i}`),
-    );
+    const writes = Array.from({ length: 200 }, (_, i) => kv.put(`orders/${String(i).padStart(3, '0')}`, `${i}`));
 
     // Some writes are complete, some are in flight, and some have not been sent.
     await Promise.race(writes);

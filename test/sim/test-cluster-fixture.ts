@@ -9,10 +9,7 @@ import { testCluster, type TestCluster } from '../../src/sim/index.js';
 export const nodes = ['n1', 'n2', 'n3'];
 
 /** Runs a test with its own cluster and client, and requires that no invariant was violated. */
-export async function withCluster(
-  run: (kv: Kvorum, cluster: TestCluster) => Promise<void>,
-  seed = 1,
-): Promise<void> {
+export async function withCluster(run: (kv: Kvorum, cluster: TestCluster) => Promise<void>, seed = 1): Promise<void> {
   await using cluster = await testCluster({ seed });
   await run(cluster.client(), cluster);
   cluster.check();

@@ -38,8 +38,7 @@ test('a cluster grows from one node and shrinks again', async () => {
   const kv = c.client();
   await kv.put('a', '1');
   expect([await c.add(), await c.add()]).toEqual(['n2', 'n3']);
-  const listed = async (): Promise<string[]> =>
-    (await kv.members.list()).map(({ id, role }) => `${id} ${role}`);
+  const listed = async (): Promise<string[]> => (await kv.members.list()).map(({ id, role }) => `${id} ${role}`);
   await c.waitFor(async () => (await listed()).join() === 'n1 voter,n2 voter,n3 voter');
   await c.remove('n1');
   await c.remove(c.leader);

@@ -56,16 +56,13 @@ describe('random scenarios', () => {
   const seeds = Array.from({ length: 10 }, (_, index) => index + 1);
   const outcomes: Outcome[] = [];
 
-  test.each(seeds)(
-    'count each acknowledged increment once, and replay identically: seed %i',
-    async (seed) => {
-      const outcome = await scenario(seed);
-      outcomes.push(outcome);
-      expect(outcome.counted).toBeGreaterThanOrEqual(outcome.acknowledged);
-      expect(outcome.counted).toBeLessThanOrEqual(outcome.acknowledged + outcome.unknown);
-      if (seed <= 3) expect(await scenario(seed)).toEqual(outcome);
-    },
-  );
+  test.each(seeds)('count each acknowledged increment once, and replay identically: seed %i', async (seed) => {
+    const outcome = await scenario(seed);
+    outcomes.push(outcome);
+    expect(outcome.counted).toBeGreaterThanOrEqual(outcome.acknowledged);
+    expect(outcome.counted).toBeLessThanOrEqual(outcome.acknowledged + outcome.unknown);
+    if (seed <= 3) expect(await scenario(seed)).toEqual(outcome);
+  });
 
   test('include both successful increments and failures', () => {
     expect(outcomes).toHaveLength(seeds.length);

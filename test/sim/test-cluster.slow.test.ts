@@ -273,26 +273,23 @@ describe('faults', () => {
     expect((await kv.get('a'))?.version).toBe(2);
   });
 
-  test.each(['crash', 'kill'] as const)(
-    '%s of every node loses nothing that was acknowledged',
-    async (how) => {
-      await using c = await testCluster({ seed: 9 });
-      const kv = c.client();
-      for (let round = 1; round <= 3; round++) {
-        await Promise.all(Array.from({ length: 30 }, (_, i) => kv.put(`${i}`, `${round}`)));
-        for (const node of c.nodes) c[how](node);
-        expect(c.leader).toBeUndefined();
-        const description = how === 'crash' ? 'loses power' : 'is killed';
-        expect(c.trace().filter((line) => line.includes(description))).toHaveLength(3 * round);
-        expect(c.status('n1')).toEqual({ id: 'n1', state: 'down', starts: round });
-        await c.advance(100);
-        for (const node of c.nodes) c.restart(node);
-      }
-      expect((await kv.range().all()).map((entry) => entry.text())).toEqual(Array<string>(30).fill('3'));
-      expect((await kv.get('7'))?.version).toBe(3);
-      c.check();
-    },
-  );
+  test.each(['crash', 'kill'] as const)('%s of every node loses nothing that was acknowledged', async (how) => {
+    await using c = await testCluster({ seed: 9 });
+    const kv = c.client();
+    for (let round = 1; round <= 3; round++) {
+      await Promise.all(Array.from({ length: 30 }, (_, i) => kv.put(`${i}`, `${round}`)));
+      for (const node of c.nodes) c[how](node);
+      expect(c.leader).toBeUndefined();
+      const description = how === 'crash' ? 'loses power' : 'is killed';
+      expect(c.trace().filter((line) => line.includes(description))).toHaveLength(3 * round);
+      expect(c.status('n1')).toEqual({ id: 'n1', state: 'down', starts: round });
+      await c.advance(100);
+      for (const node of c.nodes) c.restart(node);
+    }
+    expect((await kv.range().all()).map((entry) => entry.text())).toEqual(Array<string>(30).fill('3'));
+    expect((await kv.get('7'))?.version).toBe(3);
+    c.check();
+  });
 
   test('a paused leader is replaced, and follows after it resumes', async () => {
     await using c = await testCluster({ seed: 2 });
@@ -315,9 +312,7 @@ describe('the same seed and the same calls', () => {
     await using c = await testCluster({ seed });
     const [kv, other] = [c.client(), c.client()];
     await kv.put('a', value);
-    const writes = Promise.allSettled(
-      Array.from({ length: 50 }, (_, i) => (i % 2 ? kv : other).put(`k${i}`, '')),
-    );
+    const writes = Promise.allSettled(Array.from({ length: 50 }, (_, i) => (i % 2 ? kv : other).put(`k${i}`, '')));
     c.crash(c.leader);
     await c.waitFor(() => c.leader);
     await writes;
@@ -379,36 +374,16 @@ describe('invalid use', () => {
   const wrong: [string, (c: TestCluster) => unknown, RegExp][] = [
     ['an unknown node', (c) => c.crash('n9'), /no node "n9"; the nodes are n1, n2, n3/],
     ['no node', (c) => c.status(undefined as never), /undefined is not a node.*await c.waitFor/],
-    [
-      'a crash of a crashed node',
-      (c) => (c.crash('n1'), c.crash('n1')),
-      /cannot crash n1: it is down; start/,
-    ],
+    ['a crash of a crashed node', (c) => (c.crash('n1'), c.crash('n1')), /cannot crash n1: it is down; start/],
     ['a kill of a crashed node', (c) => (c.crash('n1'), c.kill('n1')), /cannot kill n1: it is down/],
-    [
-      'a restart of a running node',
-      (c) => c.restart('n1'),
-      /cannot restart n1: it is running; crash or kill/,
-    ],
-    [
-      'a restart of a paused node',
-      (c) => (c.pause('n1'), c.restart('n1')),
-      /n1: it is paused; crash or kill/,
-    ],
+    ['a restart of a running node', (c) => c.restart('n1'), /cannot restart n1: it is running; crash or kill/],
+    ['a restart of a paused node', (c) => (c.pause('n1'), c.restart('n1')), /n1: it is paused; crash or kill/],
     ['a second pause', (c) => (c.pause('n1'), c.pause('n1')), /cannot pause n1: it is paused; resume it/],
     ['a pause of a crashed node', (c) => (c.crash('n1'), c.pause('n1')), /cannot pause n1: it is down/],
-    [
-      'a resume of a running node',
-      (c) => c.resume('n1'),
-      /cannot resume n1: it is running; only a paused host/,
-    ],
+    ['a resume of a running node', (c) => c.resume('n1'), /cannot resume n1: it is running; only a paused host/],
     ['one group', (c) => c.partition(['n1', 'n2']), /at least two groups of names/],
     ['names for groups', (c) => c.partition('n1' as never, 'n2' as never), /two groups/],
-    [
-      'an unknown host',
-      (c) => c.partition(['n1'], ['c7']),
-      /no host "c7"; the nodes and clients are n1, n2, n3$/,
-    ],
+    ['an unknown host', (c) => c.partition(['n1'], ['c7']), /no host "c7"; the nodes and clients are n1, n2, n3$/],
     ['a host in two groups', (c) => c.partition(['n1'], ['n2', 'n1']), /n1 is named twice/],
     ['a cut of nothing', (c) => c.cut('n1', 'n1'), /cut "n1" off from itself/],
     ['a cut to nowhere', (c) => c.cut('n1', 'n4'), /no host "n4"/],
@@ -438,10 +413,7 @@ describe('invalid use', () => {
       [c.waitFor(() => true, { timeoutMs: -5 }), /timeoutMs must be 1/],
       [testCluster({ nodes: 8 }), /nodes must be an integer 1 .. 7, not 8/],
       [testCluster({ seed: 1.5 }), /seed must be an integer 0 .. 4294967295, not 1.5/],
-      [
-        testCluster({ node: 3 } as never),
-        /node is not an option of testCluster; its options are nodes, seed/,
-      ],
+      [testCluster({ node: 3 } as never), /node is not an option of testCluster; its options are nodes, seed/],
       [testCluster(3 as never), /takes an object of options, not 3/],
     ];
     for (const [promise, message] of errors) {

@@ -25,18 +25,12 @@ interface Wanted {
 }
 
 /** `steps` records the steps so far, even if the transaction fails. */
-async function byFunction(
-  kv: KvorumClient,
-  wanted: Wanted,
-  isRange: boolean,
-  steps: HistoryStep[],
-): Promise<void> {
+async function byFunction(kv: KvorumClient, wanted: Wanted, isRange: boolean, steps: HistoryStep[]): Promise<void> {
   const { element, read, written } = wanted;
   await kv.transact(async (scope) => {
     steps.length = 0;
     const texts = new Map<string, string>();
-    if (isRange)
-      for (const entry of await scope.range({ prefix: 'list/' })) texts.set(entry.keyText, entry.text());
+    if (isRange) for (const entry of await scope.range({ prefix: 'list/' })) texts.set(entry.keyText, entry.text());
     else for (const key of [...read, ...written]) texts.set(key, (await scope.get(key))?.text() ?? '');
     for (const key of isRange ? keys : texts.keys()) steps.push(listOf(key, texts.get(key)));
     for (const key of written) {
@@ -46,23 +40,14 @@ async function byFunction(
   });
 }
 
-async function bySteps(
-  kv: KvorumClient,
-  { element, read, written }: Wanted,
-  steps: HistoryStep[],
-): Promise<void> {
+async function bySteps(kv: KvorumClient, { element, read, written }: Wanted, steps: HistoryStep[]): Promise<void> {
   for (const k of written) steps.push({ op: 'append', k, v: element });
   const appends = written.map((key) => ({ append: key, value: `${element},` }));
   const { results } = await kv.txn({ success: [...appends, ...read.map((key) => ({ get: key }))] });
   for (const [i, k] of [...written, ...read].entries()) steps.push(listOf(k, results[i]?.entry?.text()));
 }
 
-async function work(
-  c: TestCluster,
-  random: Prng,
-  name: string,
-  untilMs: number,
-): Promise<HistoryOperation[]> {
+async function work(c: TestCluster, random: Prng, name: string, untilMs: number): Promise<HistoryOperation[]> {
   const kv = c.client({ timeoutMs: random.pick([100, 1_000, 5_000]) });
   const history: HistoryOperation[] = [];
   while (c.now < untilMs) {
@@ -92,17 +77,14 @@ describe('transactions while nodes fail', () => {
     const random = new Prng(seed);
     await using c = await testCluster({ nodes: 3, seed });
     const untilMs = c.now + 10_000;
-    const working = Promise.all(
-      ['a', 'b', 'c', 'd'].map((name, i) => work(c, new Prng(10 * seed + i), name, untilMs)),
-    );
+    const working = Promise.all(['a', 'b', 'c', 'd'].map((name, i) => work(c, new Prng(10 * seed + i), name, untilMs)));
     await injectFaults(c, random, untilMs);
     const history = (await working).flat();
     await c.waitFor(() => c.isReady);
     const last = await work(c, random, 'last', c.now + 100);
     expect(checkTransactions([...history, ...last]).map(({ message }) => message)).toEqual([]);
     appended.push(
-      history.filter(({ out, steps = [] }) => out.st === 'ok' && steps.some(({ op }) => op === 'append'))
-        .length,
+      history.filter(({ out, steps = [] }) => out.st === 'ok' && steps.some(({ op }) => op === 'append')).length,
     );
   });
 

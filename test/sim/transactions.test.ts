@@ -97,8 +97,7 @@ describe('lists', () => {
 
   it('reports elements that are lost, duplicated, invented, from a failed write, or in two orders', () => {
     const [a, b] = [txn('a', [0, 10], [append('x', '1')]), txn('b', [0, 10], [append('x', '2')])];
-    const read = (...elements: readonly string[]): HistoryOperation =>
-      txn('r', [20, 30], [list('x', ...elements)]);
+    const read = (...elements: readonly string[]): HistoryOperation => txn('r', [20, 30], [list('x', ...elements)]);
     expect(found(a, b, read('1', '2'))).toEqual([]);
     expect(found(a, b, read('1'))).toEqual(['acknowledgedWriteLost']);
     expect(found(a, b, read('1', '2', '1'))).toEqual(['appliedTwice']);
@@ -153,9 +152,7 @@ describe('sets', () => {
     expect(found(both, txn('r', atOnce, [set('s')]), txn('q', atOnce, [set('s', '2', '3')]))).toEqual([]);
     // The second was there before the first, which had returned.
     const late = txn('b', [20, 30], [add('s', '2')]);
-    expect(found(one, late, txn('r', atOnce, [set('s', '2')]), read(200, '1', '2'))).toEqual([
-      'realTimeOrder',
-    ]);
+    expect(found(one, late, txn('r', atOnce, [set('s', '2')]), read(200, '1', '2'))).toEqual(['realTimeOrder']);
   });
 });
 
@@ -215,9 +212,7 @@ describe('histories of a correct store', () => {
         steps.some((step) => step.op === 'list' && (step.v?.length ?? 0) > 15),
       );
       const { steps = [], ...rest } = history[damaged] ?? txn('none', atOnce, []);
-      const older = steps.map((step) =>
-        step.op === 'list' ? { ...step, v: step.v?.slice(0, 2) ?? [] } : step,
-      );
+      const older = steps.map((step) => (step.op === 'list' ? { ...step, v: step.v?.slice(0, 2) ?? [] } : step));
       if (damaged >= 0 && found(...history.with(damaged, { ...rest, steps: older })).length > 0) stale++;
     }
     expect(stale).toBeGreaterThan(150);

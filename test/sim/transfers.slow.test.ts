@@ -40,12 +40,7 @@ async function audit(kv: Kvorum): Promise<void> {
 }
 
 /** `reported` records whether each receipt must exist, where that is known. */
-async function work(
-  c: TestCluster,
-  id: number,
-  untilMs: number,
-  reported: Map<string, boolean>,
-): Promise<void> {
+async function work(c: TestCluster, id: number, untilMs: number, reported: Map<string, boolean>): Promise<void> {
   const random = new Prng(10 * c.seed + id);
   const kv = c.client({ name: `c${id}`, timeoutMs: random.pick([100, 1_000, 5_000]) });
   for (let round = 0; c.now < untilMs; round++) {
@@ -76,14 +71,10 @@ test.each(seeds)('transfers keep their total while nodes fail: seed %i', async (
   const entries = await kv.range().all();
   const found = new Map(entries.map((entry) => [entry.keyText, entry.text()]));
   expect([...reported].filter(([receipt, isDone]) => found.has(receipt) !== isDone)).toEqual([]);
-  const receipts = entries
-    .slice(accounts.length)
-    .map((one) => JSON.parse(one.text()) as Record<string, number>);
+  const receipts = entries.slice(accounts.length).map((one) => JSON.parse(one.text()) as Record<string, number>);
   expect(receipts.length).toBeGreaterThan(0);
   for (const account of accounts) {
-    expect(Number(found.get(account))).toBe(
-      receipts.reduce((sum, got) => sum + (got[account] ?? 0), opening),
-    );
+    expect(Number(found.get(account))).toBe(receipts.reduce((sum, got) => sum + (got[account] ?? 0), opening));
   }
   c.check();
 });

@@ -64,9 +64,7 @@ export class WriteLedger {
       const name = nameOf(version);
       places.set(name, [...(places.get(name) ?? []), version]);
     }
-    const wrong = this.writes.flatMap((write) =>
-      this.checkWrite(write, places.get(nameOf(write)) ?? [], raisedBy),
-    );
+    const wrong = this.writes.flatMap((write) => this.checkWrite(write, places.get(nameOf(write)) ?? [], raisedBy));
     const written = new Set(this.writes.map(nameOf));
     const invented = versions.filter((version) => !written.has(nameOf(version)));
     return [...wrong, ...invented.map((version) => `no client wrote ${JSON.stringify(version)}`)];
@@ -85,8 +83,7 @@ export class WriteLedger {
       const place = this.placeOf(revision, raisedBy);
       const isThere = found.some((one) => one.revision === place);
       if (typeof place === 'number' && !isThere) return description(`it must be at revision ${place}`);
-      if (place === 'lost' && value !== undefined && found.length > 0)
-        return description('it came after the backup');
+      if (place === 'lost' && value !== undefined && found.length > 0) return description('it came after the backup');
     }
     // Deletions have no unique value to identify them.
     if (value === undefined) return [];

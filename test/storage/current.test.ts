@@ -81,8 +81,7 @@ describe('current.json', () => {
   it('is rejected after any bit flip that changes its contents', () => {
     for (const write of [
       (disk: FaultDisk) => writeCurrent(disk, second),
-      (disk: FaultDisk) =>
-        writeCorruptionMarker(disk, { what: 'store', name: 'db-2', message: 'a bad block' }),
+      (disk: FaultDisk) => writeCorruptionMarker(disk, { what: 'store', name: 'db-2', message: 'a bad block' }),
     ]) {
       const disk = new FaultDisk(none);
       write(disk);
@@ -160,10 +159,7 @@ describe('the corruption marker', () => {
     expect(noted).toEqual({ what: 'history', name: 'wal-2', message: error.message });
     if (noted !== undefined) writeCorruptionMarker(disk, noted);
     const left = disk.afterPowerCut(new Prng(1), none);
-    expect([readCorruptionMarker(left, second), readCorruptionMarker(left, first)]).toEqual([
-      noted,
-      undefined,
-    ]);
+    expect([readCorruptionMarker(left, second), readCorruptionMarker(left, first)]).toEqual([noted, undefined]);
   });
 
   it('is produced only for errors about the store or log in use', () => {
@@ -179,8 +175,6 @@ describe('the corruption marker', () => {
     // A newer format is not corruption, and removing the data would destroy it.
     expect(corruptionFromError(corruptLog('wal/0000000001.wal', 0, 'format 9', true), first)).toBeUndefined();
     expect(corruptionFromError(new KvorumError('CORRUPT', 'an unreadable entry'), first)).toBeUndefined();
-    expect(
-      corruptionFromError(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first),
-    ).toBeUndefined();
+    expect(corruptionFromError(new KvorumError('DISK', 'EIO', { details: { file: 'wal/1' } }), first)).toBeUndefined();
   });
 });

@@ -44,9 +44,7 @@ test('of two simultaneous locks one succeeds', async () => {
 test('every directory above a data directory is synced, also above a link to it', () => {
   const synced: string[] = [];
   syncAncestors(join(root, 'links', 'data'), (path) => void synced.push(path));
-  expect(synced).toEqual(
-    expect.arrayContaining([join(root, 'volume'), join(root, 'links'), root, dirname(root)]),
-  );
+  expect(synced).toEqual(expect.arrayContaining([join(root, 'volume'), join(root, 'links'), root, dirname(root)]));
 });
 
 test('an unreadable parent does not stop a start, and a failing disk does', () => {

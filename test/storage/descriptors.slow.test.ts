@@ -93,9 +93,7 @@ describe('a shortage of descriptors', () => {
     expect(() => descriptors.retrySync('open b', () => system.open())).toThrow(
       expect.objectContaining({
         code: 'DISK',
-        message: expect.stringMatching(
-          /cannot open b: too many files.*nothing is damaged.*ulimit -n/,
-        ) as string,
+        message: expect.stringMatching(/cannot open b: too many files.*nothing is damaged.*ulimit -n/) as string,
       }),
     );
   });

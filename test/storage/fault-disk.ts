@@ -8,8 +8,7 @@ import type { Prng } from '../../src/base/prng.js';
 
 const sectorBytes = 512;
 
-export type Operation =
-  'open' | 'createZeroed' | 'read' | 'write' | 'sync' | 'rename' | 'remove' | 'syncDirectory';
+export type Operation = 'open' | 'createZeroed' | 'read' | 'write' | 'sync' | 'rename' | 'remove' | 'syncDirectory';
 
 interface PendingWrite {
   readonly offset: number;
@@ -57,8 +56,7 @@ export class Contents {
       for (let at = 0; at < written.length;) {
         const unit = Math.floor((offset + at) / sectorBytes);
         const end = Math.min(written.length, (unit + 1) * sectorBytes - offset);
-        if (!cutOff.has(unit) && random.chance(survival))
-          bytes = placed(bytes, offset + at, written.subarray(at, end));
+        if (!cutOff.has(unit) && random.chance(survival)) bytes = placed(bytes, offset + at, written.subarray(at, end));
         else cutOff.add(unit);
         at = end;
       }

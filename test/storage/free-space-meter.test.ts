@@ -28,10 +28,7 @@ test.each([
   expect(started).toBe(processes);
 });
 
-test.runIf(process.platform === 'linux')(
-  'the system reports the fragment size of a path that exists',
-  async () => {
-    expect(statfsSync(tmpdir()).bsize % ((await systemCalls.fragmentBytes(tmpdir())) ?? NaN)).toBe(0);
-    expect(await systemCalls.fragmentBytes('/no/such/directory')).toBeUndefined();
-  },
-);
+test.runIf(process.platform === 'linux')('the system reports the fragment size of a path that exists', async () => {
+  expect(statfsSync(tmpdir()).bsize % ((await systemCalls.fragmentBytes(tmpdir())) ?? NaN)).toBe(0);
+  expect(await systemCalls.fragmentBytes('/no/such/directory')).toBeUndefined();
+});

@@ -58,8 +58,7 @@ test('a few large records are reclaimed by their bytes, and the records between 
   await remove(keys.filter((key) => !kept.includes(key)));
   expect(await settledMiB()).toBe(10);
   expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(kept);
-  for (const key of kept)
-    expect(Buffer.alloc(valueBytes, key, 'latin1').equals(store.getSync(key)!)).toBe(true);
+  for (const key of kept) expect(Buffer.alloc(valueBytes, key, 'latin1').equals(store.getSync(key)!)).toBe(true);
 });
 
 test('deletions add up over batches', async () => {

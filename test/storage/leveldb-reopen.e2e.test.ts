@@ -16,14 +16,11 @@ interface Internals {
   readonly batches: Record<string, { unchecked: { _write(): Promise<void> } }>;
 }
 
-const put = (...keys: string[]): StoreOperation[] =>
-  keys.map((key) => ({ type: 'put', key, value: Buffer.from(key) }));
+const put = (...keys: string[]): StoreOperation[] => keys.map((key) => ({ type: 'put', key, value: Buffer.from(key) }));
 
 test.concurrent.each(['main', 'history'])('a %s database that rejects writes is reopened', async (name) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-reopen-'));
-  await openLevelStore(directory).then((first) =>
-    write(first, put('L/table', 'V/1')).then(() => close(first)),
-  );
+  await openLevelStore(directory).then((first) => write(first, put('L/table', 'V/1')).then(() => close(first)));
   let store = await openLevelStore(directory);
   const missing = (keys: string[]): string[] => keys.filter((key) => store.getSync(key) === undefined);
   try {
@@ -36,13 +33,8 @@ test.concurrent.each(['main', 'history'])('a %s database that rejects writes is 
     });
     let isWritten = false;
     const written = write(store, put('L/new', 'V/3')).finally(() => (isWritten = true));
-    await Promise.race([
-      written,
-      new Promise((resolve) => database.once('closing', () => resolve(undefined))),
-    ]);
-    const fetched = new Promise((resolve) =>
-      store.fetchMany(['L/log', 'V/2'], (...result) => resolve(result)),
-    );
+    await Promise.race([written, new Promise((resolve) => database.once('closing', () => resolve(undefined)))]);
+    const fetched = new Promise((resolve) => store.fetchMany(['L/log', 'V/2'], (...result) => resolve(result)));
     for (; !isWritten; await nextTick()) expect(missing(['L/table', 'L/log', 'V/1', 'V/2'])).toEqual([]);
     await written;
     expect(await fetched).toEqual([undefined, [Buffer.from('L/log'), Buffer.from('V/2')]]);

@@ -41,8 +41,7 @@ function filesIn(parent: string, pattern: RegExp): string[] {
 
 /** Flips a bit of the value of `key`, in whichever file of `parent` holds it. */
 function corrupt(parent: string, key: string): void {
-  const path =
-    filesIn(parent, /\.(ldb|log)$/).find((file) => readFileSync(file).includes(valueOf(key))) ?? '';
+  const path = filesIn(parent, /\.(ldb|log)$/).find((file) => readFileSync(file).includes(valueOf(key))) ?? '';
   const bytes = readFileSync(path);
   bytes.write('w', bytes.indexOf(valueOf(key)));
   writeFileSync(path, bytes, { flag: 'r+' });

@@ -48,9 +48,7 @@ async function reopen(meanwhile: () => unknown = () => undefined): Promise<void>
 function readRange(name: Name): Promise<string[]> {
   const range = { start: prefixOf(name), end: `${prefixOf(name)}~`, limit: 100, reverse: false };
   return new Promise((resolve, reject) => {
-    store.fetchRange(range, (error, records) =>
-      error ? reject(error) : resolve(records.map(({ key }) => key)),
-    );
+    store.fetchRange(range, (error, records) => (error ? reject(error) : resolve(records.map(({ key }) => key))));
   });
 }
 
@@ -70,17 +68,14 @@ async function stallRead(name: Name, kind: 'range' | 'many' = 'range'): Promise<
     opened._nextv = stalled(opened._nextv, opened);
     return opened;
   };
-  const reading =
-    kind === 'range' ? readRange(name) : new Promise((done) => store.fetchMany([prefixOf(name)], done));
+  const reading = kind === 'range' ? readRange(name) : new Promise((done) => store.fetchMany([prefixOf(name)], done));
   await nextTick();
   Object.assign(database, { _iterator: iterator, _getMany: getMany });
   return () => (resume(), reading);
 }
 
 /** Starts a small batch, and returns whether it has reached LevelDB without waiting. */
-async function startBatch(
-  operations: StoreOperation[],
-): Promise<{ hasStarted: boolean; written: Promise<void> }> {
+async function startBatch(operations: StoreOperation[]): Promise<{ hasStarted: boolean; written: Promise<void> }> {
   type Chained = { _write: Method };
   const { batches } = store as unknown as { batches: Record<string, { unchecked: Chained }> };
   let hasStarted = false;

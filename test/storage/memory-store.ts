@@ -35,16 +35,11 @@ export class MemoryStore implements OpenStore {
     return this.values.get(key);
   }
 
-  fetchRange(
-    range: StoreRange,
-    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
-  ): void {
+  fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {
     const from = this.position(range.start);
     const to = Math.max(from, this.position(range.end));
     const count = Math.min(range.limit, to - from);
-    const keys = range.reverse
-      ? this.keys.slice(to - count, to).reverse()
-      : this.keys.slice(from, from + count);
+    const keys = range.reverse ? this.keys.slice(to - count, to).reverse() : this.keys.slice(from, from + count);
     const records = keys.map((key) => ({ key, value: this.values.get(key) ?? new Uint8Array(0) }));
     this.defer(() => done(undefined, truncatePage(records, range.bytesMax)));
   }

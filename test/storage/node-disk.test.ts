@@ -250,9 +250,7 @@ describe('NodeDisk', () => {
     await close(wal);
     const { wal: reopened, recovered, repairedTail } = openWal(options);
     expect(repairedTail).toBeUndefined();
-    expect(recovered.log.recentEntries.map(({ payload }) => payload.length).slice(0, 3)).toEqual([
-      20, 9_000, 300,
-    ]);
+    expect(recovered.log.recentEntries.map(({ payload }) => payload.length).slice(0, 3)).toEqual([20, 9_000, 300]);
     expect(recovered.log.lastIndex).toBe(180);
     await close(reopened);
   });

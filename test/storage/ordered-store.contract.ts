@@ -36,10 +36,7 @@ function range(store: OrderedStore, wanted: StoreRange): Promise<readonly StoreR
   });
 }
 
-function many(
-  store: OrderedStore,
-  keys: readonly ByteString[],
-): Promise<readonly (Uint8Array | undefined)[]> {
+function many(store: OrderedStore, keys: readonly ByteString[]): Promise<readonly (Uint8Array | undefined)[]> {
   return new Promise((resolve, reject) => {
     store.fetchMany(keys, (error, values) => (error === undefined ? resolve(values) : reject(error)));
   });
@@ -55,9 +52,7 @@ const texts = (records: readonly StoreRecord[]): string[] =>
   records.map(({ key, value }) => `${key}=${Buffer.from(value).toString('latin1')}`);
 const all = { start: '', end: '\xff\xff\xff\xff', limit: 1_000, reverse: false };
 
-const byteString = fc
-  .uint8Array({ minLength: 1, maxLength: 3 })
-  .map((bytes) => Buffer.from(bytes).toString('latin1'));
+const byteString = fc.uint8Array({ minLength: 1, maxLength: 3 }).map((bytes) => Buffer.from(bytes).toString('latin1'));
 const operation: fc.Arbitrary<StoreOperation> = fc.oneof(
   fc.record({ type: fc.constant('put' as const), key: byteString, value: fc.uint8Array({ maxLength: 5 }) }),
   fc.record({ type: fc.constant('delete' as const), key: byteString }),
@@ -116,31 +111,15 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
         store,
         ['a', 'b', 'c', 'd', 'e'].map((key) => put(key, key)),
       );
-      expect(texts(await range(store, { start: 'b', end: 'd', limit: 9, reverse: false }))).toEqual([
-        'b=b',
-        'c=c',
-      ]);
-      expect(texts(await range(store, { start: 'b', end: 'e', limit: 2, reverse: true }))).toEqual([
-        'd=d',
-        'c=c',
-      ]);
-      expect(texts(await range(store, { start: 'a', end: 'z', limit: 2, reverse: false }))).toEqual([
-        'a=a',
-        'b=b',
-      ]);
+      expect(texts(await range(store, { start: 'b', end: 'd', limit: 9, reverse: false }))).toEqual(['b=b', 'c=c']);
+      expect(texts(await range(store, { start: 'b', end: 'e', limit: 2, reverse: true }))).toEqual(['d=d', 'c=c']);
+      expect(texts(await range(store, { start: 'a', end: 'z', limit: 2, reverse: false }))).toEqual(['a=a', 'b=b']);
       expect(await range(store, { start: 'd', end: 'b', limit: 2, reverse: false })).toEqual([]);
       expect(await range(store, { start: 'd', end: 'b', limit: 2, reverse: true })).toEqual([]);
     });
 
     it('applies the operations of a batch in order', async () => {
-      await write(store, [
-        put('a', '1'),
-        remove('a'),
-        put('b', '1'),
-        put('b', '2'),
-        remove('c'),
-        put('c', '3'),
-      ]);
+      await write(store, [put('a', '1'), remove('a'), put('b', '1'), put('b', '2'), remove('c'), put('c', '3')]);
       expect(texts(await range(store, all))).toEqual(['b=2', 'c=3']);
     });
 
@@ -150,10 +129,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
       const readingMany = many(store, ['a', 'b']);
       const writing = write(store, [put('a', 'new'), put('b', 'new')]);
       expect(texts(await reading)).toEqual(['a=old']);
-      expect((await readingMany).map((value) => value && Buffer.from(value).toString())).toEqual([
-        'old',
-        undefined,
-      ]);
+      expect((await readingMany).map((value) => value && Buffer.from(value).toString())).toEqual(['old', undefined]);
       await writing;
       expect(texts(await range(store, all))).toEqual(['a=new', 'b=new']);
     });
@@ -218,9 +194,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
           if (query.reverse) inRange.reverse();
           const expected = inRange.slice(0, query.limit).map(([key, text]) => `${key}=${text}`);
           expect(texts(await range(store, query))).toEqual(expected);
-          expect(Buffer.from(store.getSync(query.start) ?? []).toString('latin1')).toBe(
-            known.get(query.start) ?? '',
-          );
+          expect(Buffer.from(store.getSync(query.start) ?? []).toString('latin1')).toBe(known.get(query.start) ?? '');
         }),
         { numRuns: 60 },
       );

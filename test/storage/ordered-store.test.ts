@@ -102,9 +102,7 @@ describe('LevelStore', () => {
     await write(store, [{ type: 'put', key: 'a', value: Buffer.from('1') }]);
     await close(store);
     const isDiskError = (error: unknown): boolean => KvorumError.is(error, 'DISK');
-    await expect(write(store, [{ type: 'put', key: 'b', value: Buffer.from('1') }])).rejects.toSatisfy(
-      isDiskError,
-    );
+    await expect(write(store, [{ type: 'put', key: 'b', value: Buffer.from('1') }])).rejects.toSatisfy(isDiskError);
     await expect(write(store, [])).rejects.toSatisfy(isDiskError);
   });
 
@@ -179,13 +177,9 @@ describe('LevelStores', () => {
   });
 
   it('reopen a store that is still closing, and shut down only once it is closed', async () => {
-    const original = Object.getOwnPropertyDescriptor(LevelStore.prototype, 'close')
-      ?.value as LevelStore['close'];
+    const original = Object.getOwnPropertyDescriptor(LevelStore.prototype, 'close')?.value as LevelStore['close'];
     // LevelDB may be busy for a while.
-    const slowly = vi.spyOn(LevelStore.prototype, 'close').mockImplementation(function (
-      this: LevelStore,
-      done,
-    ) {
+    const slowly = vi.spyOn(LevelStore.prototype, 'close').mockImplementation(function (this: LevelStore, done) {
       setTimeout(() => original.call(this, done), 300);
     });
     const directory = dataDirectory();

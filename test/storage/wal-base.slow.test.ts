@@ -19,8 +19,7 @@ const entry = (index: number, bytes = 10): LogEntry => ({
 
 function appended(world: World, wal: Wal, first: number, last: number, bytes = 10): void {
   let done = 0;
-  for (let index = first; index <= last; index++)
-    wal.append({ entries: [entry(index, bytes)] }, () => done++);
+  for (let index = first; index <= last; index++) wal.append({ entries: [entry(index, bytes)] }, () => done++);
   world.run();
   expect(done).toBe(last - first + 1);
 }
@@ -56,12 +55,8 @@ describe('a log created with a base', () => {
   it('rejects an entry that does not follow its base', () => {
     const world = new World(1);
     const first = { ...entry(41), term: 5 };
-    expect(() => createWal(world.options(), { hardState, entries: [first] }, base)).toThrow(
-      /of the higher term 6/,
-    );
-    expect(() => createWal(world.options(), { hardState, entries: [entry(40)] }, base)).toThrow(
-      /is not contiguous/,
-    );
+    expect(() => createWal(world.options(), { hardState, entries: [first] }, base)).toThrow(/of the higher term 6/);
+    expect(() => createWal(world.options(), { hardState, entries: [entry(40)] }, base)).toThrow(/is not contiguous/);
   });
 
   it('is complete or absent after a power cut at any step of its creation', () => {
@@ -163,9 +158,7 @@ describe('a log truncated while running', () => {
         world.run();
       }
       world.disk.onChange = () => undefined;
-      expect(
-        world.afterPowerCut(new Prng(seed)).open({ appliedIndexFloor: 200 }).recovered.log.baseIndex,
-      ).toBe(180);
+      expect(world.afterPowerCut(new Prng(seed)).open({ appliedIndexFloor: 200 }).recovered.log.baseIndex).toBe(180);
     }
     expect(images).toBeGreaterThan(50);
   });

@@ -79,11 +79,7 @@ function listBatches(world: World): BatchLocation[] {
 }
 
 /** Opens a copy of the log whose file at `path` was changed: its state, or the code of the error. */
-function outcome(
-  path: string,
-  change: (bytes: Buffer) => Buffer,
-  overrides: Partial<WalOptions> = {},
-): string {
+function outcome(path: string, change: (bytes: Buffer) => Buffer, overrides: Partial<WalOptions> = {}): string {
   const world = original.copy();
   world.disk.files.set(path, new Contents(change(Buffer.from(world.disk.bytesOf(path)))));
   try {
@@ -152,10 +148,7 @@ describe('a corrupt log', () => {
     const { path, from, to } = batches.at(-1) as BatchLocation;
     for (let offset = from; offset < to; offset += 3) {
       const copy = world.copy();
-      copy.disk.files.set(
-        path,
-        new Contents(flip(offset, offset % 8)(Buffer.from(world.disk.bytesOf(path)))),
-      );
+      copy.disk.files.set(path, new Contents(flip(offset, offset % 8)(Buffer.from(world.disk.bytesOf(path)))));
       expect(() => copy.open()).toThrow(/is damaged in wal/);
     }
   });
@@ -218,15 +211,8 @@ describe('a corrupt log', () => {
   it('truncates and reports any garbage after the last batch', () => {
     const { path, to } = batches.at(-1) as BatchLocation;
     const random = new Prng(4);
-    const stale = original.disk
-      .bytesOf(segmentPath('wal', 1))
-      .subarray(segmentHeaderBytes, segmentHeaderBytes + 900);
-    const tails = [
-      Buffer.from([1]),
-      Buffer.alloc(40, 0xff),
-      Buffer.from(random.bytes(3_000)),
-      Buffer.from(stale),
-    ];
+    const stale = original.disk.bytesOf(segmentPath('wal', 1)).subarray(segmentHeaderBytes, segmentHeaderBytes + 900);
+    const tails = [Buffer.from([1]), Buffer.alloc(40, 0xff), Buffer.from(random.bytes(3_000)), Buffer.from(stale)];
     for (const length of [0, 16, 0x7fffffff, 0xffffffff]) {
       const head = Buffer.from(random.bytes(64));
       head.writeUInt32LE(length, 4);
@@ -239,9 +225,7 @@ describe('a corrupt log', () => {
       world.disk.files.set(path, new Contents(bytes));
       const opened = world.open();
       expect(opened.repairedTail).toEqual({ file: path, fromOffset: to, bytes: tail.length });
-      expect(world.events).toMatchObject([
-        { kind: 'tornTailCut', file: path, fromOffset: to, bytes: tail.length },
-      ]);
+      expect(world.events).toMatchObject([{ kind: 'tornTailCut', file: path, fromOffset: to, bytes: tail.length }]);
       expect(readState(world, opened)).toBe(finalState);
       expect(
         world.disk

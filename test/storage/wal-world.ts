@@ -6,13 +6,7 @@ import type { Clock, NodeTimers } from '../../src/base/env.js';
 import type { StorageEvent } from '../../src/storage/events.js';
 import { Prng } from '../../src/base/prng.js';
 import type { HardState, LogEntry, RecoveredState } from '../../src/raft/types.js';
-import {
-  openWal,
-  type OpenedWal,
-  type Wal,
-  type WalOptions,
-  type WalUnit,
-} from '../../src/storage/wal/wal.js';
+import { openWal, type OpenedWal, type Wal, type WalOptions, type WalUnit } from '../../src/storage/wal/wal.js';
 import { FaultDisk } from './fault-disk.js';
 
 /** Time, callbacks and a disk that outlive a log that is opened and closed in them. */
@@ -180,13 +174,10 @@ export function readAll(world: World, wal: Wal, firstIndex: number, lastIndex: n
   const entries: LogEntry[] = [];
   while (firstIndex + entries.length <= lastIndex) {
     let got: readonly LogEntry[] | undefined;
-    wal.readEntries(
-      { firstIndex: firstIndex + entries.length, lastIndex, bytesMax: 3_000 },
-      (error, read) => {
-        expect(error).toBeUndefined();
-        got = read;
-      },
-    );
+    wal.readEntries({ firstIndex: firstIndex + entries.length, lastIndex, bytesMax: 3_000 }, (error, read) => {
+      expect(error).toBeUndefined();
+      got = read;
+    });
     while (got === undefined) expect(world.step()).toBe(true);
     if (got.length === 0) break;
     entries.push(...got);
@@ -197,15 +188,11 @@ export function readAll(world: World, wal: Wal, firstIndex: number, lastIndex: n
 /** Term runs, recent entries and commit index agree with the entries. */
 function expectConsistent(recovered: RecoveredState, entries: readonly LogEntry[]): void {
   const { log, hardState } = recovered;
-  const terms = entries.map(
-    ({ index }) => log.termRuns.filter((run) => run.firstIndex <= index).at(-1)?.term,
-  );
+  const terms = entries.map(({ index }) => log.termRuns.filter((run) => run.firstIndex <= index).at(-1)?.term);
   expect(terms).toEqual(entries.map((entry) => entry.term));
   expect(log.termRuns[0]?.firstIndex).toBe(entries.length === 0 ? undefined : log.baseIndex + 1);
   const recent = log.recentEntries.map((entry) => describeState(0, undefined, 0, [entry]));
-  const suffix = entries
-    .slice(entries.length - recent.length)
-    .map((entry) => describeState(0, undefined, 0, [entry]));
+  const suffix = entries.slice(entries.length - recent.length).map((entry) => describeState(0, undefined, 0, [entry]));
   expect(recent).toEqual(suffix);
   expect(hardState.commitIndex).toBeLessThanOrEqual(log.lastIndex);
 }

@@ -108,9 +108,7 @@ describe('group commit', () => {
     other.noteCommitIndex(2);
     other.append({ entries: [entry(2)] }, nothing);
     world.run();
-    expect(() => other.append({ truncateSuffix: 2, entries: [] }, nothing)).toThrow(
-      'from entry 2: it is committed',
-    );
+    expect(() => other.append({ truncateSuffix: 2, entries: [] }, nothing)).toThrow('from entry 2: it is committed');
   });
 });
 
@@ -118,10 +116,7 @@ describe('the state after a restart', () => {
   it('has term, vote, commit index and entries', () => {
     const world = newWorld();
     const wal = ready(world);
-    wal.append(
-      { hardState: { currentTerm: 7, votedFor: 'n3', commitIndex: 2 }, entries: [entry(2, 5, 3)] },
-      nothing,
-    );
+    wal.append({ hardState: { currentTerm: 7, votedFor: 'n3', commitIndex: 2 }, entries: [entry(2, 5, 3)] }, nothing);
     world.run();
     const { hardState, log } = world.open().recovered;
     expect(hardState).toEqual({ currentTerm: 7, votedFor: 'n3', commitIndex: 2 });
@@ -214,9 +209,7 @@ describe('the state after a restart', () => {
 
   it('is corrupt if the log ends before the store’s applied index', () => {
     const world = newWorld();
-    expect(() => world.open({ appliedIndexFloor: 2 })).toThrow(
-      /ends here with entry 1, but the store has applied 2/,
-    );
+    expect(() => world.open({ appliedIndexFloor: 2 })).toThrow(/ends here with entry 1, but the store has applied 2/);
   });
 });
 
@@ -300,10 +293,7 @@ describe('reading while the log changes', () => {
     world.run();
     const counts = [1, 100, 101, 1e9].map((bytesMax) => {
       let count = 0;
-      wal.readEntries(
-        { firstIndex: 2, lastIndex: 9, bytesMax },
-        (_error, entries) => (count = entries.length),
-      );
+      wal.readEntries({ firstIndex: 2, lastIndex: 9, bytesMax }, (_error, entries) => (count = entries.length));
       world.run();
       return count;
     });
@@ -317,10 +307,7 @@ describe('reading while the log changes', () => {
     world.run();
     const read = (): unknown => {
       let found: unknown;
-      wal.readEntries(
-        { firstIndex: 1, lastIndex: 2, bytesMax: 1e9 },
-        (error, entries) => (found = error ?? entries),
-      );
+      wal.readEntries({ firstIndex: 1, lastIndex: 2, bytesMax: 1e9 }, (error, entries) => (found = error ?? entries));
       world.run();
       return found;
     };
@@ -484,8 +471,6 @@ describe('identity and format', () => {
   it('rejects creating a log over an existing one, and invalid sizes', () => {
     const world = newWorld();
     expect(() => createWal(world.options(), first)).toThrow(/there is a log/);
-    expect(() => createWal(world.options({ directory: 'other', segmentBytes: 100 }), first)).toThrow(
-      /segmentBytes/,
-    );
+    expect(() => createWal(world.options({ directory: 'other', segmentBytes: 100 }), first)).toThrow(/segmentBytes/);
   });
 });

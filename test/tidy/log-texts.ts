@@ -4,28 +4,17 @@
 import ts from 'typescript';
 import { locationOf, visit, type Source } from './sources.js';
 
-const directories = [
-  'src/sim/',
-  'src/chaos/',
-  'src/cli/sim/',
-  'src/cli/commands/chaos',
-  'src/cli/commands/sim',
-];
+const directories = ['src/sim/', 'src/chaos/', 'src/cli/sim/', 'src/cli/commands/chaos', 'src/cli/commands/sim'];
 
 /** Identifiers that hold log text. */
 const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'line']);
 const searches = new Set(['startsWith', 'endsWith', 'includes', 'indexOf', 'match', 'search']);
-const comparisons = new Set([
-  ts.SyntaxKind.EqualsEqualsEqualsToken,
-  ts.SyntaxKind.ExclamationEqualsEqualsToken,
-]);
+const comparisons = new Set([ts.SyntaxKind.EqualsEqualsEqualsToken, ts.SyntaxKind.ExclamationEqualsEqualsToken]);
 
 /** Finds code that searches the text of a log line or error, or compares it with a literal. */
 export function checkLogTexts(sources: readonly Source[]): string[] {
   const violations: string[] = [];
-  for (const source of sources.filter(({ path }) =>
-    directories.some((directory) => path.startsWith(directory)),
-  )) {
+  for (const source of sources.filter(({ path }) => directories.some((directory) => path.startsWith(directory)))) {
     visit(source.tree, (node) => {
       const text = searchedBy(node) ?? comparedBy(node);
       if (text === undefined || !texts.has(lastNameOf(text))) return;

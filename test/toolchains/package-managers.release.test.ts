@@ -68,8 +68,7 @@ let git: { url: string; commit: string };
 let registrySettings: Record<string, string>;
 
 beforeAll(async () => {
-  const output = async (...command: string[]): Promise<string> =>
-    (await workspace.run(command, repository)).trim();
+  const output = async (...command: string[]): Promise<string> => (await workspace.run(command, repository)).trim();
   // The other package managers use the registry and the CA that npm is configured with.
   const registry = await output('npm', 'config', 'get', 'registry');
   const ca = await output('npm', 'config', 'get', 'cafile');
@@ -82,13 +81,7 @@ beforeAll(async () => {
   const served = temporaryDirectory();
   await output('git', 'clone', '--quiet', '--bare', repository, join(served, 'kvorum.git'));
   const [port] = await freePorts(1);
-  const flags = [
-    '--verbose',
-    '--export-all',
-    '--listen=127.0.0.1',
-    `--port=${port}`,
-    `--base-path=${served}`,
-  ];
+  const flags = ['--verbose', '--export-all', '--listen=127.0.0.1', `--port=${port}`, `--base-path=${served}`];
   await untilPrints(startProgram(join(await output('git', '--exec-path'), 'git-daemon'), flags), /Ready/);
   git = { url: `git://127.0.0.1:${port}/kvorum.git`, commit: await output('git', 'rev-parse', 'HEAD') };
 });
@@ -173,14 +166,11 @@ describe('from the tarball', () => {
 });
 
 describe('from git', () => {
-  test.each(managers.filter(({ name }) => name !== 'Bun'))(
-    '$name builds a working package',
-    async (manager) => {
-      const project = new Project(manager, 'git');
-      await project.run(manager.add, [`kvorum@${git.url}`]);
-      await expectWorkingInstallation(project, manager);
-    },
-  );
+  test.each(managers.filter(({ name }) => name !== 'Bun'))('$name builds a working package', async (manager) => {
+    const project = new Project(manager, 'git');
+    await project.run(manager.add, [`kvorum@${git.url}`]);
+    await expectWorkingInstallation(project, manager);
+  });
 
   test.each(managers.filter(({ name }) => name === 'Bun'))('$name lacks the build tools', async (manager) => {
     const project = new Project(manager, 'git');

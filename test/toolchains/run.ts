@@ -24,9 +24,7 @@ const tools = [
 const part = process.argv[2] ?? '';
 const chosen = projects.filter(({ name }) => name.includes(part));
 if (chosen.length === 0) {
-  console.error(
-    `no toolchain has "${part}" in its name; there are\n${projects.map((p) => p.name).join('\n')}`,
-  );
+  console.error(`no toolchain has "${part}" in its name; there are\n${projects.map((p) => p.name).join('\n')}`);
   process.exit(2);
 }
 
@@ -35,8 +33,7 @@ const outcomes: Outcome[] = [];
 try {
   await workspace.install([await workspace.pack(), ...tools]);
   await workspace.startCluster();
-  for (const project of chosen)
-    outcomes.push(await workspace.attempt(project.name, () => runProject(project)));
+  for (const project of chosen) outcomes.push(await workspace.attempt(project.name, () => runProject(project)));
 } finally {
   await finish(outcomes);
 }

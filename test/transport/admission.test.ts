@@ -43,13 +43,9 @@ describe('an unauthenticated connection', () => {
     expect(admit('c5', 'client')).toBe('full');
     expect(admit('m1', 'member')).toBeUndefined();
     expect(admit('m2', 'member')).toBeUndefined();
-    expect([admission.count('client'), admission.count('member'), admission.unauthenticatedCount]).toEqual([
-      4, 2, 1,
-    ]);
+    expect([admission.count('client'), admission.count('member'), admission.unauthenticatedCount]).toEqual([4, 2, 1]);
     for (let i = 0; i < 20; i++) admission.accept(`s${i}`, here);
-    expect([admission.count('client'), admission.count('member'), admission.unauthenticatedCount]).toEqual([
-      4, 2, 3,
-    ]);
+    expect([admission.count('client'), admission.count('member'), admission.unauthenticatedCount]).toEqual([4, 2, 3]);
     // A member link above the limit stays evictable.
     expect(admit('m3', 'member')).toBeUndefined();
     expect([admission.count('member'), admission.unauthenticatedCount]).toEqual([2, 3]);
@@ -110,8 +106,7 @@ describe('under random arrivals and departures', () => {
           else if (what === 'client' || what === 'member') {
             const before = admission.count(what);
             admission.admit(id, what);
-            if (admission.count(what) > before && known !== undefined)
-              kinds.set(id, { ...known, kind: what });
+            if (admission.count(what) > before && known !== undefined) kinds.set(id, { ...known, kind: what });
           } else if (what === 'release') {
             if (known !== undefined && known.kind !== 'unauthenticated')
               kinds.set(id, { ...known, kind: 'unauthenticated' });
@@ -121,13 +116,9 @@ describe('under random arrivals and departures', () => {
             kinds.delete(id);
           } else if (what === 'shed') gone(admission.evict());
           const count = (kind: string, of?: string): number =>
-            [...kinds.values()].filter((each) => each.kind === kind && (of ?? each.address) === each.address)
-              .length;
+            [...kinds.values()].filter((each) => each.kind === kind && (of ?? each.address) === each.address).length;
           expect(admission.unauthenticatedCount).toBe(count('unauthenticated'));
-          expect([admission.count('client'), admission.count('member')]).toEqual([
-            count('client'),
-            count('member'),
-          ]);
+          expect([admission.count('client'), admission.count('member')]).toEqual([count('client'), count('member')]);
           expect(count('unauthenticated')).toBeLessThanOrEqual(limits.unauthenticatedMax);
           expect(count('client')).toBeLessThanOrEqual(limits.clientsMax);
           expect(count('member')).toBeLessThanOrEqual(limits.membersMax);

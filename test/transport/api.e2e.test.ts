@@ -183,8 +183,7 @@ describe('the response of an API', () => {
       if (!signal.aborted) await once(signal, 'abort');
       yield 'last';
     }
-    const handler: ApiHandler = (request) =>
-      Promise.resolve({ status: 200, headers: {}, stream: waiting(request) });
+    const handler: ApiHandler = (request) => Promise.resolve({ status: 200, headers: {}, stream: waiting(request) });
     const { node, seen, send } = await start(handler);
     const { socket, text, isClosed } = await send('GET /api HTTP/1.1');
     await until(() => text().includes('first'), 'the first part');

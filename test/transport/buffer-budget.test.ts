@@ -84,8 +84,6 @@ describe('a link that is paused', () => {
     expect(node.handler.closed).toEqual([]);
     node.network.resume(link);
     await until(() => node.handler.received(link).length === count, 'all messages');
-    expect(node.handler.received(link).map((text) => Number.parseInt(text, 10))).toEqual([
-      ...Array(count).keys(),
-    ]);
+    expect(node.handler.received(link).map((text) => Number.parseInt(text, 10))).toEqual([...Array(count).keys()]);
   });
 });

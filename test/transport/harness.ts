@@ -125,11 +125,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
 }
 
 /** Marks the time during which a method of the network runs. */
-function watch(
-  network: WebSocketNetwork,
-  name: 'dial' | 'stopDialing' | 'send' | 'close',
-  handler: Recorder,
-): void {
+function watch(network: WebSocketNetwork, name: 'dial' | 'stopDialing' | 'send' | 'close', handler: Recorder): void {
   const original = network[name].bind(network) as (...values: unknown[]) => unknown;
   Object.defineProperty(network, name, {
     value: (...values: unknown[]) => {
@@ -162,11 +158,7 @@ export interface RawClient {
 }
 
 /** A WebSocket client that is not ours, connected to a path of the node. */
-export async function openClient(
-  address: string,
-  path = '/client',
-  options: ClientOptions = {},
-): Promise<RawClient> {
+export async function openClient(address: string, path = '/client', options: ClientOptions = {}): Promise<RawClient> {
   const webSocket = new WebSocket(`ws://${address}${path}`, { perMessageDeflate: false, ...options });
   sockets.push(webSocket);
   const client: RawClient = { webSocket, received: [], closed: undefined };

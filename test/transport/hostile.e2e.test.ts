@@ -206,10 +206,7 @@ describe('a silent connection', () => {
       raw.socket.write(Uint8Array.of(byte));
       await aWhile(15);
     }
-    await until(
-      () => node.handler.received(node.handler.links('client')[0] ?? 0).length === 1,
-      'the message',
-    );
+    await until(() => node.handler.received(node.handler.links('client')[0] ?? 0).length === 1, 'the message');
     expect(node.handler.closed).toEqual([]);
   });
 

@@ -198,10 +198,7 @@ describe('pipelined requests', () => {
     const { socket, isClosed } = await raw(node.port);
     socket.pause();
     socket.write('GET /long HTTP/1.1\r\nhost: x\r\n\r\n'.repeat(1_000));
-    await until(
-      () => seen.length === 0 && node.network.unauthenticatedCount === 0,
-      'the end of the connection',
-    );
+    await until(() => seen.length === 0 && node.network.unauthenticatedCount === 0, 'the end of the connection');
     socket.resume();
     await until(isClosed, 'the close');
   });
@@ -211,10 +208,7 @@ describe('pipelined requests', () => {
     const { socket, text: response } = await raw(node.port);
     for (let i = 1; i <= 3; i++) {
       socket.write('GET /read HTTP/1.1\r\nhost: x\r\n\r\n');
-      await until(
-        () => response().match(/GET $/gm)?.length === i || response().split('200 OK').length === i + 1,
-        'it',
-      );
+      await until(() => response().match(/GET $/gm)?.length === i || response().split('200 OK').length === i + 1, 'it');
     }
     expect(seen).toHaveLength(3);
   });

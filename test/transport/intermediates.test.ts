@@ -45,11 +45,7 @@ function responseOf(node: TestNode, ...sent: pki.Issued[]): Promise<string> {
 describe('a denied CA', () => {
   test.each([
     ['its certificate', fingerprintOf(services.certificate), /^its CA \(CN=services\) is denied/],
-    [
-      'its key',
-      keyFingerprintOf(services.certificate.publicKey),
-      /^the key of its CA \(CN=services\) is denied/,
-    ],
+    ['its key', keyFingerprintOf(services.certificate.publicKey), /^the key of its CA \(CN=services\) is denied/],
   ])('stops a client whether or not it sends that CA: %s', async (_name, entry, cause) => {
     const node = await startNode({ tls: policyOf(n1, [root, services], entry), routes });
     const reissued = makeCa('services', { by: root, key: services.key });
@@ -117,9 +113,7 @@ test('nodes that trust only an intermediate link up, also after a reload', async
 test('an expired intermediate is no trust anchor, for a node or a client', async () => {
   const ended = makeCa('ended', { by: makeCa('other'), during: expired });
   const node = await startNode({ tls: policyOf(n1, [root, ended]), routes });
-  expect(await responseOf(node, makeUser('stock', ended))).toMatch(
-    'the trusted CA that signed it has expired',
-  );
+  expect(await responseOf(node, makeUser('stock', ended))).toMatch('the trusted CA that signed it has expired');
   const { pem: cert, keyPem: key } = makeNode('n2', ended);
   const server = await new TinyServer(0, { cert, key }).start();
   onTestFinished(() => server.stop());
@@ -135,9 +129,7 @@ describe('a client whose certificate has a URI', () => {
     const server = await new TinyServer(0, { cert: named.pem, key: named.keyPem }).start();
     onTestFinished(() => server.stop());
     const options = { endpoints: [server.endpoint], timeoutMs: waitTimeoutMs };
-    await expect(connect({ ...options, tls })).rejects.toThrow(
-      'it is valid for DNS:db1.example, not for 127.0.0.1',
-    );
+    await expect(connect({ ...options, tls })).rejects.toThrow('it is valid for DNS:db1.example, not for 127.0.0.1');
     await using kv = await connect({ ...options, tls: { ...tls, servername: 'db1.example' } });
     await kv.put('k', 'v');
     expect(server.executed).toBeGreaterThan(0);
@@ -146,8 +138,6 @@ describe('a client whose certificate has a URI', () => {
   test('fails immediately if it lacks clientAuth', async () => {
     const { pem: cert, keyPem: key } = makeNode('n1', services, { extensions: [pki.usage('server')] });
     const connecting = connect({ endpoints: ['127.0.0.1:1'], lazy: true, tls: { ...tls, cert, key } });
-    await expect(connecting).rejects.toThrow(
-      'tls.cert: the certificate lacks the extended key usage clientAuth',
-    );
+    await expect(connecting).rejects.toThrow('tls.cert: the certificate lacks the extended key usage clientAuth');
   });
 });

@@ -222,10 +222,7 @@ describe('dialing', () => {
     await until(() => a.handler.links('dialed').length === 2, 'the second link');
     expect(a.handler.closed).toEqual([dialed]);
     expect(a.network.send(a.handler.links('dialed')[1] ?? 0, bytes('again'))).toBe(true);
-    await until(
-      () => again.handler.received(again.handler.links('peer')[0] ?? 0).length === 1,
-      'the message',
-    );
+    await until(() => again.handler.received(again.handler.links('peer')[0] ?? 0).length === 1, 'the message');
   });
 
   it('times out an attempt that gets no response', async () => {

@@ -91,9 +91,7 @@ async function helloOf(options: object): Promise<Buffer> {
 
 async function samples(): Promise<Buffer[]> {
   // A message of three bytes, a ping, a close; masked with zeros.
-  const frames = Buffer.from([
-    0x82, 0x83, 0, 0, 0, 0, 1, 2, 3, 0x89, 0x80, 0, 0, 0, 0, 0x88, 0x80, 0, 0, 0, 0,
-  ]);
+  const frames = Buffer.from([0x82, 0x83, 0, 0, 0, 0, 1, 2, 3, 0x89, 0x80, 0, 0, 0, 0, 0x88, 0x80, 0, 0, 0, 0]);
   const texts = [
     'GET /status HTTP/1.1\r\nhost: x\r\n\r\n'.repeat(3),
     'POST /status HTTP/1.1\r\nhost: x\r\ncontent-length: 5\r\n\r\nhello',

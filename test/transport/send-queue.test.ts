@@ -88,16 +88,13 @@ test('shared values are forgotten beyond their limit, the least recently used fi
   expect([obtain('a') === a, obtain('b') === b]).toEqual([true, false]);
 });
 
-test.each([1, 255, 256, 65_535, 65_536])(
-  'a prefix and a payload of %i bytes make the usual message',
-  (length) => {
-    const frame = {
-      kind: 'streamData',
-      requestId: 300,
-      sequence: 2 ** 33,
-      payload: Buffer.alloc(length, 7),
-    } as const;
-    const joined = Buffer.concat([encodeStreamDataPrefix(frame), frame.payload]);
-    expect(joined.equals(encodeServerFrames([frame]))).toBe(true);
-  },
-);
+test.each([1, 255, 256, 65_535, 65_536])('a prefix and a payload of %i bytes make the usual message', (length) => {
+  const frame = {
+    kind: 'streamData',
+    requestId: 300,
+    sequence: 2 ** 33,
+    payload: Buffer.alloc(length, 7),
+  } as const;
+  const joined = Buffer.concat([encodeStreamDataPrefix(frame), frame.payload]);
+  expect(joined.equals(encodeServerFrames([frame]))).toBe(true);
+});

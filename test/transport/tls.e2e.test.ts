@@ -11,15 +11,7 @@ import { Credentials } from '../../src/certificates/credentials.js';
 import { connect as connectClient } from '../../src/client/index.js';
 import { validFor } from '../../src/cli/certificates/ca.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
-import {
-  caOf,
-  early,
-  expired,
-  foreign,
-  foreignLeaf,
-  issued,
-  type TestLeaf,
-} from '../certificates/helpers.js';
+import { caOf, early, expired, foreign, foreignLeaf, issued, type TestLeaf } from '../certificates/helpers.js';
 import { freePorts } from '../ports.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, upgradeRequest, type TestNode } from './harness.js';
@@ -88,8 +80,7 @@ describe('nodes with certificates', () => {
     expect(a.network.identityOf(dialed)).toEqual({ cluster: 'shop', kind: 'node', name: 'n2' });
     const lengths: number[] = [];
     b.handler.onEach = (_link, message) => lengths.push(message.length);
-    for (const length of [1, 70_000, 4_000_000, 3])
-      expect(a.network.send(dialed, Buffer.alloc(length, 7))).toBe(true);
+    for (const length of [1, 70_000, 4_000_000, 3]) expect(a.network.send(dialed, Buffer.alloc(length, 7))).toBe(true);
     await until(() => lengths.length === 4, 'all messages');
     expect(lengths).toEqual([1, 70_000, 4_000_000, 3]);
   });
@@ -165,28 +156,12 @@ describe('an inbound connection', () => {
       { ...member, ...issued(ca, 'node/n2', { during: expired }) },
       'the certificate or its CA has expired',
     ],
-    [
-      'one of another authority',
-      { ...member, ...issued(unauthenticated, 'node/n2') },
-      'its CA is not trusted here',
-    ],
-    [
-      'a node that is not valid yet',
-      { ...member, ...issued(ca, 'node/n2', { during: early }) },
-      'not valid yet',
-    ],
-    [
-      'a user that is not valid yet',
-      { ...client, ...issued(ca, 'user/orders', { during: early }) },
-      'not valid yet',
-    ],
+    ['one of another authority', { ...member, ...issued(unauthenticated, 'node/n2') }, 'its CA is not trusted here'],
+    ['a node that is not valid yet', { ...member, ...issued(ca, 'node/n2', { during: early }) }, 'not valid yet'],
+    ['a user that is not valid yet', { ...client, ...issued(ca, 'user/orders', { during: early }) }, 'not valid yet'],
     ['a self-signed node', { ...member, ...foreignLeaf('node/n2') }, 'its CA is not trusted here'],
     ['a self-signed user', { ...client, ...foreignLeaf('user/orders') }, 'its CA is not trusted here'],
-    [
-      'a user called localhost',
-      { ...member, ...foreignLeaf('user/n2', ca) },
-      'must not be usable by a server',
-    ],
+    ['a user called localhost', { ...member, ...foreignLeaf('user/n2', ca) }, 'must not be usable by a server'],
     ['a weak key', { ...client, ...issued(ca, 'user/orders', { key: weak }) }, 'a key of 1024 bits'],
     ['an old protocol', { ...member, ...n2, maxVersion: 'TLSv1.2' }, 'members must use TLSv1.3, not TLSv1.2'],
     ['a denied one', { ...client, ...issued(ca, 'user/lost') }, 'kvorum://shop/user/lost is denied'],
@@ -244,19 +219,16 @@ describe('an inbound connection', () => {
   });
 
   // OpenSSL's clock cannot be shifted from here, so the issuer's is.
-  test.each(admission)(
-    'may be signed by a clock that is less than an hour ahead: %s',
-    async (path, listener) => {
-      const node = await startNode({ tls: policyOf(n1) });
-      const responseAt = async (aheadHours: number): Promise<string> => {
-        const during = validFor(1, Date.now() + aheadHours * 3_600_000);
-        return (await come(node, { ...listener, ...issued(ca, path, { during }) })).text;
-      };
-      expect(await responseAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
-      expect(await responseAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
-      expect(await responseAt(-25)).toMatch('the certificate or its CA has expired');
-    },
-  );
+  test.each(admission)('may be signed by a clock that is less than an hour ahead: %s', async (path, listener) => {
+    const node = await startNode({ tls: policyOf(n1) });
+    const responseAt = async (aheadHours: number): Promise<string> => {
+      const during = validFor(1, Date.now() + aheadHours * 3_600_000);
+      return (await come(node, { ...listener, ...issued(ca, path, { during }) })).text;
+    };
+    expect(await responseAt(0.9)).toMatch(/^HTTP\/1.1 101 /);
+    expect(await responseAt(1.5)).toMatch('it is not valid yet, by the clock of this machine');
+    expect(await responseAt(-25)).toMatch('the certificate or its CA has expired');
+  });
 
   test('cannot resume a session as a member', async () => {
     const node = await startNode({ tls: policyOf(n1) });
@@ -400,9 +372,7 @@ describe('a dialed server', () => {
 
   test('gets no link through a resumed session', async () => {
     const [a, b] = [await startNode({ tls: policyOf(n1) }), await startNode({ tls: policyOf(n2) })];
-    const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockImplementation(function (
-      this: TLSSocket,
-    ) {
+    const reused = vi.spyOn(TLSSocket.prototype, 'isSessionReused').mockImplementation(function (this: TLSSocket) {
       return this.remotePort === b.port;
     });
     closers.push(() => reused.mockRestore());

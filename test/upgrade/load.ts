@@ -35,10 +35,7 @@ export class Load {
   /** Waits until every writer has finished a round that began after this call. */
   async untilProgress(): Promise<void> {
     const before = [...this.rounds];
-    await this.waitFor(
-      () => this.rounds.every((count, writer) => count >= (before[writer] ?? 0) + 2),
-      'writes',
-    );
+    await this.waitFor(() => this.rounds.every((count, writer) => count >= (before[writer] ?? 0) + 2), 'writes');
   }
 
   /** Returns the number of acknowledged rounds. */

@@ -99,8 +99,7 @@ async function untilCaughtUp(client: KvorumClient): Promise<number> {
   }, 'a leader');
   return await until(async () => {
     const { nodes } = await client.status();
-    const isCaughtUp =
-      nodes.length === 3 && nodes.every(({ appliedIndex = -1 }) => appliedIndex >= committed);
+    const isCaughtUp = nodes.length === 3 && nodes.every(({ appliedIndex = -1 }) => appliedIndex >= committed);
     return isCaughtUp && Math.min(...nodes.map(({ formatLevel = 0 }) => formatLevel));
   }, 'all nodes to catch up');
 }

@@ -22,24 +22,7 @@ import { tagOf } from './principals.js';
 
 export const runs = { numRuns: 300 };
 
-const edges = [
-  0,
-  1,
-  31,
-  32,
-  63,
-  64,
-  127,
-  128,
-  255,
-  256,
-  65_535,
-  65_536,
-  2 ** 31,
-  2 ** 32 - 1,
-  2 ** 32,
-  2 ** 53 - 1,
-];
+const edges = [0, 1, 31, 32, 63, 64, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1];
 
 export const uint = fc.oneof(fc.constantFrom(...edges), fc.maxSafeNat());
 const positive = fc.oneof(fc.constantFrom(...edges.slice(1)), fc.integer({ min: 1, max: 2 ** 31 - 1 }));
@@ -58,10 +41,7 @@ const end = fc.option(start, { nil: undefined });
 const hex = (digits: number) =>
   fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: digits, maxLength: digits });
 const ascii = fc.string({ unit: fc.constantFrom(...' !aZ09~-_/:.'), minLength: 1, maxLength: 64 });
-const nodeId = fc.oneof(
-  fc.constantFrom('n1', 'n2', 'n3'),
-  fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/),
-);
+const nodeId = fc.oneof(fc.constantFrom('n1', 'n2', 'n3'), fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/));
 const text = fc.string({ unit: 'grapheme', maxLength: 200 }).filter((value) => value.length <= 1_000);
 
 export const record: fc.Arbitrary<KeyRecord> = fc.record({
@@ -573,10 +553,9 @@ export const serverFrameOf = {
     requestId: uint,
     revision: uint,
     path: fc.constantFrom('\x00', '\x01', '\x01\x00\x01'),
-    results: fc.array(
-      fc.record({ count: uint, more: fc.boolean(), records: fc.array(record, { maxLength: 3 }) }),
-      { maxLength: 4 },
-    ),
+    results: fc.array(fc.record({ count: uint, more: fc.boolean(), records: fc.array(record, { maxLength: 3 }) }), {
+      maxLength: 4,
+    }),
   }),
   ...memberResponses({ uint, nodeId, ascii }),
 } satisfies Arbitraries<ServerFrame>;

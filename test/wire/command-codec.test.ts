@@ -62,9 +62,7 @@ describe('commands by slot', () => {
   });
 
   it('never have the sequence that opens a session', () => {
-    const error = errorOf(() =>
-      decodeCommand(encodeCommand({ ...unguarded, session: { ...tag, sequence: 1 } })),
-    );
+    const error = errorOf(() => decodeCommand(encodeCommand({ ...unguarded, session: { ...tag, sequence: 1 } })));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain('sequence number must be an integer 2 ..');
   });

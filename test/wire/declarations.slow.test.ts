@@ -9,14 +9,7 @@ import { keyRecordRow, keyRecord } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
 import { watchFrames } from '../../src/wire/clients/watches.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
-import {
-  frame,
-  frameCodec,
-  extended,
-  type Frame,
-  type FrameCodec,
-  type HasKind,
-} from '../../src/wire/frame.js';
+import { frame, frameCodec, extended, type Frame, type FrameCodec, type HasKind } from '../../src/wire/frame.js';
 import { count, type Row } from '../../src/wire/fields.js';
 import { MessageReader } from '../../src/wire/message-reader.js';
 import { encodeMessage } from '../../src/wire/messages.js';
@@ -121,9 +114,7 @@ describe('a declared frame', () => {
         const withSlot = { ...given, sessionSlot };
         const positions = declared.encode(given);
         expect(plain(declared.encode(withSlot))).toEqual(plain([...positions, [9_999, 2 ** 40, 3]]));
-        expect(plain(decodeServerFrames(encodeServerFrames([withSlot, given])))).toEqual(
-          plain([withSlot, given]),
-        );
+        expect(plain(decodeServerFrames(encodeServerFrames([withSlot, given])))).toEqual(plain([withSlot, given]));
         for (const odd of [null, 1, [1, 2], [1, 2, 3, 4], [10_000, 2, 3], [1, -2, 3], [1, 2, 2 ** 32]]) {
           expect(errorOf(() => declared.decode(sent([...positions, odd])))?.code).toBe('PROTOCOL');
         }
@@ -158,9 +149,7 @@ describe('hand-written codecs', () => {
       fc.property(arbitrary, (given) => {
         const bytes = packValue(declared.encode(given));
         expect(Buffer.from(bytes).equals(packValue(byDeclaration.encode(given)))).toBe(true);
-        expect(plain(declared.decode(unpackArray(bytes)))).toEqual(
-          plain(byDeclaration.decode(unpackArray(bytes))),
-        );
+        expect(plain(declared.decode(unpackArray(bytes)))).toEqual(plain(byDeclaration.decode(unpackArray(bytes))));
       }),
       { numRuns: iterations(200) },
     );
@@ -172,9 +161,7 @@ describe('hand-written codecs', () => {
       fc.property(arbitrary, fc.nat(), fc.constantFrom(...oddValues), (given, at, odd) => {
         const positions = sent(declared.encode(given));
         positions[1 + (at % (positions.length - 1))] = odd;
-        const [hand, declaration] = [declared, byDeclaration].map(({ decode }) =>
-          errorOf(() => decode(positions)),
-        );
+        const [hand, declaration] = [declared, byDeclaration].map(({ decode }) => errorOf(() => decode(positions)));
         expect(hand?.code).toBe(declaration?.code);
         expect(hand?.message).toBe(declaration?.message);
         for (const other of [positions.slice(0, -1), [...positions, null]]) {
@@ -202,9 +189,7 @@ describe('hand-written codecs', () => {
         expect(plain(positions)).toEqual(plain(pushed(keyRecordRow, given)));
         expect(plain(keyRecord.read(positions, 0))).toEqual(plain(keyRecordRow.read(positions, 0)));
         positions[at % positions.length] = odd;
-        const [hand, declaration] = [keyRecord, keyRecordRow].map((row) =>
-          errorOf(() => row.read(positions, 0)),
-        );
+        const [hand, declaration] = [keyRecord, keyRecordRow].map((row) => errorOf(() => row.read(positions, 0)));
         expect(hand?.message).toBe(declaration?.message);
       }),
       { numRuns: iterations(300) },

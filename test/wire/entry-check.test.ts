@@ -60,9 +60,7 @@ describe('an entry', () => {
     for (let length = 0; length < payload.length; length++) {
       expect(rejection(payload.subarray(0, length))?.code, `cut at ${length}`).toBe('PROTOCOL');
     }
-    expect(rejection(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain(
-      '1 unexpected trailing bytes',
-    );
+    expect(rejection(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain('1 unexpected trailing bytes');
     for (let at = 0; at < payload.length; at++) {
       for (let byte = 0; byte < 256; byte++) {
         const changed = Buffer.from(payload);
@@ -116,11 +114,7 @@ describe('an entry', () => {
     ['of an unknown kind', () => Buffer.of(9), /unknown command code 9/],
     ['of an unknown operation', (bytes) => withByte(bytes, 41, 9), /unknown operation code 9/],
     ['of a client without an operation', (bytes) => bytes.subarray(0, 41), /the command is truncated/],
-    [
-      'that is too long',
-      (bytes) => Buffer.concat([bytes, Buffer.of(1)]),
-      /the put has 1 unexpected trailing bytes/,
-    ],
+    ['that is too long', (bytes) => Buffer.concat([bytes, Buffer.of(1)]), /the put has 1 unexpected trailing bytes/],
     ['that is too short', (bytes) => bytes.subarray(0, -1), /the command is truncated/],
     ['with an empty key', (bytes) => withByte(bytes, 43, 0), /the key is empty/],
     ['with a number over 2^53', (bytes) => withByte(bytes, 24, 1), /createdClusterTimeMs must be/],
@@ -165,11 +159,7 @@ describe('an entry', () => {
     ['of another kind', withTag(put, '\x03ada'), /its principal tag has the unknown kind 3/],
     ['with a truncated authorization', withTag(put, '\x02ada'), /its authorization is truncated/],
     ['with an empty name', withTag(put, '\x01'), /its principal tag has an empty name/],
-    [
-      'that is too long',
-      withTag(put, `\x01${'u'.repeat(161)}`),
-      /its principal tag has 162 bytes, over the limit/,
-    ],
+    ['that is too long', withTag(put, `\x01${'u'.repeat(161)}`), /its principal tag has 162 bytes, over the limit/],
   ])('with a principal tag %s is rejected, as by its decoder', (_name, payload, message) => {
     const error = rejection(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: tagAt } });

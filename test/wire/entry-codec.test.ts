@@ -33,10 +33,7 @@ const decode = (payload: Uint8Array): EntryContent => decodeEntryPayload(payload
 
 describe('entry payloads', () => {
   it('round trip', () => {
-    const entry = fc.tuple(
-      fc.record({ clusterTimeMs: uint, wallTimeMs: uint }),
-      fc.array(command, { maxLength: 5 }),
-    );
+    const entry = fc.tuple(fc.record({ clusterTimeMs: uint, wallTimeMs: uint }), fc.array(command, { maxLength: 5 }));
     fc.assert(
       fc.property(entry, ([tag, commands]) => {
         fc.pre(commands.every((item) => encodeCommand(item).length < 50_000));
@@ -129,13 +126,11 @@ describe('entry payloads', () => {
     expect(() => encodeEntryPayload(times, 1, [half, half, expire])).toThrow(AssertionError);
     const longest = 'u'.repeat(kvLimits.principalBytesMax);
     const largest = new Uint8Array(commandBytesMax);
-    expect(
-      encodeEntryPayload(times, 8, [largest], [longest], [{ accessRevision: 1, isRoot: true }]).length,
-    ).toBe(entryLimits.payloadBytesMax);
+    expect(encodeEntryPayload(times, 8, [largest], [longest], [{ accessRevision: 1, isRoot: true }]).length).toBe(
+      entryLimits.payloadBytesMax,
+    );
     for (const name of ['', `${longest}u`]) {
-      expect(() => encodeEntryPayload(times, 4, [expire], [name])).toThrow(
-        /a principal tag of \d+ bytes is outside/,
-      );
+      expect(() => encodeEntryPayload(times, 4, [expire], [name])).toThrow(/a principal tag of \d+ bytes is outside/);
     }
     const less = half.subarray(principalTagBytesMax);
     expect(() => encodeEntryPayload(times, 4, [less, half], [longest, undefined])).not.toThrow();
@@ -145,12 +140,8 @@ describe('entry payloads', () => {
 
   it('do not take times that the decoder refuses', () => {
     for (const time of [-1, 1.5, 2 ** 53, NaN, -0]) {
-      expect(() => encodeEntryPayload({ clusterTimeMs: time, wallTimeMs: 1 }, 1, [expire])).toThrow(
-        AssertionError,
-      );
-      expect(() => encodeEntryPayload({ clusterTimeMs: 1, wallTimeMs: time }, 1, [expire])).toThrow(
-        AssertionError,
-      );
+      expect(() => encodeEntryPayload({ clusterTimeMs: time, wallTimeMs: 1 }, 1, [expire])).toThrow(AssertionError);
+      expect(() => encodeEntryPayload({ clusterTimeMs: 1, wallTimeMs: time }, 1, [expire])).toThrow(AssertionError);
       for (const offset of [1, 9]) {
         const payload = Buffer.from(encodeEntryPayload(times, 1, [expire]));
         payload.writeDoubleLE(time, offset);
@@ -198,27 +189,24 @@ describe('entry payloads', () => {
   it.each([
     ['without stamps', 1, undefined],
     ['with a stamp', max, [undefined, ada]],
-  ])(
-    '%s that are corrupted give CORRUPT or valid commands, never another error',
-    (_name, level, principals) => {
-      const payload = encodeEntryPayload(times, level, [expire, put], principals);
-      for (let length = 0; length < payload.length; length++) {
-        expect(errorOf(() => decode(payload.subarray(0, length)))?.code).toBe('CORRUPT');
+  ])('%s that are corrupted give CORRUPT or valid commands, never another error', (_name, level, principals) => {
+    const payload = encodeEntryPayload(times, level, [expire, put], principals);
+    for (let length = 0; length < payload.length; length++) {
+      expect(errorOf(() => decode(payload.subarray(0, length)))?.code).toBe('CORRUPT');
+    }
+    expect(errorOf(() => decode(Buffer.concat([payload, Uint8Array.of(0)])))?.code).toBe('CORRUPT');
+    for (let at = 0; at < payload.length; at++) {
+      for (let byte = 0; byte < 256; byte += 5) {
+        const damaged = Buffer.from(payload);
+        damaged[at] = byte;
+        const error = errorOf(() => decode(damaged));
+        if (error !== undefined) expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'CORRUPT');
       }
-      expect(errorOf(() => decode(Buffer.concat([payload, Uint8Array.of(0)])))?.code).toBe('CORRUPT');
-      for (let at = 0; at < payload.length; at++) {
-        for (let byte = 0; byte < 256; byte += 5) {
-          const damaged = Buffer.from(payload);
-          damaged[at] = byte;
-          const error = errorOf(() => decode(damaged));
-          if (error !== undefined) expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'CORRUPT');
-        }
-      }
-      const lie = Buffer.from(payload);
-      lie.writeUInt32LE(0xffff_ffff, 17);
-      expect(errorOf(() => decode(lie))?.message).toContain('4294967295 commands');
-    },
-  );
+    }
+    const lie = Buffer.from(payload);
+    lie.writeUInt32LE(0xffff_ffff, 17);
+    expect(errorOf(() => decode(lie))?.message).toContain('4294967295 commands');
+  });
 });
 
 describe('the bootstrap record', () => {

@@ -18,11 +18,7 @@ import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
-import {
-  decodeServerFrames,
-  encodeServerFrames,
-  encodeServerMessages,
-} from '../../src/wire/clients/response-codec.js';
+import { decodeServerFrames, encodeServerFrames, encodeServerMessages } from '../../src/wire/clients/response-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
 import { iterations } from '../iterations.js';
 import {
@@ -99,9 +95,7 @@ describe('round trips', () => {
   });
 
   it('also from a plain Uint8Array view into a larger buffer', () => {
-    const frames: ClientFrame[] = [
-      { kind: 'write', requestId: 7, timeoutMs: 5, command: Uint8Array.of(1, 2, 3) },
-    ];
+    const frames: ClientFrame[] = [{ kind: 'write', requestId: 7, timeoutMs: 5, command: Uint8Array.of(1, 2, 3) }];
     const message = encodeClientFrames(frames);
     const larger = new Uint8Array(message.length + 20).fill(0xff);
     larger.set(message, 9);
@@ -183,9 +177,7 @@ describe('a command that is written into its message', () => {
 describe('an encoded message', () => {
   it('is not changed by later calls and keeps no larger buffer alive', () => {
     const ping: ClientFrame[] = [{ kind: 'ping', requestId: 1 }];
-    const large: ClientFrame[] = [
-      { kind: 'write', requestId: 2, timeoutMs: 1, command: new Uint8Array(2_000_000) },
-    ];
+    const large: ClientFrame[] = [{ kind: 'write', requestId: 2, timeoutMs: 1, command: new Uint8Array(2_000_000) }];
     const first = encodeClientFrames(ping);
     const copy = Buffer.from(first).toString('hex');
     // Over the limit of a command, which only the receiver checks: here it is the size that matters.
@@ -271,10 +263,7 @@ describe('limits of a message', () => {
     }
     const entriesMax = raftSettings.appendEntriesMax.max;
     const bytesMax = raftSettings.appendBytesMax.max;
-    const largest = [
-      append(1, entryLimits.payloadBytesMax),
-      append(entriesMax, Math.floor(bytesMax / entriesMax)),
-    ];
+    const largest = [append(1, entryLimits.payloadBytesMax), append(entriesMax, Math.floor(bytesMax / entriesMax))];
     for (const frame of largest) {
       const [message, ...others] = encodePeerMessages([frame]);
       expect(others).toEqual([]);

@@ -88,25 +88,19 @@ describe.each(protocols)('$name frames', (protocol) => {
 
   it('with an unexpected value at any position are harmless, and errors name the frame and position', () => {
     fc.assert(
-      fc.property(
-        protocol.message,
-        fc.nat(),
-        fc.nat(),
-        fc.constantFrom(...oddValues),
-        (message, f, p, odd) => {
-          const frames = unpackArray(message).map((frame) => [...(frame as WireValue[])]);
-          const at = f % frames.length;
-          const frame = frames[at] ?? [];
-          frame[p % frame.length] = odd;
-          const changed = packValue(frames);
-          checkHarmless(protocol, changed);
-          const error = errorOf(() => protocol.decode(changed));
-          if (error !== undefined) {
-            expect(error.message).toContain(`frame ${at}`);
-            expect(error.details['frame']).toBe(at);
-          }
-        },
-      ),
+      fc.property(protocol.message, fc.nat(), fc.nat(), fc.constantFrom(...oddValues), (message, f, p, odd) => {
+        const frames = unpackArray(message).map((frame) => [...(frame as WireValue[])]);
+        const at = f % frames.length;
+        const frame = frames[at] ?? [];
+        frame[p % frame.length] = odd;
+        const changed = packValue(frames);
+        checkHarmless(protocol, changed);
+        const error = errorOf(() => protocol.decode(changed));
+        if (error !== undefined) {
+          expect(error.message).toContain(`frame ${at}`);
+          expect(error.details['frame']).toBe(at);
+        }
+      }),
       { numRuns: iterations(1_500) },
     );
   });
@@ -217,25 +211,21 @@ describe('a hello', () => {
     }
   });
 
-  it.each(hellos)(
-    'of a $name with incompatible versions reports the mismatch, whatever follows',
-    ({ decode }) => {
-      const { protocolMin, protocolMax } = ownVersions;
-      const own = `this one ${protocolMin} .. ${protocolMax}`;
-      const newer = packValue([[1, protocolMax + 1, protocolMax + 4, 9, text]]);
-      expect(errorOf(() => decode(newer))).toMatchObject({
-        code: 'PROTOCOL',
-        message:
-          'malformed message: frame 0: the other side speaks protocol versions 5 .. 8, ' +
-          `${own}; upgrade this one`,
-      });
-      const older = packValue([[1, 1, 2, 0, text, 'more']]);
-      expect(errorOf(() => decode(older))?.message).toContain(
-        `the other side speaks protocol versions 1 .. 2, ${own}; upgrade the other side`,
-      );
-      expect(errorOf(() => decode(packValue([[1, 5, 4, 1]])))?.message).toContain('(protocolMax) must be');
-    },
-  );
+  it.each(hellos)('of a $name with incompatible versions reports the mismatch, whatever follows', ({ decode }) => {
+    const { protocolMin, protocolMax } = ownVersions;
+    const own = `this one ${protocolMin} .. ${protocolMax}`;
+    const newer = packValue([[1, protocolMax + 1, protocolMax + 4, 9, text]]);
+    expect(errorOf(() => decode(newer))).toMatchObject({
+      code: 'PROTOCOL',
+      message:
+        'malformed message: frame 0: the other side speaks protocol versions 5 .. 8, ' + `${own}; upgrade this one`,
+    });
+    const older = packValue([[1, 1, 2, 0, text, 'more']]);
+    expect(errorOf(() => decode(older))?.message).toContain(
+      `the other side speaks protocol versions 1 .. 2, ${own}; upgrade the other side`,
+    );
+    expect(errorOf(() => decode(packValue([[1, 5, 4, 1]])))?.message).toContain('(protocolMax) must be');
+  });
 
   it('negotiates the highest common version', () => {
     const range = (protocolMin: number, protocolMax: number): ProtocolRange => ({ protocolMin, protocolMax });

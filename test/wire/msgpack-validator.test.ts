@@ -63,23 +63,17 @@ describe('scan', () => {
 
   it('passes the greatest depth and refuses one more', () => {
     expect(errorOf(() => validateMsgpack(nested(depthMax)))).toBeUndefined();
-    expect(errorOf(() => validateMsgpack(nested(depthMax + 1)))?.message).toContain(
-      `deeper than ${depthMax}`,
-    );
+    expect(errorOf(() => validateMsgpack(nested(depthMax + 1)))?.message).toContain(`deeper than ${depthMax}`);
     expect(errorOf(() => validateMsgpack(nested(4_000_000)))?.message).toContain(`deeper than ${depthMax}`);
   });
 
   it('passes the greatest number of values and refuses one more', () => {
     const array = (length: number) => packValue(new Array<WireValue>(length).fill(0));
     expect(errorOf(() => validateMsgpack(array(elementsMax - 1)))).toBeUndefined();
-    expect(errorOf(() => validateMsgpack(array(elementsMax)))?.message).toContain(
-      `more than ${elementsMax} values`,
-    );
+    expect(errorOf(() => validateMsgpack(array(elementsMax)))?.message).toContain(`more than ${elementsMax} values`);
     // Also when they are spread over many arrays.
     const rows = new Array<WireValue>(1_000).fill(new Array<WireValue>(100).fill(1));
-    expect(errorOf(() => validateMsgpack(packValue(rows)))?.message).toContain(
-      `more than ${elementsMax} values`,
-    );
+    expect(errorOf(() => validateMsgpack(packValue(rows)))?.message).toContain(`more than ${elementsMax} values`);
   });
 
   it('passes whatever is packed, which then unpacks to the same', () => {

@@ -6,10 +6,7 @@ import type { SessionHeader } from '../../src/kv/commands.js';
 
 const uint32 = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
-export function tagOf(
-  uint: fc.Arbitrary<number>,
-  positive: fc.Arbitrary<number>,
-): fc.Arbitrary<SessionHeader> {
+export function tagOf(uint: fc.Arbitrary<number>, positive: fc.Arbitrary<number>): fc.Arbitrary<SessionHeader> {
   const byId = fc.record({
     sessionId: fc.uint8Array({ minLength: 16, maxLength: 16 }).map(toByteString),
     createdClusterTimeMs: uint,

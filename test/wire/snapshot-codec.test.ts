@@ -44,9 +44,7 @@ describe('the hash of a chunk', () => {
         const changed = Uint8Array.from(bytes);
         const index = (at >> 3) % bytes.length;
         changed[index] = (changed[index] ?? 0) ^ (1 << (at & 7));
-        expect(hashChunk('end', 9, [record('k', changed)])).not.toBe(
-          hashChunk('end', 9, [record('k', bytes)]),
-        );
+        expect(hashChunk('end', 9, [record('k', changed)])).not.toBe(hashChunk('end', 9, [record('k', bytes)]));
       }),
       { numRuns: 500 },
     );

@@ -55,10 +55,7 @@ export async function loseMajority(context: ClusterLossContext, survivors: reado
   return `${lost.join(', ')} lost permanently; cluster restored from the data of ${nodeId} at revision ${revision}`;
 }
 
-async function restoreCluster(
-  { control, clock, signal, onLoss }: ClusterLossContext,
-  revision: number,
-): Promise<void> {
+async function restoreCluster({ control, clock, signal, onLoss }: ClusterLossContext, revision: number): Promise<void> {
   await control.destroyAll();
   onLoss({ revision, lostNs: clock.nowNs() });
   await pause(leaseTtlMsMax, signal);

@@ -208,11 +208,7 @@ export class FaultInjector {
   }
 
   /** Replaces members with new, empty nodes. */
-  private async replaceMembers(
-    nodes: readonly string[],
-    prng: Prng,
-    wait: () => Promise<void>,
-  ): Promise<Effect> {
+  private async replaceMembers(nodes: readonly string[], prng: Prng, wait: () => Promise<void>): Promise<Effect> {
     const departure = prng.chance(0.5) ? 'lost' : 'removed';
     // Until the replacements are voters, the quorum depends on the other nodes, so the replaced nodes count
     // as recovering.
@@ -227,9 +223,7 @@ export class FaultInjector {
     await Promise.race([joined, pause(joinMsMax, this.stopping.signal)]);
     const names = nodes.join(', ');
     const how =
-      departure === 'lost'
-        ? `${names} lost with its data and replaced`
-        : `${names} removed and a new member added`;
+      departure === 'lost' ? `${names} lost with its data and replaced` : `${names} removed and a new member added`;
     return {
       words: votes ? how : `${how}; note: the replacement node was still catching up when the fault ended`,
     };

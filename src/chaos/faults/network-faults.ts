@@ -39,8 +39,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkFaultContext)
       const isInboundCut = prng.chance(0.5);
       return {
         rule: {
-          flow: (from, to) =>
-            isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cutFlow : undefined,
+          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(isInboundCut ? to : from) ? cutFlow : undefined),
         },
         words: isInboundCut
           ? `${names} can send to the other nodes but not receive from them`
@@ -51,8 +50,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkFaultContext)
     case 'flapping':
       return {
         rule: {
-          flow: (from, to) =>
-            isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cutFlow : undefined,
+          flow: (from, to) => (isNode(from) && isNode(to) && isVictim(from) !== isVictim(to) ? cutFlow : undefined),
         },
         words: `${names} cut off from the other nodes${kind === 'flapping' ? ', intermittently' : ''}`,
       };
@@ -76,8 +74,7 @@ function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFau
   const size = prng.integer(1, nodes.length - 1);
   const inFirst = new Set(order.slice(0, size));
   for (const client of clients) if (prng.chance(0.5)) inFirst.add(client);
-  const side = (first: boolean): string =>
-    [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
+  const side = (first: boolean): string => [...nodes, ...clients].filter((id) => inFirst.has(id) === first).join(', ');
   return {
     rule: { flow: (from, to) => (inFirst.has(from) === inFirst.has(to) ? undefined : cutFlow) },
     words: `${side(true)} | ${side(false)}`,
@@ -105,8 +102,7 @@ function impairNetwork(
 ): NetworkFaultEffect {
   const withClients = nodes.length < 2 || prng.chance(0.4);
   const touches = (from: string, to: string): boolean =>
-    (withClients || (nodes.includes(from) && nodes.includes(to))) &&
-    (victims.includes(from) || victims.includes(to));
+    (withClients || (nodes.includes(from) && nodes.includes(to))) && (victims.includes(from) || victims.includes(to));
   const where = `links of ${victims.join(', ')}${withClients ? ', including client links' : ''}`;
   if (kind === 'drop') {
     return {
@@ -139,8 +135,7 @@ function impairNetwork(
 
 function clientsCut({ clients, victims, prng }: NetworkFaultContext): NetworkFaultEffect {
   const names = victims.join(', ');
-  const between = (client: string, node: string): boolean =>
-    clients.includes(client) && victims.includes(node);
+  const between = (client: string, node: string): boolean => clients.includes(client) && victims.includes(node);
   switch (prng.integer(0, 2)) {
     case 0:
       return {

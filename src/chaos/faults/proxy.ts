@@ -63,8 +63,7 @@ export class Proxy {
       this.server.once('error', reject);
       this.server.listen(0, '127.0.0.1', () => {
         const address = this.server.address();
-        if (address === null || typeof address === 'string')
-          reject(new Error('the proxy could not bind a port'));
+        if (address === null || typeof address === 'string') reject(new Error('the proxy could not bind a port'));
         else resolve(address.port);
       });
     });
@@ -103,9 +102,7 @@ export class Proxy {
       return;
     }
     const node = connect({ ...this.target, allowHalfOpen: true, noDelay: true });
-    const connection = new ProxiedConnection(dialer, node, this.prng, () =>
-      this.connections.delete(connection),
-    );
+    const connection = new ProxiedConnection(dialer, node, this.prng, () => this.connections.delete(connection));
     this.connections.add(connection);
     connection.setFlows(this.forward, this.backward);
   }

@@ -106,13 +106,7 @@ export class HttpCaller {
     const call = context.nowNs();
     let out: HistoryOutcome = { st: 'fail' };
     for (let attempt = 1; ; attempt++) {
-      const result = await this.send(
-        body === undefined ? 'DELETE' : 'PUT',
-        write.k,
-        headers,
-        body,
-        [200, 412],
-      );
+      const result = await this.send(body === undefined ? 'DELETE' : 'PUT', write.k, headers, body, [200, 412]);
       if (typeof result === 'object') {
         out = toHistoryOutcome(write, result);
         break;

@@ -30,9 +30,7 @@ export class HttpTransport {
     const options: RequestOptions = { method, headers, agent, signal: this.signal };
     const target = `${this.endpoints[node]}/v1/kv?${query}`;
     const request =
-      this.tls === undefined
-        ? plainRequest(`http://${target}`, options)
-        : secureRequest(`https://${target}`, options);
+      this.tls === undefined ? plainRequest(`http://${target}`, options) : secureRequest(`https://${target}`, options);
     const timer = setTimeout(() => request.destroy(new Error('no response')), timeoutMs + graceMs);
     const result = await awaitResponse(request.end(body), this.tls === undefined ? 'connect' : 'secureConnect');
     clearTimeout(timer);
@@ -78,9 +76,7 @@ function awaitResponse(request: ClientRequest, opened: 'connect' | 'secureConnec
       let body = '';
       response.setEncoding('utf8').on('data', (text: string) => (body += text));
       response.on('error', () => resolve('lost'));
-      response.on('end', () =>
-        resolve({ status: response.statusCode ?? 0, headers: response.headers, body }),
-      );
+      response.on('end', () => resolve({ status: response.statusCode ?? 0, headers: response.headers, body }));
     });
   });
 }

@@ -60,9 +60,7 @@ export class Leaseholder {
       const ttlMs = this.prng.pick(leaseTtlsMs);
       const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewedTtlsMax * ttlMs * 1e6;
       const lease = await undefinedOnError(
-        this.prng.chance(0.5)
-          ? this.grantToRevoke(ttlMs, renewUntilNs)
-          : this.grantToAbandon(ttlMs, renewUntilNs),
+        this.prng.chance(0.5) ? this.grantToRevoke(ttlMs, renewUntilNs) : this.grantToAbandon(ttlMs, renewUntilNs),
       );
       if (lease !== undefined) this.context.report(await this.exerciseLease(lease));
       await pause(readIntervalMs, stopping);

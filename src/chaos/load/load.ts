@@ -168,14 +168,10 @@ export class Load {
 
   private hold(prng: Prng): Promise<void> {
     const { id, keyPrefix, endpoints, tls } = this.settings;
-    const holder = new LockHolder(
-      { name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls },
-      prng,
-      {
-        clock: this.clock,
-        report: (record) => this.lockRecords.push(record),
-      },
-    );
+    const holder = new LockHolder({ name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls }, prng, {
+      clock: this.clock,
+      report: (record) => this.lockRecords.push(record),
+    });
     return holder.run(this.stopping.signal);
   }
 

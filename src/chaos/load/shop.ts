@@ -11,13 +11,7 @@ import {
 } from '../../client/index.js';
 import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
-import {
-  products,
-  initialStock,
-  type FinalInventory,
-  type OrderRecord,
-  type Inventory,
-} from '../order-check.js';
+import { products, initialStock, type FinalInventory, type OrderRecord, type Inventory } from '../order-check.js';
 
 export interface ShopSettings {
   readonly name: string;
@@ -76,11 +70,7 @@ export class ShopClient {
     return this.order();
   }
 
-  private async perform(
-    op: OrderRecord['op'],
-    id: string | undefined,
-    run: () => Promise<Outcome>,
-  ): Promise<Outcome> {
+  private async perform(op: OrderRecord['op'], id: string | undefined, run: () => Promise<Outcome>): Promise<Outcome> {
     const call = this.clock.nowNs();
     let outcome: Outcome;
     try {
@@ -113,9 +103,7 @@ export class ShopClient {
     const good = this.prng.pick(products);
     const id = `${this.settings.name}/${++this.count}`;
     const { out } = await this.perform('order', id, async () => {
-      const isDone = await (this.prng.chance(0.5)
-        ? this.orderByTxn(id, good)
-        : this.orderByReading(id, good));
+      const isDone = await (this.prng.chance(0.5) ? this.orderByTxn(id, good) : this.orderByReading(id, good));
       return isDone ? done : refused;
     });
     if (out === 'done') this.orders.push(id);
@@ -206,8 +194,7 @@ async function audit(
   const stock = client.range({ prefix: `${keyPrefix}stock/`, ...options });
   const left = (await stock.all()).map((entry) => Number(entry.text()));
   const revision = stock.revision ?? 0;
-  const orders =
-    revision === 0 ? 0 : await client.count({ prefix: `${keyPrefix}orders/`, revision, ...options });
+  const orders = revision === 0 ? 0 : await client.count({ prefix: `${keyPrefix}orders/`, revision, ...options });
   return { lastRead: { left, orders }, revision };
 }
 

@@ -54,10 +54,7 @@ export class Watcher {
     while (!stopping.aborted) {
       await this.withClient(async (client) => {
         this.position ??= await this.begin(client, stopping);
-        const lifetime = AbortSignal.any([
-          stopping,
-          AbortSignal.timeout(this.prng.integer(1, clientLifetimeMsMax)),
-        ]);
+        const lifetime = AbortSignal.any([stopping, AbortSignal.timeout(this.prng.integer(1, clientLifetimeMsMax))]);
         await this.read(client, lifetime);
       });
     }

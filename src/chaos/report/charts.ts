@@ -155,13 +155,7 @@ function leaderChart(evidence: ChaosEvidence): string {
     });
   const names = leaderships.map(({ node }) => node);
   const led = leaderships.map(({ node, term, fromNs, toNs }) =>
-    bar(
-      's-leader',
-      node,
-      fromNs,
-      toNs,
-      `${node} leads in term ${term}, ${formatDuration((toNs - fromNs) / 1e6)}`,
-    ),
+    bar('s-leader', node, fromNs, toNs, `${node} leads in term ${term}, ${formatDuration((toNs - fromNs) / 1e6)}`),
   );
   return renderFigure({
     title: 'Leaders by term',
@@ -193,15 +187,11 @@ interface Figure {
 }
 
 function renderFigure({ title, legend, label, evidence, totalMs, shapes, marks }: Figure): string {
-  const grid = marks
-    .map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`)
-    .join('');
+  const grid = marks.map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`).join('');
   const ticks = timeTicks(totalMs).map(
     (ms) => `<span style="left:${percent(ms / totalMs)}">${formatRunTime(ms)}</span>`,
   );
-  const sides = marks.map(
-    ([share, text]) => `<span style="top:${percent(share)}">${escapeHtml(text)}</span>`,
-  );
+  const sides = marks.map(([share, text]) => `<span style="top:${percent(share)}">${escapeHtml(text)}</span>`);
   const keys = legend.map(([type, text]) => `<li><i class="key k-${type}"></i>${escapeHtml(text)}</li>`);
   return `<figure class="chart">
 <figcaption><h3>${escapeHtml(title)}</h3><ul class="legend">${keys.join('')}</ul></figcaption>

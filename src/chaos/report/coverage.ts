@@ -13,8 +13,7 @@ export function renderCoverage(tested: Coverage, stats: ChaosStats, loadFromNs: 
   const { leaderChanges, gaps, nodes, ledShare, measures } = tested;
   const unexplained = leaderChanges.filter(({ faults }) => faults.length === 0);
   const explained = leaderChanges.filter(({ faults }) => faults.length > 0);
-  const change = ({ atNs, from, to, reason }: LeaderChange): string =>
-    row(`${at(atNs)} ${from} → ${to}`, reason);
+  const change = ({ atNs, from, to, reason }: LeaderChange): string => row(`${at(atNs)} ${from} → ${to}`, reason);
   const gap = ({ fromNs, toNs, reason }: LeaderGap): string =>
     row(`${at(fromNs)} for ${formatDuration((toNs - fromNs) / 1e6)}`, reason);
   return `<section aria-label="How much was tested"><h2>How much was tested</h2>
@@ -32,8 +31,7 @@ ${list('Periods without a leader', gaps.map(gap))}</section>`;
 
 function renderMeasure({ name, found, least }: Measure): string {
   const isEnough = found >= least;
-  const minimumNote =
-    least === 0 ? '' : `; at least ${formatNumber(least)} expected for this duration and plan`;
+  const minimumNote = least === 0 ? '' : `; at least ${formatNumber(least)} expected for this duration and plan`;
   const description = `${formatNumber(found)}${minimumNote}`;
   return row(name, description, isEnough ? 'holds' : 'undecided', isEnough ? '✓' : '–');
 }

@@ -6,8 +6,7 @@ const lettersMax = 6;
 
 /** Returns one label per name, in order. Distinct names get distinct labels. */
 export function shortLabels(names: readonly string[]): string[] {
-  const isShort = (labels: readonly string[]): boolean =>
-    labels.every((label) => [...label].length <= lettersMax);
+  const isShort = (labels: readonly string[]): boolean => labels.every((label) => [...label].length <= lettersMax);
   if (isShort(names)) return [...names];
   const [start, end] = commonAffixLengths(names);
   const apart = names.map((name) => {

@@ -51,15 +51,14 @@ ${renderFooter(evidence)}
 `;
 }
 
-const resultSymbols: Readonly<
-  Record<CheckResult | 'interrupted', { readonly sign: string; readonly label: string }>
-> = {
-  holds: { sign: '✓', label: 'passed' },
-  violated: { sign: '✗', label: 'failed' },
-  undecided: { sign: '?', label: 'undecided' },
-  skipped: { sign: '–', label: 'not checked' },
-  interrupted: { sign: '–', label: 'interrupted' },
-};
+const resultSymbols: Readonly<Record<CheckResult | 'interrupted', { readonly sign: string; readonly label: string }>> =
+  {
+    holds: { sign: '✓', label: 'passed' },
+    violated: { sign: '✗', label: 'failed' },
+    undecided: { sign: '?', label: 'undecided' },
+    skipped: { sign: '–', label: 'not checked' },
+    interrupted: { sign: '–', label: 'interrupted' },
+  };
 
 function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats): string {
   const { plan } = evidence;
@@ -133,11 +132,7 @@ function summaryRows(
       formatNumber(leaderChanges.length),
       `${formatNumber(unexplainedLeaderChanges)} not explained by a fault`,
     ],
-    [
-      'median latency',
-      formatDuration(stats.latencyMsP50),
-      `99th percentile ${formatDuration(stats.latencyMsP99)}`,
-    ],
+    ['median latency', formatDuration(stats.latencyMsP50), `99th percentile ${formatDuration(stats.latencyMsP99)}`],
   ];
 }
 
@@ -172,9 +167,7 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
     ['g-clients', 'client links'],
     ['g-disk', 'disk'],
   ];
-  const legend = keys
-    .map(([type, description]) => `<li><i class="key ${type}"></i>${description}</li>`)
-    .join('');
+  const legend = keys.map(([type, description]) => `<li><i class="key ${type}"></i>${description}</li>`).join('');
   const what = `${formatCount(nodes.length, 'node')} and ${formatCount(clients.length, 'client')}`;
   const label = `Timeline of faults, ${what}`;
   return `<section aria-label="Timeline"><h2>Timeline</h2>
@@ -202,10 +195,7 @@ function renderFaults({ faults, loadFromNs }: ChaosEvidence, stats: ChaosStats):
 <tbody>${rows.join('\n')}</tbody></table></div></details></section>`;
 }
 
-function renderFault(
-  { kind, words: description, fromNs, toNs, done }: FaultRecord,
-  loadFromNs: number,
-): string {
+function renderFault({ kind, words: description, fromNs, toNs, done }: FaultRecord, loadFromNs: number): string {
   const [from, to] = [(fromNs - loadFromNs) / 1e6, (toNs - loadFromNs) / 1e6];
   const button = `<button type="button" data-show="${from.toFixed(1)} ${to.toFixed(1)}">show</button>`;
   const type = done === 'done' ? '' : ' class="skippedrow"';

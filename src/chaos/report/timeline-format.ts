@@ -23,13 +23,7 @@ export interface TimelineData {
   readonly othersOneIn: number;
   readonly faults: readonly TimelineFault[];
   /** `node` is an index into `nodes`. `from` and `to` are in milliseconds. */
-  readonly phases: readonly (readonly [
-    node: number,
-    condition: string,
-    term: number,
-    from: number,
-    to: number,
-  ])[];
+  readonly phases: readonly (readonly [node: number, condition: string, term: number, from: number, to: number])[];
 }
 
 export interface TimelineFault {

@@ -127,13 +127,7 @@ function layout() {
   const width = canvas.clientWidth;
   const ratio = window.devicePixelRatio || 1;
   const height =
-    6 +
-    faultRows * faultHeight +
-    gap +
-    data.nodes.length * rowHeight +
-    gap +
-    lanes.length * rowHeight +
-    axisHeight;
+    6 + faultRows * faultHeight + gap + data.nodes.length * rowHeight + gap + lanes.length * rowHeight + axisHeight;
   canvas.style.height = height + 'px';
   canvas.width = Math.round(width * ratio);
   canvas.height = Math.round(height * ratio);
@@ -195,9 +189,7 @@ function draw() {
 
 function drawAxis() {
   const span = view.to - view.from;
-  const steps = [
-    1, 2, 5, 10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 2e4, 3e4, 6e4, 12e4, 3e5, 6e5, 18e5, 36e5,
-  ];
+  const steps = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 2e4, 3e4, 6e4, 12e4, 3e5, 6e5, 18e5, 36e5];
   const ticksMax = size.width < 600 ? 4 : 9;
   const step =
     steps.find((candidate) => {
@@ -248,12 +240,7 @@ function drawFaults() {
     const left = Math.max(size.left, x(fault.from));
     const right = Math.min(size.left + size.plot, x(fault.to));
     context.fillStyle = colors[fault.group];
-    context.fillRect(
-      x(fault.from),
-      faultTop(fault.row) + 1,
-      Math.max(2, x(fault.to) - x(fault.from)),
-      faultHeight - 3,
-    );
+    context.fillRect(x(fault.from), faultTop(fault.row) + 1, Math.max(2, x(fault.to) - x(fault.from)), faultHeight - 3);
     // Omit a label that does not fit. The color shows the group, and hovering shows the rest.
     if (context.measureText(fault.kind).width > right - left - 6) return;
     context.fillStyle = colors.paper;
@@ -381,16 +368,12 @@ function describeItemAt(at, py) {
   const slack = ((view.to - view.from) / size.plot) * 3;
   if (py < nodeTop(0)) {
     const pointedRow = Math.floor((py - faultTop(0)) / faultHeight);
-    const fault = faults.findLast(
-      ({ row, from, to }) => row === pointedRow && at >= from - slack && at <= to + slack,
-    );
+    const fault = faults.findLast(({ row, from, to }) => row === pointedRow && at >= from - slack && at <= to + slack);
     return fault && `fault ${fault.id}, ${fault.kind}: ${fault.label} (${formatSpan(fault.from, fault.to)})`;
   }
   if (py < laneTop(0)) {
     const pointedNode = Math.floor((py - nodeTop(0)) / rowHeight);
-    const phase = data.phases.findLast(
-      ([node, , , from, to]) => node === pointedNode && at >= from && at <= to,
-    );
+    const phase = data.phases.findLast(([node, , , from, to]) => node === pointedNode && at >= from && at <= to);
     if (phase === undefined) return undefined;
     const [node, condition, term, from, to] = phase;
     const state = condition === 'down' ? 'no response' : `${condition} in term ${term}`;
@@ -398,11 +381,7 @@ function describeItemAt(at, py) {
   }
   const lane = lanes.at(Math.floor((py - laneTop(0)) / rowHeight));
   if (lane === undefined) return undefined;
-  for (
-    let i = lowerBound(lane.from, at + slack) - 1;
-    i >= 0 && lane.from[i] >= at - slack - lane.longest;
-    i--
-  ) {
+  for (let i = lowerBound(lane.from, at + slack) - 1; i >= 0 && lane.from[i] >= at - slack - lane.longest; i--) {
     if (lane.to[i] < at - slack) continue;
     const status = statuses[(lane.flags[i] >> 3) & 7];
     return `${lane.name}: ${operationLabel(lane, i)}, ${status} (${formatSpan(lane.from[i], lane.to[i])})`;
@@ -526,8 +505,7 @@ function pinchDistance() {
 }
 
 document.addEventListener('click', (event) => {
-  const button =
-    event.target instanceof Element && event.target.closest('button[data-zoom], button[data-show]');
+  const button = event.target instanceof Element && event.target.closest('button[data-zoom], button[data-show]');
   if (!(button instanceof HTMLElement)) return;
   if (button.dataset.show) {
     const range = button.dataset.show.split(' ').map(Number);

@@ -57,8 +57,7 @@ export class Mirroring implements MirrorControl {
       directory,
       ports: await freePorts(1),
       onExit: (_nodeId, { expected, lastLines }) => {
-        if (!expected)
-          this.failure = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
+        if (!expected) this.failure = `the mirror's target node exited unexpectedly: ${lastLines.at(-1) ?? ''}`;
       },
     });
     cluster.startAll();

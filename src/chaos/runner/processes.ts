@@ -166,11 +166,7 @@ export class ChaosProcesses implements NodeControl {
     return this.cluster.isRunning(nodeId);
   }
 
-  async renewCertificates(
-    rotatesCa: boolean,
-    pauseMs: number,
-    signal: AbortSignal,
-  ): Promise<string | undefined> {
+  async renewCertificates(rotatesCa: boolean, pauseMs: number, signal: AbortSignal): Promise<string | undefined> {
     const { certificates } = this.options;
     if (certificates === undefined || this.isRenewing) return undefined;
     this.isRenewing = true;
@@ -253,8 +249,7 @@ export class ChaosProcesses implements NodeControl {
     const { event, code, isOutOfSpace, leaderId, term } = logRecord(line) ?? {};
     if (event === ('damageFound' satisfies NodeEventKind)) this.options.onCorruptionDetected(nodeId);
     const isReading =
-      event === ('certificatesRead' satisfies NodeEventKind) ||
-      event === ('nodeStarted' satisfies NodeEventKind);
+      event === ('certificatesRead' satisfies NodeEventKind) || event === ('nodeStarted' satisfies NodeEventKind);
     if (isReading) this.certificateLoads.set(nodeId, (this.certificateLoads.get(nodeId) ?? 0) + 1);
     if (event === ('leaderChanged' satisfies NodeEventKind)) {
       // A replacement member's ID is its name plus a suffix, such as `n3.1f0c77ab`.

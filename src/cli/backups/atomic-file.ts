@@ -20,9 +20,7 @@ export class AtomicFile {
   static async create(path: string): Promise<AtomicFile> {
     // The rename would replace a device, pipe or symlink instead of writing to it.
     if ((await lstat(path).catch(() => undefined))?.isFile() === false) {
-      throw new UsageError(
-        `cannot write ${path}: it is not a regular file; give a regular file, or - for stdout`,
-      );
+      throw new UsageError(`cannot write ${path}: it is not a regular file; give a regular file, or - for stdout`);
     }
     try {
       await rm(temporaryPathFor(path), { force: true });

@@ -15,8 +15,7 @@ export interface InspectedBackup {
   readonly totals: BackupTotals | undefined;
 }
 
-export const salvageWarning =
-  'warning: this backup is salvaged and INCOMPLETE; a restore needs --accept-data-loss';
+export const salvageWarning = 'warning: this backup is salvaged and INCOMPLETE; a restore needs --accept-data-loss';
 
 export function describeCluster({ clusterName, clusterId }: BackupHeader): string {
   return clusterName === null ? clusterId : `${clusterName} (${clusterId})`;
@@ -25,8 +24,7 @@ export function describeCluster({ clusterName, clusterId }: BackupHeader): strin
 /** The backup's metadata as a two-column table. */
 export function metadataLines({ bytes, header, totals }: InspectedBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
-  const from =
-    source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
+  const from = source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
   const history = currentOnly
     ? 'none: current values only'
     : compactedRevision === 0
@@ -95,7 +93,5 @@ const units = [
 /** Formats an age in the largest unit that fits at least twice. */
 function formatAge(ms: number): string {
   const unit = units.find(([, size]) => ms >= 2 * size);
-  return unit === undefined
-    ? `${Math.max(0, Math.round(ms / 1_000))} s`
-    : `${Math.floor(ms / unit[1])} ${unit[0]}`;
+  return unit === undefined ? `${Math.max(0, Math.round(ms / 1_000))} s` : `${Math.floor(ms / unit[1])} ${unit[0]}`;
 }

@@ -112,10 +112,7 @@ class LineReader {
       const { value: given, column } = this.value('a name in quotes');
       const name = fieldNames.find((known) => known === given);
       if (name === undefined) {
-        throw new LineError(
-          column,
-          `unknown field ${JSON.stringify(given)}; the fields are ${fieldNames.join(', ')}`,
-        );
+        throw new LineError(column, `unknown field ${JSON.stringify(given)}; the fields are ${fieldNames.join(', ')}`);
       }
       if (fields.has(name)) throw new LineError(column, `duplicate field "${name}"`);
       this.expect(':', 'a colon');
@@ -159,9 +156,7 @@ class LineReader {
 
   private fault(expected: string): LineError {
     const found =
-      this.at < this.line.length
-        ? JSON.stringify(this.line.slice(this.at, this.at + 10))
-        : 'the end of the line';
+      this.at < this.line.length ? JSON.stringify(this.line.slice(this.at, this.at + 10)) : 'the end of the line';
     return new LineError(this.at + 1, `expected ${expected}, found ${found}`);
   }
 }

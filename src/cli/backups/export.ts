@@ -48,8 +48,7 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
   }
   const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left };
   if (json) return printMessage(toJsonLine(facts));
-  const others =
-    left === 0 ? '' : `; skipped ${left} attached to a lease (use --leased to export leased keys too)`;
+  const others = left === 0 ? '' : `; skipped ${left} attached to a lease (use --leased to export leased keys too)`;
   printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 

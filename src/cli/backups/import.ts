@@ -61,7 +61,9 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   let through = 0;
   const progress = json
     ? undefined
-    : new Progress(`importing ${displayName(file)}`, () => (last === 0 ? `line ${through}` : progressBar(through, last)));
+    : new Progress(`importing ${displayName(file)}`, () =>
+        last === 0 ? `line ${through}` : progressBar(through, last),
+      );
   try {
     for await (const batch of splitIntoBatches(readEntries(options))) {
       newest = Math.max(newest, ...batch.map(({ modRevision = 0 }) => modRevision));

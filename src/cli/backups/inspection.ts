@@ -26,9 +26,7 @@ export interface VerifyFlags extends InspectFlags {
 export async function verify(files: readonly string[], flags: VerifyFlags): Promise<void> {
   const { json = false, rehearse: dryRun } = flags;
   if (dryRun !== undefined && !existsSync(dryRun)) {
-    throw new UsageError(
-      `--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`,
-    );
+    throw new UsageError(`--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`);
   }
   const whole: InspectedBackup[] = [];
   for (const file of files) {
@@ -64,9 +62,7 @@ async function dryRunRestoreIn(directory: string, file: string, json: boolean): 
   process.umask(0o077);
   const bytes = await fileSize(file);
   let read = 0;
-  const progress = json
-    ? undefined
-    : new Progress(`restoring ${file} in ${directory}`, () => progressBar(read, bytes));
+  const progress = json ? undefined : new Progress(`restoring ${file} in ${directory}`, () => progressBar(read, bytes));
   let isDone = false;
   await interruptible(async ({ signal }) => {
     const pieces = async function* (): AsyncGenerator<Uint8Array, void> {
@@ -126,11 +122,7 @@ async function readHeader(file: string): Promise<InspectedBackup> {
 }
 
 /** Throws like `readHeader`. `directory` holds the temporary file of a large backup. */
-async function verifyFile(
-  file: string,
-  directory: string | undefined,
-  isShown: boolean,
-): Promise<InspectedBackup> {
+async function verifyFile(file: string, directory: string | undefined, isShown: boolean): Promise<InspectedBackup> {
   const bytes = await fileSize(file);
   const verifier = new BackupVerifier({ directory, checksFormatLevel: true });
   const read = verifier.progress;

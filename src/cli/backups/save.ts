@@ -117,9 +117,7 @@ async function copyToFile(
   const { header } = source;
   let bytes = 0;
   const detail = (): string => `${progressBar(read.revisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
-  const progress = json
-    ? undefined
-    : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
+  const progress = json ? undefined : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
   try {
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.

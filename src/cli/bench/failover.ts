@@ -128,13 +128,10 @@ export async function waitUntilHealthy(
       const { nodes } = await client.status({ timeoutMs: 5_000 });
       const leader = nodes.find((node) => node.reachable && node.role === 'leader');
       const behind = nodes.filter(
-        (node) =>
-          !node.reachable || (node.appliedIndex ?? 0) < (leader?.commitIndex ?? Number.MAX_SAFE_INTEGER),
+        (node) => !node.reachable || (node.appliedIndex ?? 0) < (leader?.commitIndex ?? Number.MAX_SAFE_INTEGER),
       );
-      if (leader !== undefined && behind.length === 0 && nodes.length === cluster.nodes.length)
-        return leader.id;
-      message =
-        leader === undefined ? 'no leader' : `not caught up: ${behind.map((node) => node.id).join(', ')}`;
+      if (leader !== undefined && behind.length === 0 && nodes.length === cluster.nodes.length) return leader.id;
+      message = leader === undefined ? 'no leader' : `not caught up: ${behind.map((node) => node.id).join(', ')}`;
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       message = error.message;

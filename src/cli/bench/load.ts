@@ -257,11 +257,7 @@ class Load {
 }
 
 /** The error for a run in which nothing succeeds. It keeps the last failure's code, and so its exit code. */
-function noProgressError(
-  { operation, clients }: Workload,
-  timeoutMs: number,
-  cause: KvorumError,
-): KvorumError {
+function noProgressError({ operation, clients }: Workload, timeoutMs: number, cause: KvorumError): KvorumError {
   const who = clients === 1 ? 'one client' : `${clients} clients`;
   const message = `no request succeeded for ${timeoutMs / 1_000} s while ${who} sent ${operation}; the last error: ${cause.message}`;
   return new KvorumError(cause.code, message, { cause });

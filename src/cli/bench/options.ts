@@ -43,9 +43,7 @@ export function addBenchOptions(command: Command): void {
       ),
     )
     .addOption(timeoutOption('fail if no request succeeds for this long', defaultCallTimeoutMs))
-    .addOption(
-      count('--connections <count>', 'number of client connections that share the requests', 4, 1_000),
-    )
+    .addOption(count('--connections <count>', 'number of client connections that share the requests', 4, 1_000))
     .addOption(count('--nodes <count>', 'number of nodes in the temporary cluster', 3, membersMax))
     .option('--data-dir <directory>', 'parent directory for the data of the temporary cluster')
     .option('--tls', 'use mutual TLS in the temporary cluster')
@@ -67,13 +65,8 @@ export function addBenchOptions(command: Command): void {
 
 /** The options that define the workload. */
 function workloadOptions(): Option[] {
-  const integerOption = (
-    flags: string,
-    description: string,
-    defaultValue: number,
-    min: number,
-    max: number,
-  ): Option => new Option(flags, description).argParser(integerParser(min, max)).default(defaultValue);
+  const integerOption = (flags: string, description: string, defaultValue: number, min: number, max: number): Option =>
+    new Option(flags, description).argParser(integerParser(min, max)).default(defaultValue);
   return [
     new Option(
       '--ops <list>',
@@ -87,18 +80,14 @@ function workloadOptions(): Option[] {
     new Option('--value-bytes <list>', 'value sizes in bytes; one run for each')
       .argParser(integerListParser(1, 1_048_576))
       .default([256], '256'),
-    new Option('--distribution <name>', 'how keys are chosen')
-      .choices(keyDistributions)
-      .default('sequential'),
+    new Option('--distribution <name>', 'how keys are chosen').choices(keyDistributions).default('sequential'),
     integerOption('--reads <percent>', 'percentage of reads in the "mixed" workload', 90, 0, 100),
     new Option(
       '--rate <count>',
       'open loop: requests per second, with at most --clients in flight; latency is measured from the scheduled send time',
     ).argParser(integerParser(1, 1_000_000)),
     integerOption('--seconds <count>', 'duration of each run', 5, 1, 3_600),
-    new Option('--total <count>', 'number of requests in each run, instead of --seconds').argParser(
-      integerParser(1),
-    ),
+    new Option('--total <count>', 'number of requests in each run, instead of --seconds').argParser(integerParser(1)),
     integerOption('--warm-up <seconds>', 'unmeasured warm-up time before each run; 0 for none', 1, 0, 3_600),
     integerOption('--keys <count>', 'size of the key space', 100_000, 1, 99_999_999),
   ];
@@ -113,9 +102,7 @@ export function checkBenchFlags(flags: BenchFlags): void {
     throw new UsageError('--compare cannot be used with --failover, which has no workloads to compare');
   }
   if (flags.tls === true && flags.endpoints !== undefined) {
-    throw new UsageError(
-      '--tls creates certificates for a temporary cluster, so it cannot be used with --endpoints',
-    );
+    throw new UsageError('--tls creates certificates for a temporary cluster, so it cannot be used with --endpoints');
   }
 }
 

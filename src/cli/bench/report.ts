@@ -89,9 +89,7 @@ export function setupDifferences(before: EarlierReport, now: BenchReport): strin
   return (['machine', 'settings'] as const).flatMap((part) =>
     Object.entries(now[part]).flatMap(([name, value]) => {
       const earlier = before[part][name];
-      return earlier === value
-        ? []
-        : [`${name}: ${earlier ?? 'unknown'} in the earlier run, ${value} in this one`];
+      return earlier === value ? [] : [`${name}: ${earlier ?? 'unknown'} in the earlier run, ${value} in this one`];
     }),
   );
 }
@@ -101,9 +99,7 @@ export function reportLines(report: BenchReport): string[] {
   const lines = [`${machine['cores']} cores, ${machine['processor']}, Node ${machine['node']}`];
   if (report.memory.length > 0) {
     const parts = report.memory.map(({ id, rssAnonBytes }) => `${id} ${formatBytes(rssAnonBytes)}`);
-    lines.push(
-      `anonymous resident memory after writing ${report.settings['keys']} keys: ${parts.join(', ')}`,
-    );
+    lines.push(`anonymous resident memory after writing ${report.settings['keys']} keys: ${parts.join(', ')}`);
   }
   if (report.results.length > 0) lines.push(...resultLines(report.results));
   if (report.failover.length > 0) lines.push(...failoverLines(report.failover));
@@ -112,17 +108,7 @@ export function reportLines(report: BenchReport): string[] {
 }
 
 function resultLines(results: readonly BenchResult[]): string[] {
-  const head = [
-    'operation',
-    'clients',
-    'bytes',
-    'per second',
-    'p50 ms',
-    'p99 ms',
-    'p99.9 ms',
-    'max ms',
-    'failed',
-  ];
+  const head = ['operation', 'clients', 'bytes', 'per second', 'p50 ms', 'p99 ms', 'p99.9 ms', 'max ms', 'failed'];
   const rows = results.map((result) => [
     operationName(result),
     String(result.clients),

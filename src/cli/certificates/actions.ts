@@ -43,9 +43,7 @@ export async function init(cluster: string, { folder: directory, days, json }: S
     return;
   }
   await writeLine(`${cas}: the CA certificate of ${cluster}; copy it to every node and client`);
-  await writeLine(
-    `${caKeyFile}: the CA's private key; do not distribute it, and keep a backup in a safe place`,
-  );
+  await writeLine(`${caKeyFile}: the CA's private key; do not distribute it, and keep a backup in a safe place`);
 }
 
 export async function runIssue(
@@ -68,8 +66,7 @@ export async function renew(
   { folder: directory, all: isAll = false, host: hosts, json }: RenewalFlags,
 ): Promise<void> {
   if (isAll && names.length > 0) throw new UsageError('give names or --all, not both');
-  if (hosts !== undefined && names.length === 0)
-    throw new UsageError('--host requires node names as arguments');
+  if (hosts !== undefined && names.length === 0) throw new UsageError('--host requires node names as arguments');
   const renewals = renewCertificates(directory, { names, isAll, hosts }, Date.now());
   if (renewals.length === 0) printMessage(`${directory} has no node or user certificates`);
   for (const renewal of renewals) {
@@ -80,11 +77,7 @@ export async function renew(
   if (!json) await printNextSteps(directory, made);
 }
 
-export async function rotate({
-  folder: directory,
-  yes,
-  json,
-}: CertFlags & { readonly yes?: boolean }): Promise<void> {
+export async function rotate({ folder: directory, yes, json }: CertFlags & { readonly yes?: boolean }): Promise<void> {
   const step = nextStep(directory, Date.now());
   const { before, done, next } = rotationMessages(directory, step);
   if (before !== undefined && yes !== true && !(await isConfirmed(step, before, json))) {

@@ -129,8 +129,7 @@ export class Signer {
   findSubjectProblem({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
     const uri = identityUri(identity);
     if (this.denied.has(uri)) return `${uri} is denied in ${this.deniedPath}`;
-    if (this.denied.has(keyFingerprintOf(publicKey)))
-      return `the key of ${uri} is denied in ${this.deniedPath}`;
+    if (this.denied.has(keyFingerprintOf(publicKey))) return `the key of ${uri} is denied in ${this.deniedPath}`;
     if (earlier !== undefined && this.denied.has(fingerprintOf(earlier))) {
       return `the certificate of ${uri} is denied in ${this.deniedPath}`;
     }

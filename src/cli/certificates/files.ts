@@ -43,9 +43,7 @@ export function readText(path: string): NamedText {
   return withFileError(`read ${path}`, () => {
     const { size } = statSync(path);
     if (size <= fileBytesMax) return { source: path, text: decodeText(readFileSync(path)) };
-    throw new UsageError(
-      `${path} has ${size} bytes; the limit for certificate and key files is ${fileBytesMax}`,
-    );
+    throw new UsageError(`${path} has ${size} bytes; the limit for certificate and key files is ${fileBytesMax}`);
   });
 }
 

@@ -48,8 +48,7 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
   const cluster = resolveClusterName(directory, wanted.cluster, signer);
   const validity = validFor(wanted.days, nowMs);
   const plans = [...new Set(wanted.names)].map((name) => {
-    if (!isName(name))
-      throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRule}`);
+    if (!isName(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRule}`);
     const identity = { cluster, kind: wanted.kind, name };
     const files = identityFiles(directory, identity);
     checkNew(directory, name, files, signer === undefined);
@@ -74,12 +73,7 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
  * Signs requests and writes each certificate next to its request. Throws `UsageError` or `CONFIG` before
  * writing anything. An existing certificate is replaced only by one for the same key.
  */
-export function signRequests(
-  directory: string,
-  paths: readonly string[],
-  days: number,
-  nowMs: number,
-): IssuedFile[] {
+export function signRequests(directory: string, paths: readonly string[], days: number, nowMs: number): IssuedFile[] {
   const signer = new Signer(directory, nowMs);
   const validity = validFor(days, nowMs);
   const plans = paths.map((path) => {

@@ -65,11 +65,7 @@ const handshakeTimeoutMs = 10_000;
  * Describes the certificate that a node presents, trusted or not. Its CA is looked up in `directory`. Rejects
  * with `UNAVAILABLE` if no certificate can be obtained.
  */
-export async function fetchCertificate(
-  address: string,
-  directory: string,
-  nowMs: number,
-): Promise<CertificateReport> {
+export async function fetchCertificate(address: string, directory: string, nowMs: number): Promise<CertificateReport> {
   const certificate = await new Promise<X509Certificate>((resolve, reject) => {
     const { host, port } = splitAddress(address);
     // Skipping verification is safe: no data is sent, and the certificate is only displayed.
@@ -90,11 +86,7 @@ export async function fetchCertificate(
   return buildReport(address, buildPeerChain(certificate, readTrustedCas(directory)), nowMs);
 }
 
-function buildReport(
-  file: string,
-  { leaf: certificate, path, isTrusted }: Chain,
-  nowMs: number,
-): CertificateReport {
+function buildReport(file: string, { leaf: certificate, path, isTrusted }: Chain, nowMs: number): CertificateReport {
   const signer = isTrusted ? path[1] : undefined;
   const { uris, hosts, addresses } = parseSubjectNames(certificate);
   return {

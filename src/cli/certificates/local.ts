@@ -23,9 +23,7 @@ export function localCertificates(directory: string, nodeIds: readonly string[])
   const nowMs = Date.now();
   if (!existsSync(ca)) initCa(certificateDirectory, clusterName, validityDays, nowMs);
   const makeMissing = (kind: 'node' | 'user', all: readonly string[]): void => {
-    const names = all.filter(
-      (name) => !existsSync(identityFiles(certificateDirectory, { kind, name }).certificate),
-    );
+    const names = all.filter((name) => !existsSync(identityFiles(certificateDirectory, { kind, name }).certificate));
     if (names.length === 0) return;
     issueCertificates(certificateDirectory, { kind, names, hosts: [], cluster: undefined, days: validityDays }, nowMs);
   };

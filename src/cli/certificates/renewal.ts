@@ -124,12 +124,7 @@ function subjectToRequest(directory: string, { certificate, subject }: Leaf): Su
   return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} does not match the certificate`;
 }
 
-export function reissue(
-  signer: Signer,
-  { file, certificate }: Leaf,
-  subject: Subject,
-  nowMs: number,
-): IssuedFile {
+export function reissue(signer: Signer, { file, certificate }: Leaf, subject: Subject, nowMs: number): IssuedFile {
   const validity = renewedValidity(certificate, nowMs);
   replaceFile(file, signer.sign(subject, validity), 'open');
   return toIssuedFile(subject, file, validity.toMs);

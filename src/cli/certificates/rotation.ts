@@ -44,8 +44,7 @@ export function runRotationStep(directory: string, step: RotationStep, nowMs: nu
     case 2:
       return leavesOfOldCa(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
     case 3: {
-      const isOld = (one: X509Certificate): boolean =>
-        one !== signer.ca.certificate && signer.own.includes(one);
+      const isOld = (one: X509Certificate): boolean => one !== signer.ca.certificate && signer.own.includes(one);
       const rest = signer.trusted.filter((one) => !isOld(one));
       replaceFile(cas, rest.map(String).join(''), 'open');
       return [];

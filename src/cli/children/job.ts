@@ -55,8 +55,7 @@ function killTargets(
     if (table === undefined) return job.pid === undefined ? [] : [-job.pid];
     // Without the pid, the job's session cannot be distinguished from that of a daemon which it has started.
     const others = table.filter(({ session }) => session !== job.session);
-    const sessions =
-      job.pid === undefined ? others.filter(isMarked).map(({ session }) => session) : [job.pid];
+    const sessions = job.pid === undefined ? others.filter(isMarked).map(({ session }) => session) : [job.pid];
     // Programs such as `timeout` start further groups within the session.
     const groups = table.filter(({ session }) => sessions.includes(session)).map(({ group }) => group);
     // To kill(2), 0 means the caller's group and -1 means every process.
@@ -67,8 +66,7 @@ function killTargets(
   const pids = new Set([...first, ...inSession.filter(isMarked).map(({ pid }) => pid)]);
   // Descendants belong to the job even if they have cleared their environment. The loop also visits the pids
   // that it adds, so it finds descendants at any depth.
-  for (const ancestor of pids)
-    for (const { pid, parent } of inSession) if (parent === ancestor) pids.add(pid);
+  for (const ancestor of pids) for (const { pid, parent } of inSession) if (parent === ancestor) pids.add(pid);
   return [...pids];
 }
 

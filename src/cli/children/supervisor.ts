@@ -67,8 +67,7 @@ export class Supervisor implements AsyncDisposable {
 
   /** Passes on a signal that kvorum has received. */
   forward(signal: NodeJS.Signals): void {
-    const isFromKeyboard =
-      keyboardSignals.includes(signal) && processInfo(process.pid)?.isForeground !== false;
+    const isFromKeyboard = keyboardSignals.includes(signal) && processInfo(process.pid)?.isForeground !== false;
     if (this.#sharesGroup && isFromKeyboard) this.#received.add(signal);
     else this.#send(signal);
   }

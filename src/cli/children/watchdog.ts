@@ -25,9 +25,7 @@ export class Watchdog {
       env: { ...process.env, NODE_OPTIONS: undefined },
     });
     child.on('error', ({ message }) => {
-      process.emitWarning(
-        `cannot start the watchdog, so child processes would survive a SIGKILL: ${message}`,
-      );
+      process.emitWarning(`cannot start the watchdog, so child processes would survive a SIGKILL: ${message}`);
     });
     child.unref();
     this.#input = (child.stdin as Socket).on('error', () => undefined).unref();
@@ -38,9 +36,7 @@ export class Watchdog {
    * started yet.
    */
   guard(jobs: readonly Job[]): void {
-    this.#lastWrite = new Promise((resolve) =>
-      this.#input.write(`${JSON.stringify(jobs)}\n`, () => resolve()),
-    );
+    this.#lastWrite = new Promise((resolve) => this.#input.write(`${JSON.stringify(jobs)}\n`, () => resolve()));
   }
 
   /**

@@ -38,26 +38,18 @@ function addSaveCommand(backup: Command): void {
       '--data-dir <directory>',
       'back up the data directory of a stopped node, including the end of its log, instead of a running cluster',
     )
-    .option(
-      '--salvage',
-      'with --data-dir: save what is readable from a corrupt directory, and list what is missing',
-    )
+    .option('--salvage', 'with --data-dir: save what is readable from a corrupt directory, and list what is missing')
     .option('--without-access-control', 'with --salvage: save the keys even if users and roles are lost')
     .addOption(
-      new Option(
-        '--rate-limit <rate>',
-        'maximum bytes per second to read from the node, such as 20MB',
-      ).argParser(parseRate),
+      new Option('--rate-limit <rate>', 'maximum bytes per second to read from the node, such as 20MB').argParser(
+        parseRate,
+      ),
     )
     .action(runSave);
 }
 
 async function runSave(file: string | undefined, flags: SaveFlags): Promise<void> {
-  const {
-    save,
-    saveDataDirectory: saveDirectory,
-    checkTarget,
-  }: typeof Save = await import('../backups/save.js');
+  const { save, saveDataDirectory: saveDirectory, checkTarget }: typeof Save = await import('../backups/save.js');
   const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
   if (dataDir !== undefined && from !== undefined) {
     throw new UsageError('--data-dir cannot be used with --from: the directory already determines the node');

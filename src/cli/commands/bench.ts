@@ -44,9 +44,7 @@ async function runBench(flags: BenchFlags, command: Command): Promise<void> {
   const workloads = flags.valueBytes.flatMap((valueBytes) => workloadsFromFlags(flags, valueBytes));
   for (const workload of workloads) {
     if (earlier === undefined || hasWorkload(earlier, workload)) continue;
-    printMessage(
-      `warning: ${flags.compare} has no result for ${workloadName(workload)}, so it is not compared`,
-    );
+    printMessage(`warning: ${flags.compare} has no result for ${workloadName(workload)}, so it is not compared`);
   }
   const own = flags.endpoints === undefined ? await startTemporaryCluster(flags) : undefined;
   const connections: KvorumClient[] = [];

@@ -28,9 +28,7 @@ const daysMax = 36_500;
 function addCommonFlags(command: Command): Command {
   return command
     .addOption(
-      aliasedOption('--folder <directory>', '--dir', 'directory of the certificates').default(
-        defaultCertDirectory,
-      ),
+      aliasedOption('--folder <directory>', '--dir', 'directory of the certificates').default(defaultCertDirectory),
     )
     .option('--json', 'print JSON: one line per certificate');
 }
@@ -41,9 +39,7 @@ function addDaysFlag(command: Command, days: number): Command {
 
 function addClusterFlag(command: Command): Command {
   return command.addOption(
-    new Option('--cluster <file>', 'JSON file with the name and the members of the cluster').env(
-      'KVORUM_CLUSTER',
-    ),
+    new Option('--cluster <file>', 'JSON file with the name and the members of the cluster').env('KVORUM_CLUSTER'),
   );
 }
 
@@ -58,9 +54,7 @@ function addInitCommand(cert: Command): void {
 
 function addNodeCommand(cert: Command): void {
   addDaysFlag(addCommonFlags(addClusterFlag(cert.command('node'))), 365)
-    .description(
-      'create keys and certificates for nodes, or signing requests if the CA key is on another machine',
-    )
+    .description('create keys and certificates for nodes, or signing requests if the CA key is on another machine')
     .argument('<ids...>', 'node IDs')
     .option(
       '--host <host>',
@@ -72,9 +66,7 @@ function addNodeCommand(cert: Command): void {
 
 function addUserCommand(cert: Command): void {
   addDaysFlag(addCommonFlags(addClusterFlag(cert.command('user'))), 365)
-    .description(
-      'create keys and certificates for users, or signing requests if the CA key is on another machine',
-    )
+    .description('create keys and certificates for users, or signing requests if the CA key is on another machine')
     .argument('<names...>', 'user names, such as the name of a service')
     .action(async (names: string[], flags: Actions.SigningFlags) =>
       (await importActions()).runIssue('user', names, flags),
@@ -103,9 +95,7 @@ function addRenewCommand(cert: Command): void {
 
 function addRotateCommand(cert: Command): void {
   addCommonFlags(cert.command('rotate'))
-    .description(
-      'replace the CA without downtime: run this three times, and follow its instructions between the steps',
-    )
+    .description('replace the CA without downtime: run this three times, and follow its instructions between the steps')
     .option('--yes', 'confirm that the instructions of the previous step were followed')
     .action(async (flags: Actions.CertFlags) => (await importActions()).rotate(flags));
 }

@@ -13,13 +13,7 @@ import { renderReport } from '../../chaos/report/report.js';
 import type { ChaosEvidence } from '../../chaos/run.js';
 import type { Check, Verdict } from '../../chaos/verdict.js';
 import type { Coverage } from '../../chaos/coverage.js';
-import {
-  formatCount,
-  formatDuration,
-  formatNumber,
-  formatRunTime,
-  formatPercent,
-} from '../../chaos/format.js';
+import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from '../../chaos/format.js';
 import { formatHistory, type HistoryOperation } from '../../sim/history/file.js';
 import { escapeControls } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -100,8 +94,7 @@ export class ChaosOutput {
   }
 
   addOrders(orders: readonly OrderRecord[]): void {
-    if (!this.orders.destroyed)
-      this.orders.write(orders.map((order) => `${JSON.stringify(order)}\n`).join(''));
+    if (!this.orders.destroyed) this.orders.write(orders.map((order) => `${JSON.stringify(order)}\n`).join(''));
   }
 
   addFault(record: FaultRecord): void {
@@ -183,9 +176,7 @@ function coverageLines(evidence: ChaosEvidence, tested: Coverage): string[] {
     ...unexplained
       .slice(0, unexplainedMax)
       .map(({ atNs, from, to, reason }) => `  at ${at(atNs)} from ${from} to ${to}: ${reason}`),
-    ...nodes
-      .filter(({ words: message }) => message !== '')
-      .map(({ id, words: message }) => `${id}: ${message}`),
+    ...nodes.filter(({ words: message }) => message !== '').map(({ id, words: message }) => `${id}: ${message}`),
   ];
 }
 

@@ -73,9 +73,7 @@ export function addChaosCommand(program: Command): void {
   program
     .command('chaos')
     .description('inject faults into a cluster of real processes and check its guarantees')
-    .addOption(
-      new Option('--nodes <count>', 'number of nodes to start: 3 or 5 (default: 3)').argParser(parseNodes),
-    )
+    .addOption(new Option('--nodes <count>', 'number of nodes to start: 3 or 5 (default: 3)').argParser(parseNodes))
     .addOption(
       new Option(
         '--minutes <count>',
@@ -83,12 +81,7 @@ export function addChaosCommand(program: Command): void {
       ).argParser(parseMinutes),
     )
     .addOption(
-      count(
-        '--seconds <count>',
-        `duration of the load in seconds (default: ${defaultSeconds})`,
-        5,
-        minutesMax * 60,
-      ),
+      count('--seconds <count>', `duration of the load in seconds (default: ${defaultSeconds})`, 5, minutesMax * 60),
     )
     .addOption(
       count(
@@ -104,15 +97,9 @@ export function addChaosCommand(program: Command): void {
         `faults to inject: ${faultNames.join(', ')} (default: all but loss, rescue and rot; certificates only with --tls)`,
       ).argParser(wordListParser(faultNames)),
     )
-    .addOption(
-      count('--clients <count>', 'number of clients, each with one operation in flight', 1, 1_000).default(
-        12,
-      ),
-    )
+    .addOption(count('--clients <count>', 'number of clients, each with one operation in flight', 1, 1_000).default(12))
     .addOption(count('--keys <count>', 'number of keys in use at a time', 1, 1_000).default(6))
-    .addOption(
-      new Option('--out <directory>', 'new or empty directory for the report, history, faults and logs'),
-    )
+    .addOption(new Option('--out <directory>', 'new or empty directory for the report, history, faults and logs'))
     .option('--tls', 'use mutual TLS in the cluster that chaos starts')
     .addOption(
       new Option(
@@ -120,10 +107,7 @@ export function addChaosCommand(program: Command): void {
         'test a running cluster, such as one from kvorum dev; faults then affect only client connections',
       ).argParser(parseAddresses),
     )
-    .option(
-      '--mirror',
-      'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end',
-    )
+    .option('--mirror', 'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end')
     .addOption(aliasedOption('--floors', '--min-coverage', minCoverageHelp))
     .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)
@@ -163,21 +147,16 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
   if (flags.minutes !== undefined && flags.seconds !== undefined)
     throw new UsageError('give --minutes or --seconds, not both');
   if (endpoints !== undefined && flags.nodes !== undefined)
-    throw new UsageError(
-      '--nodes applies to a cluster that chaos starts, so it cannot be used with --endpoints',
-    );
+    throw new UsageError('--nodes applies to a cluster that chaos starts, so it cannot be used with --endpoints');
   if (endpoints !== undefined && flags.tls === true)
     throw new UsageError(
       '--tls creates certificates for a cluster that chaos starts, so it cannot be used with --endpoints',
     );
   if (endpoints !== undefined && flags.mirror === true)
-    throw new UsageError(
-      '--mirror applies to a cluster that chaos starts, so it cannot be used with --endpoints',
-    );
+    throw new UsageError('--mirror applies to a cluster that chaos starts, so it cannot be used with --endpoints');
   const faults = injectableFaults(chooseFaults(flags));
   const seed = flags.seed ?? randomInt(2 ** 32 - 1);
-  const durationMs =
-    (flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60) * 1_000;
+  const durationMs = (flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60) * 1_000;
   const nodes = endpoints === undefined ? await localNodes(flags.nodes ?? 3) : await fetchMembers(endpoints);
   const plan = makePlan({ seed, nodes: nodes.length, durationMs, faults });
   const output = new ChaosOutput(flags.out, plan, () => session.onIncomplete());
@@ -190,11 +169,7 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
 }
 
 /** The exit code of the worst finding. With `checksCoverage`, insufficient coverage is also a failure. */
-export function exitCodeFor(
-  { result, checks, tested }: Verdict,
-  isComplete: boolean,
-  checksCoverage: boolean,
-): number {
+export function exitCodeFor({ result, checks, tested }: Verdict, isComplete: boolean, checksCoverage: boolean): number {
   if (!isComplete && result !== 'violated') return exitCodes.failure;
   switch (result) {
     case 'holds':
@@ -244,9 +219,7 @@ async function localNodes(count: number): Promise<ObservedNode[]> {
 }
 
 async function fetchMembers(endpoints: readonly string[]): Promise<ObservedNode[]> {
-  printMessage(
-    'using a running cluster: no faults are injected into its processes or the links between its nodes',
-  );
+  printMessage('using a running cluster: no faults are injected into its processes or the links between its nodes');
   const client = await connect({ endpoints });
   try {
     const { nodes } = await client.status();
@@ -301,15 +274,8 @@ class ChaosSession {
     const { flags, output, nodes } = this;
     const { plan } = output;
     const own = flags.endpoints === undefined;
-    const loadIds = Array.from(
-      { length: Math.min(loadProcesses, flags.clients) },
-      (_, index) => `c${index + 1}`,
-    );
-    const links = new Links(
-      nodes,
-      [...(own ? [...nodes.map(({ id }) => id), anyDialer] : []), ...loadIds],
-      plan.seed,
-    );
+    const loadIds = Array.from({ length: Math.min(loadProcesses, flags.clients) }, (_, index) => `c${index + 1}`);
+    const links = new Links(nodes, [...(own ? [...nodes.map(({ id }) => id), anyDialer] : []), ...loadIds], plan.seed);
     await links.listen();
     if (own) {
       this.processes = new ChaosProcesses({
@@ -392,9 +358,7 @@ class ChaosSession {
       process.exit(exitCodes.interrupted);
     }
     this.interrupted = true;
-    this.report(
-      'stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)',
-    );
+    this.report('stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)');
     if (this.chaosRun === undefined) process.exit(exitCodes.interrupted);
     this.chaosRun.interrupt();
   }

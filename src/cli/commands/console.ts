@@ -16,9 +16,7 @@ export function addConsoleCommand(program: Command): void {
   addClientFlags(program.command('console'))
     .description('serve the web console on loopback with your credentials, until Ctrl-C')
     .addOption(
-      new Option('--port <number>', 'port on 127.0.0.1 (default: any free port)').argParser(
-        integerParser(1, 65_535),
-      ),
+      new Option('--port <number>', 'port on 127.0.0.1 (default: any free port)').argParser(integerParser(1, 65_535)),
     )
     .action(serveConsole);
 }

@@ -17,9 +17,7 @@ export function savedTls(directory: string): boolean {
 export function savedPorts(directory: string): number[] | undefined {
   const path = join(directory, 'cluster.json');
   if (!existsSync(path)) return undefined;
-  const broken = new UsageError(
-    `${path} was not written by kvorum dev: use another --data-dir, or remove the file`,
-  );
+  const broken = new UsageError(`${path} was not written by kvorum dev: use another --data-dir, or remove the file`);
   let members: unknown;
   try {
     members = (JSON.parse(readFileSync(path, 'utf8')) as { members?: unknown } | null)?.members;

@@ -123,8 +123,7 @@ export function secondsSince(startedAt: number): string {
 /** Describes how many failures a cluster of this size tolerates. */
 export function describeFaultTolerance(nodes: number): string {
   const failures = Math.ceil(nodes / 2) - 1;
-  if (failures === 0)
-    return `${nodes === 1 ? '1 node tolerates' : '2 nodes tolerate'} no failure; 3 tolerate one`;
+  if (failures === 0) return `${nodes === 1 ? '1 node tolerates' : '2 nodes tolerate'} no failure; 3 tolerate one`;
   const others = nodes % 2 === 0 ? `, the same as ${nodes - 1}` : '';
   return `${nodes} nodes tolerate ${failures === 1 ? 'one failure' : `${failures} failures`}${others}`;
 }

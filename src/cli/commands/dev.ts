@@ -41,14 +41,9 @@ export function addDevCommand(program: Command): void {
   program
     .command('dev')
     .description('run a local development cluster until Ctrl-C')
+    .addOption(new Option('--nodes <count>', 'number of nodes (default: 3)').argParser(integerParser(1, membersMax)))
     .addOption(
-      new Option('--nodes <count>', 'number of nodes (default: 3)').argParser(integerParser(1, membersMax)),
-    )
-    .addOption(
-      new Option(
-        '--data-dir <directory>',
-        'directory for the data of all nodes, which is kept across restarts',
-      )
+      new Option('--data-dir <directory>', 'directory for the data of all nodes, which is kept across restarts')
         .env('KVORUM_DATA_DIR')
         .default(join('.kvorum', 'dev')),
     )
@@ -62,10 +57,7 @@ export function addDevCommand(program: Command): void {
       '--tls',
       'use mutual TLS with generated certificates; a data directory that has certificates always uses them',
     )
-    .option(
-      '--stop-with-parent',
-      'also stop when the parent process exits, such as the shell of an npm script',
-    )
+    .option('--stop-with-parent', 'also stop when the parent process exits, such as the shell of an npm script')
     .action(async (flags: DevFlags) => {
       const ports = choosePorts(flags);
       await checkPortsFree(ports);
@@ -270,9 +262,7 @@ class DevSession {
       this.requestStop(exit.code ?? exitCodes.failure);
       return;
     }
-    printMessage(
-      colorize('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`),
-    );
+    printMessage(colorize('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`));
     this.report(this.monitor?.afterExit());
   }
 

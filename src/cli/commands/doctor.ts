@@ -18,9 +18,7 @@ interface DoctorFlags extends ClientFlags {
 
 export function addDoctorCommand(program: Command): void {
   addClientFlags(program.command('doctor'))
-    .description(
-      'check disks, file limits, clocks, round trips, versions, certificates and failure tolerance',
-    )
+    .description('check disks, file limits, clocks, round trips, versions, certificates and failure tolerance')
     .option('--no-probe', 'send no test writes; an idle node then reports its fsync latency since its start')
     .action(runDoctor);
 }
@@ -49,8 +47,7 @@ async function httpOptionsFromFlags({
 }: ClientFlags): Promise<HttpOptions> {
   const token = tokenVariable === undefined ? undefined : tokenFromEnvironment(tokenVariable);
   const hasFiles = (ca ?? cert ?? key) !== undefined;
-  if (!checkEndpoints(endpoints, hasFiles).isSecure)
-    return { credentials: undefined, token, timeoutMs: timeout };
+  if (!checkEndpoints(endpoints, hasFiles).isSecure) return { credentials: undefined, token, timeoutMs: timeout };
   const given = checkTls(hasFiles ? { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] } : {});
   const credentials = new CredentialSource(await readCredentials(given, startupClockSkewMs), undefined);
   return { credentials, token, timeoutMs: timeout };

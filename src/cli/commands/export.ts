@@ -30,9 +30,7 @@ interface ExportFlags extends ClientFlags, RangeFlags {
 
 function addExportCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('export')))
-    .description(
-      'export keys at one revision as JSON lines; binary data is base64 in keyBase64 and valueBase64',
-    )
+    .description('export keys at one revision as JSON lines; binary data is base64 in keyBase64 and valueBase64')
     .argument('[file]', 'output file, replaced only when the export is complete (default: stdout)')
     .option('--revision <revision>', 'export the keys as of this revision', integerParser(1))
     .option('--leased', 'include keys attached to a lease; import writes them without a lease')
@@ -70,10 +68,7 @@ function addImportCommand(program: Command): void {
     .argument('[file]', 'export file, validated completely before any write; - streams it from stdin')
     .option('--if-absent', 'skip keys that already exist')
     .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')
-    .option(
-      '--keep-revision',
-      "do not raise the cluster's revision past the newest modRevision of the export",
-    )
+    .option('--keep-revision', "do not raise the cluster's revision past the newest modRevision of the export")
     .option(
       '--from-etcd <endpoints>',
       'instead of a file, copy the keys without a lease from etcd at these host:port or URLs',
@@ -83,9 +78,7 @@ function addImportCommand(program: Command): void {
     .addOption(fileOption('--etcd-cert <file>', 'client certificate for etcd'))
     .addOption(fileOption('--etcd-key <file>', 'the private key of --etcd-cert'))
     .option('--etcd-user <name>', 'log in to etcd as this user; also takes name:password', parseNonEmpty)
-    .addOption(
-      new Option('--etcd-password <password>', 'the password of --etcd-user').env('KVORUM_ETCD_PASSWORD'),
-    )
+    .addOption(new Option('--etcd-password <password>', 'the password of --etcd-user').env('KVORUM_ETCD_PASSWORD'))
     .option('--force', "with --from-etcd: succeed even if etcd's revision moves during the import")
     .action(async (file: string | undefined, flags: ImportFlags) => {
       if (flags.fromEtcd !== undefined) return runEtcdImport(file, flags.fromEtcd, flags);
@@ -98,9 +91,7 @@ function addImportCommand(program: Command): void {
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
       const { importEntries }: typeof Import = await import('../backups/import.js');
       await interruptible(({ signal }) =>
-        withClient(flags, (client) =>
-          importEntries(client, { file, only, keepRevision, json, timeoutMs, signal }),
-        ),
+        withClient(flags, (client) => importEntries(client, { file, only, keepRevision, json, timeoutMs, signal })),
       );
     });
 }
@@ -111,9 +102,7 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
   if (flags.ifUnchanged) throw new UsageError('--if-unchanged cannot be used with --from-etcd');
   const [, user, password = flags.etcdPassword] = /^([^:]+)(?::(.*))?$/s.exec(flags.etcdUser ?? '') ?? [];
   if (flags.etcdUser !== undefined && (user === undefined || password === undefined)) {
-    throw new UsageError(
-      '--etcd-user needs a name, and a password in KVORUM_ETCD_PASSWORD or --etcd-password',
-    );
+    throw new UsageError('--etcd-user needs a name, and a password in KVORUM_ETCD_PASSWORD or --etcd-password');
   }
   const { EtcdSource }: typeof Source = await import('../etcd/source.js');
   const { importFromEtcd }: typeof EtcdImport = await import('../etcd/import.js');
@@ -128,8 +117,6 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
       timeoutMs,
       signal,
     } as const;
-    await withClient(flags, (client) => importFromEtcd(client, source, options)).finally(() =>
-      source.close(),
-    );
+    await withClient(flags, (client) => importFromEtcd(client, source, options)).finally(() => source.close());
   });
 }

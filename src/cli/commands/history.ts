@@ -3,13 +3,7 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import type { Change, Difference, Entry } from '../../client/index.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
-import {
-  addClientFlags,
-  integerParser,
-  parseDuration,
-  withClient,
-  type ClientFlags,
-} from '../terminal/options.js';
+import { addClientFlags, integerParser, parseDuration, withClient, type ClientFlags } from '../terminal/options.js';
 import { entryToJson, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
 
@@ -82,27 +76,20 @@ function differenceLines({ key, before, after }: Difference): string[] {
 
 function addUndoCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('undo')))
-    .description(
-      'restore the keys that a revision changed to their previous state; fails if any was modified since',
-    )
+    .description('restore the keys that a revision changed to their previous state; fails if any was modified since')
     .argument('<revision>', 'the revision to undo', integerParser(1))
     .action(async (revision: number, flags: ClientFlags & RangeFlags) => {
       const options = { ...rangeFromFlags(flags), timeoutMs: flags.timeout };
       const done = await withClient(flags, (client) => client.undo(revision, options));
       if (flags.json) await writeJson(done);
-      else
-        await writeLine(`wrote ${done.keys} ${done.keys === 1 ? 'key' : 'keys'}, revision ${done.revision}`);
+      else await writeLine(`wrote ${done.keys} ${done.keys === 1 ? 'key' : 'keys'}, revision ${done.revision}`);
     });
 }
 
 function addRevisionAtCommand(program: Command): void {
   addClientFlags(program.command('revision-at'))
     .description('print the latest revision at a given time, for use with --revision')
-    .argument(
-      '<date>',
-      'a date such as 2026-01-31T12:00:00Z, or a duration before now: 90s, 10m, 2h, 1d',
-      parseDate,
-    )
+    .argument('<date>', 'a date such as 2026-01-31T12:00:00Z, or a duration before now: 90s, 10m, 2h, 1d', parseDate)
     .action(async (date: Date, flags: ClientFlags) => {
       const options = { timeoutMs: flags.timeout };
       const revision = await withClient(flags, (client) => client.revisionAt(date, options));
@@ -115,9 +102,7 @@ function parseDate(text: string): Date {
   if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
   const date = new Date(text);
   if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(date.getTime())) return date;
-  throw new InvalidArgumentError(
-    'It must be a date such as 2026-01-31T12:00:00Z, or a duration such as 10m.',
-  );
+  throw new InvalidArgumentError('It must be a date such as 2026-01-31T12:00:00Z, or a duration such as 10m.');
 }
 
 function addCompactCommand(program: Command): void {

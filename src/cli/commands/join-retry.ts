@@ -53,10 +53,7 @@ export async function correctAddress({ client, server, options, wait, report }: 
  */
 export async function ignoredJoinFlags(
   directory: LocalMember,
-  {
-    replace: replaces,
-    learner: isLearner = false,
-  }: { readonly replace?: string; readonly learner?: boolean },
+  { replace: replaces, learner: isLearner = false }: { readonly replace?: string; readonly learner?: boolean },
 ): Promise<string | undefined> {
   const { describeJoinMismatch: joinedOtherwise } = await import('../../server/members/join-retry.js');
   const fact = joinedOtherwise(directory, { replaces, isLearner });

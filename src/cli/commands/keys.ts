@@ -59,14 +59,8 @@ function addPutCommand(program: Command): void {
       ).argParser(integerParser(0)),
     )
     .option('--if-absent', 'only if the key does not exist')
-    .option(
-      '--lease <id>',
-      'attach the key to this lease, which deletes it on expiry or revocation',
-      parseLeaseId,
-    )
-    .addOption(
-      timeOption('--ttl <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl),
-    )
+    .option('--lease <id>', 'attach the key to this lease, which deletes it on expiry or revocation', parseLeaseId)
+    .addOption(timeOption('--ttl <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl))
     .action(async (key: Uint8Array, value: string, flags: PutFlags) => {
       if (flags.ifAbsent && flags.ifRevision !== undefined) {
         throw new UsageError('--if-absent cannot be used with --if-revision');
@@ -172,8 +166,7 @@ function addCountCommand(program: Command): void {
 }
 
 export function addRangeFlags(command: Command): Command {
-  const bound = (flags: string, description: string): Option =>
-    new Option(flags, description).argParser(parseKey);
+  const bound = (flags: string, description: string): Option => new Option(flags, description).argParser(parseKey);
   return command
     .addOption(bound('--prefix <key>', 'only the keys that start with this prefix'))
     .addOption(bound('--start <key>', 'start of the range (inclusive)'))

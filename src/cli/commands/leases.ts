@@ -5,22 +5,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { KvorumClient } from '../../client/index.js';
 import { escapeKey } from '../../base/escapes.js';
 import { interruptible } from '../terminal/interruption.js';
-import {
-  addClientFlags,
-  integerParser,
-  parseTtl,
-  withClient,
-  type ClientFlags,
-} from '../terminal/options.js';
+import { addClientFlags, integerParser, parseTtl, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 
 const idHelp = 'the lease ID, as printed by grant and list';
 export const parseLeaseId = integerParser(1);
 
 export function addLeaseCommands(program: Command): void {
-  const lease = program
-    .command('lease')
-    .description('manage leases, which delete their keys unless they are renewed');
+  const lease = program.command('lease').description('manage leases, which delete their keys unless they are renewed');
   addListCommand(lease);
   addGrantCommand(lease);
   addKeepAliveCommand(lease);
@@ -32,9 +24,7 @@ const formatTtl = (timeMs: number): string => `${Math.ceil(timeMs / 1_000)}s`;
 
 function addListCommand(lease: Command): void {
   addClientFlags(lease.command('list'))
-    .description(
-      'list the leases that you may use: ID, TTL, remaining time and number of keys, separated by tabs',
-    )
+    .description('list the leases that you may use: ID, TTL, remaining time and number of keys, separated by tabs')
     .action(async (flags: ClientFlags) => {
       const leases = await withClient(flags, (client) => client.leases({ timeoutMs: flags.timeout }));
       for (const report of leases) {

@@ -40,9 +40,7 @@ export function addLockCommands(program: Command): void {
 
 function addTtlFlag(command: Command): Command {
   const description = 'lease TTL, which is how long others wait if this process dies or is disconnected';
-  return command.addOption(
-    timeOption('--ttl <time>', description).argParser(parseTtl).default(defaultTtlMs, '15s'),
-  );
+  return command.addOption(timeOption('--ttl <time>', description).argParser(parseTtl).default(defaultTtlMs, '15s'));
 }
 
 function addLockCommand(program: Command): void {
@@ -51,15 +49,11 @@ function addLockCommand(program: Command): void {
       "hold a lock while a command runs; without a command, print the lock's key and fencing token and hold it until Ctrl-C",
     )
     .argument('<name>', 'lock name', parseText)
-    .argument(
-      '[command...]',
-      'command after --; runs once the lock is acquired, and is stopped if the lock is lost',
-    )
+    .argument('[command...]', 'command after --; runs once the lock is acquired, and is stopped if the lock is lost')
     .addOption(
-      timeOption(
-        '--wait <time>',
-        'how long to wait for the lock; 0 fails immediately if it is held',
-      ).argParser(parseWait),
+      timeOption('--wait <time>', 'how long to wait for the lock; 0 fails immediately if it is held').argParser(
+        parseWait,
+      ),
     )
     .option('--shared', 'acquire a shared lock, which other shared holders can hold at the same time')
     .addOption(
@@ -98,9 +92,7 @@ async function holdLock(
       .withLock(name, run, { ttlMs, waitMs, shared, places, signal })
       .catch((error: unknown) => {
         // Fail even if the command exited on its own: it may have acted without holding the lock.
-        throw KvorumError.is(error, 'LOCK_LOST')
-          ? new ResultError('lockLost', `the lock ${name} was lost`)
-          : error;
+        throw KvorumError.is(error, 'LOCK_LOST') ? new ResultError('lockLost', `the lock ${name} was lost`) : error;
       });
     if (exitCode !== 0) throw new ChildExitError(exitCode);
   });
@@ -124,10 +116,7 @@ function addElectCommand(program: Command): void {
     )
     .argument('<name>', 'election name', parseText)
     .argument('[command...]', 'command after --; runs when elected, and is stopped when leadership is lost')
-    .option(
-      '--value <value>',
-      'value that observers see while this candidate is the leader, such as its address',
-    )
+    .option('--value <value>', 'value that observers see while this candidate is the leader, such as its address')
     .option(
       '--observe',
       "do not campaign; print each leader's fencing token and value, or \\none while there is no leader",

@@ -20,17 +20,9 @@ export function addMemberCommands(program: Command): void {
     .description('list and change the members of a cluster; a new node joins with `kvorum start --join`');
   addList(member);
   addTokenCommand(member);
-  addChangeCommand(
-    member,
-    'promote',
-    'promote a learner to voter now, even if that makes the number of voters even',
-  );
+  addChangeCommand(member, 'promote', 'promote a learner to voter now, even if that makes the number of voters even');
   addReplaceCommand(member);
-  addChangeCommand(
-    member,
-    'remove',
-    'remove a member permanently; the node stops, and its data can no longer be used',
-  );
+  addChangeCommand(member, 'remove', 'remove a member permanently; the node stops, and its data can no longer be used');
   addChangeCommand(member, 'transfer', 'transfer leadership to another member');
   addMoveCommand(member);
 }
@@ -97,8 +89,7 @@ function explainNoChange(
   member: ClusterMember | undefined,
 ): string | undefined {
   if (name === 'remove') return member === undefined ? `node ${id} was removed earlier` : undefined;
-  if (name === 'promote')
-    return member?.role === 'voter' ? `node ${member.id} is a voter already` : undefined;
+  if (name === 'promote') return member?.role === 'voter' ? `node ${member.id} is a voter already` : undefined;
   return member?.isLeader === true ? `node ${member.id} is the leader already` : undefined;
 }
 

@@ -10,13 +10,7 @@ import { systemEnv } from '../../mirror/outages.js';
 import { clusterNamed } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { interruptible } from '../terminal/interruption.js';
-import {
-  addClientFlags,
-  fileOption,
-  parseNonEmpty,
-  withClient,
-  type ClientFlags,
-} from '../terminal/options.js';
+import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage, writeJson } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
 import { addRangeFlags, rangeFromFlags, type RangeFlags } from './keys.js';
@@ -41,10 +35,7 @@ export function addMirrorCommand(program: Command): void {
       'copy keys to another cluster and replicate later changes until Ctrl-C; the same command resumes where it stopped',
     )
     .addOption(
-      new Option(
-        '--to <cluster>',
-        'the target cluster: host:port of one or more nodes, or a name from clusters.json',
-      )
+      new Option('--to <cluster>', 'the target cluster: host:port of one or more nodes, or a name from clusters.json')
         // Every address contains a colon, so anything else is a cluster name.
         .argParser((text) => (text.includes(':') ? parseEndpoints(text) : parseNonEmpty(text)))
         .makeOptionMandatory(),

@@ -9,9 +9,7 @@ export function addRaiseRevisionCommand(program: Command): void {
     .description('move the revision forward, so that later fencing tokens are higher; it cannot be undone')
     .argument('<revision>', 'the minimum new revision; rounded up to a multiple of 2^20', integerParser(1))
     .action(async (wanted: number, flags: ClientFlags) => {
-      const revision = await withClient(flags, (client) =>
-        client.raiseRevision(wanted, { timeoutMs: flags.timeout }),
-      );
+      const revision = await withClient(flags, (client) => client.raiseRevision(wanted, { timeoutMs: flags.timeout }));
       if (flags.json) await writeJson({ revision });
       else await writeLine(`the cluster is at revision ${revision}`);
     });

@@ -24,8 +24,7 @@ export function addScrubCommand(program: Command): void {
 }
 
 async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
-  const readNodes = async (): Promise<readonly NodeReport[]> =>
-    (await readWholeStatus(client, flags.timeout)).nodes;
+  const readNodes = async (): Promise<readonly NodeReport[]> => (await readWholeStatus(client, flags.timeout)).nodes;
   const members = await readNodes();
   for (const { id } of nodesToScrub(members, flags.node)) {
     // Check the nodes again, because the previous scrub may have taken hours. The cluster must still tolerate
@@ -46,25 +45,15 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
  * Returns the node named `wanted`, or all nodes if none is named. Throws if a chosen node is unknown or
  * unreachable. When all nodes are chosen, it also throws if one is still catching up.
  */
-export function nodesToScrub(
-  nodes: readonly NodeReport[],
-  wanted: string | undefined,
-): readonly NodeReport[] {
+export function nodesToScrub(nodes: readonly NodeReport[], wanted: string | undefined): readonly NodeReport[] {
   if (!nodes.some(({ reachable }) => reachable)) {
-    throw new KvorumError(
-      'UNAVAILABLE',
-      `no node is reachable: ${nodes.map(({ reason }) => reason).join('; ')}`,
-    );
+    throw new KvorumError('UNAVAILABLE', `no node is reachable: ${nodes.map(({ reason }) => reason).join('; ')}`);
   }
   const chosen = wanted === undefined ? nodes : [findMemberByName(nodes, wanted) ?? []].flat();
   if (chosen.length === 0) {
-    throw new UsageError(
-      `--node ${wanted} is not a member; the members are ${nodes.map(({ id }) => id).join(', ')}`,
-    );
+    throw new UsageError(`--node ${wanted} is not a member; the members are ${nodes.map(({ id }) => id).join(', ')}`);
   }
-  const unfit = chosen.find(
-    ({ reachable, state }) => !reachable || (wanted === undefined && state === 'catchingUp'),
-  );
+  const unfit = chosen.find(({ reachable, state }) => !reachable || (wanted === undefined && state === 'catchingUp'));
   if (unfit === undefined) return chosen;
   throw new KvorumError(
     'UNAVAILABLE',
@@ -92,12 +81,9 @@ async function scrubOne(
   }).finally(() => progress?.end());
   const durationMs = Math.round(performance.now() - startedMs);
   const intact = state === 'intact';
-  if (json)
-    await writeJson({ node: id, intact, verifiedBytes, durationMs, problem: intact ? null : problem });
+  if (json) await writeJson({ node: id, intact, verifiedBytes, durationMs, problem: intact ? null : problem });
   else if (intact)
-    await writeLine(
-      `${id}: intact, ${formatBytes(verifiedBytes)} verified in ${(durationMs / 1_000).toFixed(1)} s`,
-    );
+    await writeLine(`${id}: intact, ${formatBytes(verifiedBytes)} verified in ${(durationMs / 1_000).toFixed(1)} s`);
   else await writeLine(escapeControls(`${id}: corrupt: ${problem}`));
   return intact ? undefined : problem;
 }

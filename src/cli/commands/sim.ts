@@ -44,9 +44,7 @@ export function addSimCommand(program: Command): void {
   command
     .description('run deterministic simulations with injected faults, and check every invariant')
     .addOption(
-      new Option('--seeds <count>', `number of seeds to run (default: ${seedsDefault})`).argParser(
-        integerParser(1),
-      ),
+      new Option('--seeds <count>', `number of seeds to run (default: ${seedsDefault})`).argParser(integerParser(1)),
     )
     .addOption(
       new Option('--seed <seed>', 'first seed: a number, or any text, such as a commit hash')
@@ -68,10 +66,7 @@ export function addSimCommand(program: Command): void {
     .option('--replay <plan>', 'run a plan file, or the plan of a seed (a number), and print its trace')
     .option('--messages', 'with --replay: also print every network message')
     .option('--trace-json <file>', 'write the trace of the replay, or of the first failure, as JSON lines')
-    .option(
-      '--shrink',
-      'minimize the failing plan; on by default for the first failing seed, off for --replay',
-    )
+    .option('--shrink', 'minimize the failing plan; on by default for the first failing seed, off for --replay')
     .option('--no-shrink', 'do not minimize the failing plan')
     .addOption(
       aliasedOption(
@@ -80,10 +75,7 @@ export function addSimCommand(program: Command): void {
         `also fail if rare events occurred in too few seeds; needs at least ${seedsForAllFloors} seeds`,
       ),
     )
-    .option(
-      '--out <directory>',
-      `directory for failing plans and their traces (default: "${defaultDirectory}")`,
-    )
+    .option('--out <directory>', `directory for failing plans and their traces (default: "${defaultDirectory}")`)
     .addOption(
       new Option('--workers <count>', 'number of worker threads')
         .argParser(integerParser(1, 256))
@@ -109,8 +101,7 @@ Exit codes: 0 all seeds passed, 1 the command itself failed or --floors found to
 async function runSim(flags: SimFlags): Promise<void> {
   const plan = flags.replay === undefined ? undefined : planToReplay(flags.replay, flags);
   // Passing seeds write nothing, so check the directory up front only if it was given explicitly.
-  if (flags.out !== undefined && (plan === undefined || flags.shrink === true))
-    checkDirectory('--out', flags.out);
+  if (flags.out !== undefined && (plan === undefined || flags.shrink === true)) checkDirectory('--out', flags.out);
   if (flags.traceJson !== undefined) checkFile('--trace-json', flags.traceJson);
   const pool = new SimPool();
   const onInterrupt = (): void => pool.stop();
@@ -184,23 +175,15 @@ async function shrinkFailure(flags: SimFlags, pool: SimPool, failure: Failure, p
   if (failure.kind === 'determinism' || pool.isStopped) return;
   let message = '';
   const progress = new Progress(`shrinking seed ${failure.seed}:`, () => message);
-  const result = await pool.run(
-    { kind: 'shrink', plan, secondsMax: shrinkSecondsMax },
-    ({ progress: now }) => {
-      message = `${now.faults} faults and ${now.operations} operations after ${now.runs} runs (${now.phase})`;
-    },
-  );
+  const result = await pool.run({ kind: 'shrink', plan, secondsMax: shrinkSecondsMax }, ({ progress: now }) => {
+    message = `${now.faults} faults and ${now.operations} operations after ${now.runs} runs (${now.phase})`;
+  });
   progress.end();
   if (result?.kind === 'error') printMessage(`the plan could not be shrunk: ${result.message}`);
   if (result?.kind !== 'shrunk') return;
   const { plan: small, report } = result.shrunk;
   failure.events = planSize(small);
-  saveFailure(
-    flags.out ?? defaultDirectory,
-    failure,
-    { ...report, plan: small },
-    `seed-${failure.seed}.small`,
-  );
+  saveFailure(flags.out ?? defaultDirectory, failure, { ...report, plan: small }, `seed-${failure.seed}.small`);
 }
 
 async function replay(flags: SimFlags, plan: Plan, pool: SimPool): Promise<void> {
@@ -227,9 +210,7 @@ async function recordTrace(flags: SimFlags, pool: SimPool, report: SimReport, pl
   const result = await pool.run({ kind: 'record', plan, path });
   if (result?.kind === 'ran') return;
   report.isIncomplete = true;
-  printMessage(
-    `--trace-json ${path} is not complete: ${result?.kind === 'error' ? result.message : 'interrupted'}`,
-  );
+  printMessage(`--trace-json ${path} is not complete: ${result?.kind === 'error' ? result.message : 'interrupted'}`);
 }
 
 async function printOutcome(flags: SimFlags, pool: SimPool, report: SimReport): Promise<void> {
@@ -237,8 +218,7 @@ async function printOutcome(flags: SimFlags, pool: SimPool, report: SimReport): 
   process.exitCode = report.exitCode;
   if (flags.json) await writeJson(report.toJson());
   else
-    for (const line of report.lines(process.stdout.isTTY ? process.stdout.columns : undefined))
-      await writeLine(line);
+    for (const line of report.lines(process.stdout.isTTY ? process.stdout.columns : undefined)) await writeLine(line);
 }
 
 /** Saves a failure's plan and trace. A write error must not hide the failure. */
@@ -295,8 +275,7 @@ function planFromFile(path: string): Plan {
 function chaosPlanMessage(text: string, path: string): string | undefined {
   try {
     const { seed, nodes, durationMs } = JSON.parse(text) as Record<string, unknown>;
-    if (typeof seed !== 'number' || typeof nodes !== 'number' || typeof durationMs !== 'number')
-      return undefined;
+    if (typeof seed !== 'number' || typeof nodes !== 'number' || typeof durationMs !== 'number') return undefined;
     const command = `kvorum chaos --seed ${seed} --nodes ${nodes} --seconds ${durationMs / 1_000}`;
     return `${path} is the plan of a chaos run on real processes; to repeat its faults, run ${command}`;
   } catch {

@@ -20,9 +20,7 @@ export function addBackupFlags(command: Command): void {
   command
     .addOption(new Option('--backup-dir <directory>', directory).env('KVORUM_BACKUP_DIR'))
     .addOption(
-      new Option('--backup-interval <duration>', interval)
-        .env('KVORUM_BACKUP_INTERVAL')
-        .argParser(parseDuration),
+      new Option('--backup-interval <duration>', interval).env('KVORUM_BACKUP_INTERVAL').argParser(parseDuration),
     )
     .addOption(new Option('--backup-keep <count>', keep).env('KVORUM_BACKUP_KEEP').argParser(parseKeep))
     .option('--accept-data-loss', 'with --restore: accept a salvaged backup, which is incomplete');
@@ -30,12 +28,7 @@ export function addBackupFlags(command: Command): void {
 
 /** The options of `startServer` that these flags set. The server checks their bounds. */
 export function backupConfigFromFlags(flags: BackupFlags): { backup: BackupConfig; acceptDataLoss: boolean } {
-  const {
-    backupDir: directory,
-    backupInterval: intervalMs,
-    backupKeep: keep,
-    acceptDataLoss = false,
-  } = flags;
+  const { backupDir: directory, backupInterval: intervalMs, backupKeep: keep, acceptDataLoss = false } = flags;
   return { backup: { directory, intervalMs, keep }, acceptDataLoss };
 }
 

@@ -66,8 +66,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
   }
   const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');
   const readCluster = (): ClusterConfig => {
-    const fromFile =
-      flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster, flags.memoryBudget);
+    const fromFile = flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster, flags.memoryBudget);
     const listed = fromFile?.members.find(({ nodeId }) => nodeId === name)?.address;
     if (flags.restore !== undefined && listed === undefined) {
       // Without a shared member list, every node could consider itself the first and restore its own cluster.
@@ -128,11 +127,7 @@ const pollTimeoutMs = 86_400_000;
  * With `--join`: corrects the node's address if needed, and reports progress until it has caught up, even if
  * it joined during an earlier start. Never rejects.
  */
-export async function followJoin(
-  flags: JoinFlags,
-  server: RunningServer,
-  signal: AbortSignal,
-): Promise<void> {
+export async function followJoin(flags: JoinFlags, server: RunningServer, signal: AbortSignal): Promise<void> {
   if (flags.join === undefined) return;
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
   const poll = async ({ members }: KvorumClient): Promise<CatchUpSample | undefined> => {
@@ -209,8 +204,7 @@ function noMemberError(name: string, address: string, dataDirectory: string): Us
 }
 
 function missingAddressMessage(name: string, { cluster, join: joins }: StartConfigFlags): string {
-  if (joins !== undefined)
-    return 'this node has no address for other members to connect to: give --address host:port';
+  if (joins !== undefined) return 'this node has no address for other members to connect to: give --address host:port';
   if (cluster !== undefined) return `the cluster file does not list node ${name}; a node joins with --join`;
   return 'a new node needs --cluster FILE to bootstrap a cluster, or --join to join one';
 }

@@ -52,21 +52,15 @@ export function addStartCommand(program: Command): void {
         'JSON file with the initial members and the settings; optional for a node that has joined',
       ).env('KVORUM_CLUSTER'),
     )
-    .addOption(
-      new Option('--node <id>', 'ID of this node (default: read from the data directory)').env('KVORUM_NODE'),
-    )
+    .addOption(new Option('--node <id>', 'ID of this node (default: read from the data directory)').env('KVORUM_NODE'))
     .addOption(
       new Option('--data-dir <directory>', 'data directory of this node (default: .kvorum/<id>)').env(
         'KVORUM_DATA_DIR',
       ),
     )
+    .addOption(new Option('--join <host:port>', 'join the existing cluster at this address').env('KVORUM_JOIN'))
     .addOption(
-      new Option('--join <host:port>', 'join the existing cluster at this address').env('KVORUM_JOIN'),
-    )
-    .addOption(
-      new Option('--token <token>', 'with --join: the token printed by `kvorum member token`').env(
-        'KVORUM_JOIN_TOKEN',
-      ),
+      new Option('--token <token>', 'with --join: the token printed by `kvorum member token`').env('KVORUM_JOIN_TOKEN'),
     )
     .option('--replace <id>', 'with --join: the member to replace once this node has caught up')
     .option('--learner', 'with --join: replicate the data and serve reads, but never vote')
@@ -177,19 +171,14 @@ async function runStart(flags: StartFlags): Promise<void> {
   void stopRequested.then(() => {
     stopping.abort();
     setTimeout(() => {
-      printMessage(
-        `kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms; exiting immediately`,
-      );
+      printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms; exiting immediately`);
       void endProcess(exitCodes.failure);
     }, stopTimeMs).unref();
   });
   const tooFew = describeLowFileLimit(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
-  const { name, dataDirectory, readCluster, join, joinFlags } = await resolveStartConfig(
-    flags,
-    stopping.signal,
-  );
+  const { name, dataDirectory, readCluster, join, joinFlags } = await resolveStartConfig(flags, stopping.signal);
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();
   let backup: BackupFile | undefined;

@@ -50,9 +50,7 @@ export function assessHealth(status: ClusterStatus): { serving: boolean; summary
   if (voters === undefined && reachable < majority)
     return { serving: false, summary: `no quorum: ${count}, ${majority} needed` };
   const leads = status.nodes.some((node) => node.reachable && node.role === 'leader');
-  return leads
-    ? { serving: true, summary: `serving: ${count}` }
-    : { serving: false, summary: `no leader: ${count}` };
+  return leads ? { serving: true, summary: `serving: ${count}` } : { serving: false, summary: `no leader: ${count}` };
 }
 
 /**
@@ -69,10 +67,7 @@ const columns: readonly (readonly [name: string, fact: (node: NodeReport) => str
   ['process', ({ pid }) => pid?.toString()],
   ['data', ({ dbBytes }) => (dbBytes === undefined ? undefined : formatBytes(dbBytes))],
   ['log', ({ logBytes }) => (logBytes === undefined ? undefined : formatBytes(logBytes))],
-  [
-    'format',
-    ({ formatLevel: level, formatLevelMax: max }) => (level === undefined ? level : `${level}/${max}`),
-  ],
+  ['format', ({ formatLevel: level, formatLevelMax: max }) => (level === undefined ? level : `${level}/${max}`)],
   ['state', ({ stateHash: hash, stateHashIndex: at }) => (hash === undefined ? hash : `${hash}@${at}`)],
   ['free', ({ diskFreeBytes: bytes }) => (bytes === undefined ? undefined : formatBytes(bytes))],
 ];
@@ -112,16 +107,10 @@ function quorumLines(status: ClusterStatus): string[] {
   if (voters === undefined) return [];
   const list = (ids: readonly string[]): string =>
     ids.map((id) => (unavailable.includes(id) ? `${id} (unavailable)` : id)).join(', ') || 'none';
-  const lines = [
-    `voters: ${list(voters)}`,
-    `learners: ${list(learners)}`,
-    `failures tolerated: ${failuresTolerated}`,
-  ];
+  const lines = [`voters: ${list(voters)}`, `learners: ${list(learners)}`, `failures tolerated: ${failuresTolerated}`];
   if (notJoined.length > 0) lines.push(`not joined since the restore: ${notJoined.join(', ')}`);
   if (voters.length === 1 && learners.length + notJoined.length > 0) {
-    lines.push(
-      `warning: ${voters.join()} is the only voter, so an acknowledged write may exist only on its disk`,
-    );
+    lines.push(`warning: ${voters.join()} is the only voter, so an acknowledged write may exist only on its disk`);
   }
   return lines;
 }

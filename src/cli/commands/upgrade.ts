@@ -18,9 +18,7 @@ const irreversibleWarning =
 
 export function addUpgradeCommand(program: Command): void {
   addClientFlags(program.command('upgrade'))
-    .description(
-      "upgrade the cluster's format level once every node runs the newer version; it cannot be undone",
-    )
+    .description("upgrade the cluster's format level once every node runs the newer version; it cannot be undone")
     .option('--yes', 'do not ask for confirmation')
     .action((flags: UpgradeFlags) => withClient(flags, (client) => upgrade(client, flags)));
 }
@@ -34,8 +32,7 @@ async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void
   if (plan.kind === 'nothing') {
     const { level } = plan;
     if (flags.json) await writeJson({ formatLevel: level, raised: false });
-    else
-      await writeLine(`the cluster is at format level ${level}, the highest that all of its nodes support`);
+    else await writeLine(`the cluster is at format level ${level}, the highest that all of its nodes support`);
     return;
   }
   if (!flags.json) printMessage(irreversibleWarning);
@@ -75,9 +72,7 @@ export function planUpgrade({ nodes, leader }: ClusterStatus): UpgradePlan {
 /** Formats the format levels of all nodes as a table. */
 export function levelLines({ nodes }: ClusterStatus): string[] {
   const rows = nodes.map(({ id, reachable, version = '', formatLevel, formatLevelMax, protocolMax }) =>
-    reachable
-      ? [id, version, String(formatLevel), String(formatLevelMax), String(protocolMax)]
-      : [id, 'unreachable'],
+    reachable ? [id, version, String(formatLevel), String(formatLevelMax), String(protocolMax)] : [id, 'unreachable'],
   );
   const head = ['node', 'version', 'format', 'supports up to', 'protocol'];
   return fitColumns([head, ...rows], [2, 3, 4], outputWidth());

@@ -65,8 +65,7 @@ async function follow(client: KvorumClient, options: WatchOptions, flags: WatchF
     });
   }
   if (supervisor !== undefined) {
-    for (const signal of ['SIGUSR1', 'SIGUSR2'] as const)
-      process.on(signal, () => supervisor.forward(signal));
+    for (const signal of ['SIGUSR1', 'SIGUSR2'] as const) process.on(signal, () => supervisor.forward(signal));
   }
   // With --json, stderr carries only JSON.
   const stalls = flags.json ? undefined : setInterval(stallReporter(watch), pollMs);

@@ -38,9 +38,7 @@ function checkBootstrap({ nodes }: Observation): CheckResult {
     'For a new cluster, start every member of the cluster file, because a majority is not enough to bootstrap. Each running node logs the members that it waits for (formingWaits). If the cluster has run before, the responding nodes have lost their data: check their --data-dir and volumes first.';
   return {
     summary,
-    problems: [
-      critical(`the responding nodes have no cluster data, and their bootstrap waits for ${awaited}`, advice),
-    ],
+    problems: [critical(`the responding nodes have no cluster data, and their bootstrap waits for ${awaited}`, advice)],
   };
 }
 
@@ -50,23 +48,16 @@ function memberProblems(observation: Observation, node: NodeObservation): Proble
   if (!reachable) {
     if (isAvailable(observation, id))
       return [
-        warning(
-          `it is unreachable from this machine, but the cluster counts it as available: ${reason}`,
-          reachAdvice,
-        ),
+        warning(`it is unreachable from this machine, but the cluster counts it as available: ${reason}`, reachAdvice),
       ];
     if (observation.nodes.every((other) => !other.reachable))
-      return [
-        critical(`no response: ${reason}`, 'Check --endpoints and the TLS options, and that the node runs.'),
-      ];
+      return [critical(`no response: ${reason}`, 'Check --endpoints and the TLS options, and that the node runs.')];
     const advice = `Read its log and start it again. If its machine or disk is lost, start a new node with --join and --replace ${id}.`;
     return [warning(`the member is down or unreachable: ${reason}`, advice)];
   }
   const problems: Problem[] = [];
   if (state === 'forming') {
-    problems.push(
-      warning('it waits for the cluster to bootstrap', 'Start every member of the cluster file.'),
-    );
+    problems.push(warning('it waits for the cluster to bootstrap', 'Start every member of the cluster file.'));
   } else if (state !== 'running') {
     const advice = 'Keep the other members running until it has caught up, and check its disk.';
     problems.push(warning('it is repairing its data from the other members and does not vote', advice));
@@ -96,17 +87,11 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
     problems.push(critical(`there is no quorum: ${available}`, advice));
   } else if (status.leader === undefined && status.hasQuorum !== true) {
     problems.push(
-      critical(
-        'there is no leader',
-        "Repeat the check. If it persists, the nodes' warnings give the reason.",
-      ),
+      critical('there is no leader', "Repeat the check. If it persists, the nodes' warnings give the reason."),
     );
   } else if (tolerated === 0 && voters.length > 2 && missing.length > 0) {
     problems.push(
-      critical(
-        `one more failure stops the cluster: ${available}`,
-        `${restore} before any other maintenance.`,
-      ),
+      critical(`one more failure stops the cluster: ${available}`, `${restore} before any other maintenance.`),
     );
   } else if (voters.length < 3) {
     const message = `a cluster with fewer than three voters tolerates no failure`;
@@ -114,16 +99,14 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
   }
   // DENIED and UNSUPPORTED mean only that the test write was not allowed, not that the cluster is unhealthy.
   if (probe.error !== undefined && !['DENIED', 'UNSUPPORTED'].includes(probe.error.code)) {
-    const advice =
-      'Resolve the other findings first. If there are none, look for slowWrite in the log of the leader.';
+    const advice = 'Resolve the other findings first. If there are none, look for slowWrite in the log of the leader.';
     problems.push(critical(`a test write failed with ${probe.error.code}: ${probe.error.message}`, advice));
   }
   return { summary: `${available}, failures tolerated: ${tolerated}`, problems };
 }
 
 export function checkVersions({ nodes }: Observation): CheckResult {
-  const describe = ({ version, formatLevelMax }: NodeObservation): string =>
-    `${version} (format ${formatLevelMax})`;
+  const describe = ({ version, formatLevelMax }: NodeObservation): string => `${version} (format ${formatLevelMax})`;
   const { summary } = checkEach(nodes, (node) =>
     node.reachable ? { measured: describe(node), problems: [] } : undefined,
   );
@@ -137,8 +120,7 @@ export function checkVersions({ nodes }: Observation): CheckResult {
     };
   }
   // An unreachable member may run an older version.
-  const level =
-    reached.length < nodes.length ? 0 : Math.max(...reached.map(({ formatLevel = 0 }) => formatLevel));
+  const level = reached.length < nodes.length ? 0 : Math.max(...reached.map(({ formatLevel = 0 }) => formatLevel));
   const supported = reached[0]?.formatLevelMax ?? 0;
   if (level === 0 || level >= supported) return { summary, problems: [] };
   const message = `the cluster is at format level ${level}, but all nodes support ${supported}`;
@@ -153,14 +135,11 @@ export function checkWarnings({ nodes }: Observation): CheckResult {
     if (!reachable) return undefined;
     const problems: Problem[] = [];
     if (difference !== undefined) {
-      const advice =
-        'Keep a copy of every data directory, then replace the member that differs from the majority.';
+      const advice = 'Keep a copy of every data directory, then replace the member that differs from the majority.';
       problems.push(critical(`the members have diverged: ${difference}`, advice));
     }
     if (trouble !== '')
-      problems.push(
-        warning(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."),
-      );
+      problems.push(warning(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."));
     return { measured: problems.length === 0 ? 'none' : 'some', problems };
   });
 }

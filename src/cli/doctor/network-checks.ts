@@ -3,15 +3,7 @@
 
 import { distanceMs, midpointMs, type ClockOffset } from './clock-offset.js';
 import type { Observation } from './observation.js';
-import {
-  checkEach,
-  critical,
-  dayMs,
-  formatDuration,
-  warning,
-  type CheckResult,
-  type Problem,
-} from './results.js';
+import { checkEach, critical, dayMs, formatDuration, warning, type CheckResult, type Problem } from './results.js';
 
 /** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
 const defaultElectionTimeoutMs = 1_000;
@@ -19,13 +11,10 @@ const defaultElectionTimeoutMs = 1_000;
 export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
   const leader = nodes.find(({ id }) => id === status.leader);
   const timeoutMs =
-    1_000 *
-    (leader?.metrics?.value('kvorum_raft_election_timeout_seconds') ?? defaultElectionTimeoutMs / 1_000);
+    1_000 * (leader?.metrics?.value('kvorum_raft_election_timeout_seconds') ?? defaultElectionTimeoutMs / 1_000);
   // Skip unavailable members: for a member that has stopped responding, the leader still reports the last
   // round trip.
-  const followers = nodes.filter(
-    ({ id }) => id !== status.leader && status.unavailable?.includes(id) !== true,
-  );
+  const followers = nodes.filter(({ id }) => id !== status.leader && status.unavailable?.includes(id) !== true);
   const { summary, problems } = checkEach(followers, ({ id }) => {
     const seconds = leader?.metrics?.value('kvorum_raft_follower_round_trip_seconds', id);
     if (seconds === undefined) return undefined;
@@ -50,8 +39,7 @@ const localClock: ClockOffset = { minMs: 0, maxMs: 0 };
 /** Compares each clock, this machine's included, with the one that is closest to the others. */
 export function checkClocks({ nodes }: Observation): CheckResult {
   const clocks = [localClock, ...nodes.flatMap(({ clock }) => clock ?? [])];
-  const spreadMs = (one: ClockOffset): number =>
-    clocks.reduce((sum, other) => sum + distanceMs(one, other), 0);
+  const spreadMs = (one: ClockOffset): number => clocks.reduce((sum, other) => sum + distanceMs(one, other), 0);
   const reference = clocks.reduce((best, clock) => (spreadMs(clock) < spreadMs(best) ? clock : best));
   const problemsOf = (name: string, clock: ClockOffset): Problem[] => {
     if (distanceMs(clock, reference) <= offsetMsMax) return [];

@@ -37,9 +37,7 @@ export class NodeHttp {
     if (credentials === undefined) return;
     this.agent.createConnection = ({ host, port }, callback) => {
       this.dial = new TlsDial(credentials, true);
-      this.dial.open({ host: host ?? '', port: port ?? 80 }, (error, socket) =>
-        callback?.(error, socket as Duplex),
-      );
+      this.dial.open({ host: host ?? '', port: port ?? 80 }, (error, socket) => callback?.(error, socket as Duplex));
       return undefined;
     };
   }

@@ -41,11 +41,7 @@ const intervalMs = 100;
 /** Clients choose lease ids at random, so a lease with this id almost certainly does not exist. */
 const absentLeaseId = Number.MAX_SAFE_INTEGER;
 
-export async function observe(
-  client: KvorumClient,
-  options: HttpOptions,
-  mayProbe: boolean,
-): Promise<Observation> {
+export async function observe(client: KvorumClient, options: HttpOptions, mayProbe: boolean): Promise<Observation> {
   const { timeoutMs } = options;
   const status = await readWholeStatus(client, timeoutMs);
   if (status.nodes.every(({ reachable }) => !reachable)) {
@@ -58,8 +54,7 @@ export async function observe(
     const started = await Promise.all(
       links.map(async ({ node, http }) => ({ http, node: await beginObservation(node, http) })),
     );
-    const probing =
-      mayProbe && status.leader !== undefined ? probeLog(client) : Promise.resolve({ writes: 0 });
+    const probing = mayProbe && status.leader !== undefined ? probeLog(client) : Promise.resolve({ writes: 0 });
     const [probe, voters, nodes] = await Promise.all([
       probing,
       fetchVoters(client, status),
@@ -101,11 +96,7 @@ async function beginObservation(node: NodeReport, http: NodeHttp): Promise<NodeO
   }
 }
 
-async function measure(
-  node: NodeObservation,
-  http: NodeHttp,
-  probing: Promise<unknown>,
-): Promise<NodeObservation> {
+async function measure(node: NodeObservation, http: NodeHttp, probing: Promise<unknown>): Promise<NodeObservation> {
   if (node.earlierMetrics === undefined) return node;
   try {
     const samples: DateSample[] = [];
@@ -159,10 +150,7 @@ async function repeat(action: () => Promise<void>): Promise<void> {
 }
 
 /** Older nodes do not report the voters in their status. Without a quorum, all members are assumed to vote. */
-async function fetchVoters(
-  client: KvorumClient,
-  { voters, leader, nodes }: ClusterStatus,
-): Promise<readonly string[]> {
+async function fetchVoters(client: KvorumClient, { voters, leader, nodes }: ClusterStatus): Promise<readonly string[]> {
   if (voters !== undefined) return voters;
   const members = leader === undefined ? undefined : await client.members.list().catch(() => undefined);
   if (members === undefined) return nodes.map(({ id }) => id);

@@ -90,14 +90,12 @@ export function checkDiskSpace({ nodes }: Observation): CheckResult {
     const { diskFreeBytes, dbBytes = 0, spaceShortage } = node;
     if (diskFreeBytes === undefined) return undefined;
     const measured = `${formatBytes(diskFreeBytes)} free`;
-    const advice =
-      'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
+    const advice = 'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
     const neededBytes = reserveBytes + dbBytes;
     const isLow = diskFreeBytes < neededBytes;
     if (spaceShortage !== undefined && !isAtQuota(node)) {
       const message = `${spaceShortage} (${measured}): the node rejects puts while it leads`;
-      const logAdvice =
-        'Compare the size of the log in kvorum status with wal.quotaBytes, and raise the quota.';
+      const logAdvice = 'Compare the size of the log in kvorum status with wal.quotaBytes, and raise the quota.';
       return { measured, problems: [critical(message, isLow ? advice : logAdvice)] };
     }
     const message = `the disk is nearly full: ${measured}, but the log and a snapshot may need ${formatBytes(neededBytes)}`;

@@ -35,9 +35,7 @@ export function checkEach(
   const parts = results.map(({ id, result }) => `${id} ${result?.measured ?? 'unknown'}`);
   return {
     summary: results.some(({ result }) => result !== undefined) ? parts.join(', ') : undefined,
-    problems: results.flatMap(({ id, result }) =>
-      (result?.problems ?? []).map((one) => ({ ...one, node: id })),
-    ),
+    problems: results.flatMap(({ id, result }) => (result?.problems ?? []).map((one) => ({ ...one, node: id }))),
   };
 }
 

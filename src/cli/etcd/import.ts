@@ -5,13 +5,7 @@ import { checkKey, checkValue } from '../../client/arguments.js';
 import { copiedValue } from '../../client/copied-value.js';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import type { Message } from '../../gateway/etcd/proto/schema.js';
-import {
-  splitIntoBatches,
-  writeBatch,
-  type Counts,
-  type ImportOptions,
-  type NumberedLine,
-} from '../backups/import.js';
+import { splitIntoBatches, writeBatch, type Counts, type ImportOptions, type NumberedLine } from '../backups/import.js';
 import { raiseOrWarn } from '../../mirror/raise-revision.js';
 import { escapeKey } from '../../base/escapes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
@@ -87,10 +81,7 @@ async function* readPages(source: EtcdSource, revision: number): AsyncGenerator<
     if (!page.more || last === undefined) return;
     key = `${last.key}\0`;
     const bytes = page.kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);
-    limit = Math.min(
-      Math.max(Math.floor((pageBytesTarget * page.kvs.length) / bytes), pageKeysMin),
-      pageKeysMax,
-    );
+    limit = Math.min(Math.max(Math.floor((pageBytesTarget * page.kvs.length) / bytes), pageKeysMin), pageKeysMax);
   }
 }
 
@@ -110,10 +101,7 @@ function toNumberedLine(kv: Message<'KeyValue'>, number: number): NumberedLine {
     return { key, value: checkValue(copiedValue(kv.value)), modRevision: kv.mod_revision, number };
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    throw new KvorumError(
-      error.code,
-      `cannot import the key ${escapeKey(key.subarray(0, 100))}: ${error.message}`,
-    );
+    throw new KvorumError(error.code, `cannot import the key ${escapeKey(key.subarray(0, 100))}: ${error.message}`);
   }
 }
 

@@ -57,11 +57,7 @@ export class EtcdSource {
     const failures: string[] = [];
     while (failures.length < this.origins.length) {
       try {
-        return decodeMessage(
-          'RangeResponse',
-          await this.sendWithToken(encodeFrame('RangeRequest', request)),
-          Infinity,
-        );
+        return decodeMessage('RangeResponse', await this.sendWithToken(encodeFrame('RangeRequest', request)), Infinity);
       } catch (error) {
         this.options.signal.throwIfAborted();
         if (error instanceof EtcdError && error.code !== grpcCodes.UNAVAILABLE) throw toKvorumError(error);
@@ -101,10 +97,7 @@ export class EtcdSource {
     const { user: name, password } = this.options;
     if (name === undefined) return '';
     try {
-      const response = await this.call(
-        'Auth.Authenticate',
-        encodeFrame('AuthenticateRequest', { name, password }),
-      );
+      const response = await this.call('Auth.Authenticate', encodeFrame('AuthenticateRequest', { name, password }));
       return decodeMessage('AuthenticateResponse', response).token;
     } catch (error) {
       if (error instanceof EtcdError && error.code === grpcCodes.FAILED_PRECONDITION) return '';
@@ -173,15 +166,10 @@ function endpointToOrigin(endpoint: string, isSecure: boolean): string {
   const text = endpoint.includes('://') ? endpoint : `${isSecure ? 'https' : 'http'}://${endpoint}`;
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const isValid =
-    url !== undefined &&
-    /^https?:$/.test(url.protocol) &&
-    url.href === `${url.origin}/` &&
-    /:\d+\/?$/.test(text);
+    url !== undefined && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/` && /:\d+\/?$/.test(text);
   // The text is not shown, because a URL may hold a password.
   if (!isValid)
-    throw new UsageError(
-      'each endpoint of --from-etcd must be host:port, http://host:port or https://host:port',
-    );
+    throw new UsageError('each endpoint of --from-etcd must be host:port, http://host:port or https://host:port');
   if (isSecure && url.protocol === 'http:')
     throw new UsageError(`${url.origin} does not use TLS; use https, or leave out --etcd-ca and --etcd-cert`);
   return url.origin;

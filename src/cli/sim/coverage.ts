@@ -16,11 +16,7 @@ export interface CoverageCount {
 const descriptionWidthMin = 30;
 
 /** `width` is the terminal's width. Without it, lines are not wrapped. */
-export function coverageLines(
-  counts: ReadonlyMap<string, CoverageCount>,
-  seeds: number,
-  width = Infinity,
-): string[] {
+export function coverageLines(counts: ReadonlyMap<string, CoverageCount>, seeds: number, width = Infinity): string[] {
   const head = ['times', 'of seeds', 'at least'] as const;
   const groups = groupCounts(new Set(counts.keys()));
   const timesWidth = Math.max(head[0].length, ...[...counts.values()].map(({ sum }) => String(sum).length));
@@ -35,11 +31,7 @@ export function coverageLines(
       `${indent}${colorize('bold', title)}`,
       ...marks.flatMap(({ name, description: message, floor }) => {
         const { sum, seeds: within } = counts.get(name) ?? { sum: 0, seeds: 0 };
-        const start = numberCells(
-          String(sum),
-          percent(within / seeds),
-          floor === undefined ? '' : percent(floor),
-        );
+        const start = numberCells(String(sum), percent(within / seeds), floor === undefined ? '' : percent(floor));
         return wrap(`${name}: ${message}`, descriptionWidth).map(
           (line, i) => `${i === 0 ? start : `${indent}  `}${line}`,
         );

@@ -40,9 +40,7 @@ export function checkFlagCombinations(
     throw new UsageError('--messages requires --replay');
   }
   if (flags.shape !== undefined && (flags.faults ?? flags.nodes) !== undefined) {
-    throw new UsageError(
-      '--shape chooses its own nodes and faults, so it cannot be used with --faults or --nodes',
-    );
+    throw new UsageError('--shape chooses its own nodes and faults, so it cannot be used with --faults or --nodes');
   }
   const chosen = flags.faults ?? flags.nodes ?? flags.shape ?? flags.replay;
   if (flags.floors === true && chosen !== undefined) {

@@ -28,10 +28,7 @@ export class SimPool {
   }
 
   /** Runs a job on an idle or new worker. Never rejects. */
-  run(
-    job: Job,
-    onProgress?: (response: Extract<WorkerResponse, { kind: 'shrinking' }>) => void,
-  ): Promise<JobResult> {
+  run(job: Job, onProgress?: (response: Extract<WorkerResponse, { kind: 'shrinking' }>) => void): Promise<JobResult> {
     if (this.stopped) return Promise.resolve(undefined);
     const worker = this.idle.pop() ?? this.start();
     return new Promise((resolve) => {

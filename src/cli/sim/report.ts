@@ -127,8 +127,7 @@ export class SimReport {
     const lines: string[] = [];
     if (this.coverage.size > 0) lines.push(...coverageLines(this.coverage, this.seeds, width), '');
     for (const failure of this.failures) lines.push(...failureLines(failure));
-    if (this.failed > this.failures.length)
-      lines.push(`… ${this.failed - this.failures.length} more failures`);
+    if (this.failed > this.failures.length) lines.push(`… ${this.failed - this.failures.length} more failures`);
     if (this.hasFloors && this.missed === undefined)
       lines.push(`minimum coverage was not checked: only ${this.seeds} of ${seedsForAllFloors} seeds ran`);
     for (const { name, seedsMin } of this.missed ?? []) {
@@ -175,24 +174,13 @@ function buildFailure(report: RunReport, kind: FailureKind): Failure {
     return { ...facts, promise, where, message };
   }
   const first = divergence?.first;
-  const differ =
-    first === undefined ? 'at a different point each time' : `first ${first.one}, then ${first.other}`;
+  const differ = first === undefined ? 'at a different point each time' : `first ${first.one}, then ${first.other}`;
   const message = `two runs of the plan diverge after event ${divergence?.eventsEqual}: ${differ}`;
   return { ...facts, promise: 'determinism', where: 'simulator', message };
 }
 
 /** Describes a failure, with the commands that reproduce it. */
-function failureLines({
-  seed,
-  kind,
-  promise,
-  where,
-  message,
-  families,
-  nodes,
-  files,
-  events,
-}: Failure): string[] {
+function failureLines({ seed, kind, promise, where, message, families, nodes, files, events }: Failure): string[] {
   const [head = '', ...rest] = message.split('\n');
   return [
     `${colorize('red', `seed ${seed}`)}: ${kind}, violates ${promise} on ${where}: ${head}`,

@@ -29,8 +29,7 @@ type Reject = (field: keyof NamedCluster | '', message: string) => never;
 
 const fieldNames = ['endpoints', 'ca', 'cert', 'key', 'user'] as const;
 const options = ['endpoints', 'ca', 'cert', 'key'] as const;
-const example =
-  '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
+const example = '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
 
 /**
  * Fills in a command's connection options from the named cluster. Explicit flags always win. If the name
@@ -73,12 +72,9 @@ function readClusterEntry(path: string, name: string): unknown {
   } catch (error) {
     if (error instanceof UsageError) throw error;
     const { code, message } = error as NodeJS.ErrnoException;
-    if (error instanceof SyntaxError)
-      throw new UsageError(`${path} cannot be read: invalid JSON at ${message}`);
+    if (error instanceof SyntaxError) throw new UsageError(`${path} cannot be read: invalid JSON at ${message}`);
     if (code === 'ENOENT')
-      throw new UsageError(
-        `${path} does not exist: create it and define the cluster ${name}, for example ${example}`,
-      );
+      throw new UsageError(`${path} does not exist: create it and define the cluster ${name}, for example ${example}`);
     throw new UsageError(`${path} cannot be read: ${message}`);
   }
   if (!isObject(clusters)) throw new UsageError(`${path} must be an object, such as ${example}`);
@@ -115,8 +111,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
 function parseCluster(fields: unknown, directory: string, reject: Reject): NamedCluster {
   if (!isObject(fields)) return reject('', `must be an object; its fields are ${fieldNames.join(', ')}`);
   const unknownField = Object.keys(fields).find((name) => !fieldNames.some((known) => known === name));
-  if (unknownField !== undefined)
-    reject('', `has no field ${unknownField}; the fields are ${fieldNames.join(', ')}`);
+  if (unknownField !== undefined) reject('', `has no field ${unknownField}; the fields are ${fieldNames.join(', ')}`);
   const decodeYamlText = (name: keyof NamedCluster): string | undefined => {
     const value = fields[name];
     if (value === undefined || (typeof value === 'string' && value !== '')) return value;
@@ -153,9 +148,7 @@ function checkUser({ user, cert }: NamedCluster, reject: Reject): void {
   if (cert === undefined) return reject('user', 'requires the field cert');
   let found: string[];
   try {
-    const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(
-      ({ ca }) => !ca,
-    );
+    const own = readCertificates({ source: cert, text: decodeText(readFileSync(cert)) }).find(({ ca }) => !ca);
     const uris = own === undefined ? [] : parseSubjectNames(own).uris;
     found = uris.flatMap((uri) => parseIdentityUri(uri) ?? []).map(({ kind, name }) => `${kind} ${name}`);
   } catch (error) {

@@ -45,8 +45,7 @@ export type ExitKind = keyof typeof exitCodes;
 export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   ok: 'success',
   failure: 'failure; see the error message',
-  usage:
-    'invalid command line, environment variable, cluster file or argument; a key or value over its limit',
+  usage: 'invalid command line, environment variable, cluster file or argument; a key or value over its limit',
   keyNotFound: 'key not found',
   conflict: 'conflict: the condition did not hold',
   unavailable: 'unavailable: no quorum, no leader, or a limit reached; try again',

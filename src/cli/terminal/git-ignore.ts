@@ -15,10 +15,7 @@ export function ignoreInGit(directory: string, patterns: readonly string[]): voi
   try {
     const names = readdirSync(directory);
     if (!names.includes('.gitignore')) {
-      const lines = [
-        '# Written by kvorum: do not commit keys or data.',
-        ...(names.length > 0 ? patterns : ['*']),
-      ];
+      const lines = ['# Written by kvorum: do not commit keys or data.', ...(names.length > 0 ? patterns : ['*'])];
       writeFileSync(path, `${lines.join('\n')}\n`, { flag: 'wx' });
       return;
     }

@@ -33,18 +33,13 @@ export function addClientFlags(command: Command): Command {
   return (
     command
       .addOption(
-        new Option(
-          '--endpoints <list>',
-          'host:port or wss://host:port of one or more nodes, separated by commas',
-        )
+        new Option('--endpoints <list>', 'host:port or wss://host:port of one or more nodes, separated by commas')
           .env('KVORUM_ENDPOINTS')
           .argParser(parseEndpoints)
           .default(defaultEndpoints, defaultEndpoints.join(',')),
       )
       .addOption(fileOption('--ca <file>', 'connect with TLS, and trust these CA certificates', 'KVORUM_CA'))
-      .addOption(
-        fileOption('--cert <file>', 'client certificate that identifies you to the cluster', 'KVORUM_CERT'),
-      )
+      .addOption(fileOption('--cert <file>', 'client certificate that identifies you to the cluster', 'KVORUM_CERT'))
       // The variable is not KVORUM_KEY, which `watch --exec` sets to the changed key.
       .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
       .addOption(
@@ -102,10 +97,9 @@ export function timeoutOption(description: string, defaultMs: number): Option {
 
 /** An option that takes a duration. Its help text includes the units. */
 export function timeOption(flags: string, description: string): Option {
-  return new Option(
-    flags,
-    `${description}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`,
-  ).argParser(parseDuration);
+  return new Option(flags, `${description}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`).argParser(
+    parseDuration,
+  );
 }
 
 /** Formats milliseconds in the syntax of `--timeout`, such as `5s` or `250ms`. */
@@ -172,8 +166,7 @@ export function parseDuration(text: string): number {
 /** As `parseDuration`, for the TTL of a key, lease or lock, which may be longer than any timeout. */
 export function parseTtl(text: string): number {
   const milliseconds = parseMilliseconds(text);
-  if (milliseconds >= storeLimits.leaseTtlMsMin && milliseconds <= storeLimits.leaseTtlMsMax)
-    return milliseconds;
+  if (milliseconds >= storeLimits.leaseTtlMsMin && milliseconds <= storeLimits.leaseTtlMsMax) return milliseconds;
   throw new InvalidArgumentError(
     'It must be a duration from 1s to 30d (1000 .. 2592000000 ms), for example 15s, 5m or 12h.',
   );
@@ -217,9 +210,7 @@ export function integerParser(min: number, max: number = Number.MAX_SAFE_INTEGER
   return (text) => {
     const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
     if (!Number.isSafeInteger(value) || value < min || value > max) {
-      throw new InvalidArgumentError(
-        `It must be a whole number ${top === '' ? 'of at least ' : 'from '}${min}${top}.`,
-      );
+      throw new InvalidArgumentError(`It must be a whole number ${top === '' ? 'of at least ' : 'from '}${min}${top}.`);
     }
     return value;
   };
@@ -236,8 +227,7 @@ export function wordListParser<Word extends string>(allowed: readonly Word[]): (
   return (text) =>
     text.split(',').map((part) => {
       const word = allowed.find((candidate) => candidate === part.trim());
-      if (word === undefined)
-        throw new InvalidArgumentError(`"${part}" is not one of ${allowed.join(', ')}.`);
+      if (word === undefined) throw new InvalidArgumentError(`"${part}" is not one of ${allowed.join(', ')}.`);
       return word;
     });
 }
@@ -246,9 +236,7 @@ export function wordListParser<Word extends string>(allowed: readonly Word[]): (
 export function parseConsistency(text: string): ConsistencyLevel {
   if (text === 'linearizable' || text === 'leaderLease' || text === 'serializable') return text;
   if (/^\d/.test(text)) return { maxStalenessMs: parseDurationOrMilliseconds(text) };
-  throw new InvalidArgumentError(
-    'It must be linearizable, serializable, leaderLease, or a duration such as 2s.',
-  );
+  throw new InvalidArgumentError('It must be linearizable, serializable, leaderLease, or a duration such as 2s.');
 }
 
 /** Limit on the input read from stdin. The cluster enforces its own, lower limit. */

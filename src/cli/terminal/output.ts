@@ -60,14 +60,11 @@ export async function writeData(data: string | Uint8Array): Promise<void> {
 function stdoutError(cause: NodeJS.ErrnoException): KvorumError {
   const { message, code: errno } = cause;
   const advice =
-    errno === 'EPIPE'
-      ? 'check why the reading process exited'
-      : 'free some disk space, or write it elsewhere';
-  return new KvorumError(
-    'DISK',
-    `cannot write to stdout (${message}), so the output is incomplete: ${advice}`,
-    { details: { errno }, cause },
-  );
+    errno === 'EPIPE' ? 'check why the reading process exited' : 'free some disk space, or write it elsewhere';
+  return new KvorumError('DISK', `cannot write to stdout (${message}), so the output is incomplete: ${advice}`, {
+    details: { errno },
+    cause,
+  });
 }
 
 export async function writeLine(line: string): Promise<void> {
@@ -89,8 +86,7 @@ export function printMessage(text: string): void {
     droppedLines += 1;
     return;
   }
-  if (droppedLines > 0)
-    stderr.write(`(${droppedLines} lines were dropped because stderr was not being read)\n`);
+  if (droppedLines > 0) stderr.write(`(${droppedLines} lines were dropped because stderr was not being read)\n`);
   droppedLines = 0;
   stderr.write(`${sanitize(text)}\n`);
 }
@@ -154,10 +150,7 @@ export function colorize(color: Color, text: string): string {
 }
 
 /** Aligns rows into columns separated by two spaces. `rightAligned` lists the indexes of numeric columns. */
-export function alignColumns(
-  rows: readonly (readonly string[])[],
-  rightAligned: readonly number[] = [],
-): string[] {
+export function alignColumns(rows: readonly (readonly string[])[], rightAligned: readonly number[] = []): string[] {
   const widths: number[] = [];
   for (const row of rows) {
     row.forEach((cell, column) => (widths[column] = Math.max(widths[column] ?? 0, cell.length)));
@@ -204,9 +197,7 @@ export function fitColumns(
   }
   return tables.flatMap((columns, index) => {
     const part = cells.map((row) => columns.map((column) => row[column] ?? ''));
-    const numericColumns = columns.flatMap((column, position) =>
-      rightAligned.includes(column) ? [position] : [],
-    );
+    const numericColumns = columns.flatMap((column, position) => (rightAligned.includes(column) ? [position] : []));
     if (index === 0) return alignColumns(part, numericColumns);
     const rest = part.filter((row) => row.slice(1).some((cell) => cell !== ''));
     return rest.length > 1 ? ['', ...alignColumns(rest, numericColumns)] : [];

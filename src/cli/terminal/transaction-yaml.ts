@@ -54,10 +54,8 @@ export function checkSyntax(document: Document, reject: Reject): void {
       const offset = node.range?.[0] ?? 0;
       if (isAlias(node)) {
         const target = node.resolve(document);
-        if (target === undefined)
-          reject(offset, `*${node.source} is a YAML alias without an anchor; ${quotingAdvice}`);
-        if (ancestors.includes(target))
-          reject(offset, `the YAML alias *${node.source} is inside its own anchor`);
+        if (target === undefined) reject(offset, `*${node.source} is a YAML alias without an anchor; ${quotingAdvice}`);
+        if (ancestors.includes(target)) reject(offset, `the YAML alias *${node.source} is inside its own anchor`);
         unusedAnchors.delete(target);
       } else if (isScalar(node)) {
         if (node.anchor !== undefined) unusedAnchors.add(node);

@@ -37,9 +37,7 @@ export function parseYamlFile(bytes: Uint8Array, name: string): YamlFile {
   if (problem !== undefined) {
     const advice = misreadTextCodes.includes(problem.code) ? `; ${quotingAdvice}` : '';
     const message =
-      problem.code === 'MULTIPLE_DOCS'
-        ? 'the file must hold one YAML document, not several'
-        : problem.message;
+      problem.code === 'MULTIPLE_DOCS' ? 'the file must hold one YAML document, not several' : problem.message;
     return reject(problem.pos[0], `${message}${advice}`);
   }
   checkSyntax(document, reject);

@@ -102,11 +102,7 @@ export class AccessClient implements Access {
     return this.#change(this.#beginChange('removeUser', options), [change]);
   }
 
-  async setPassword(
-    name: string,
-    password: string | null,
-    options?: AccessChangeOptions,
-  ): Promise<AccessVersion> {
+  async setPassword(name: string, password: string | null, options?: AccessChangeOptions): Promise<AccessVersion> {
     const call = this.#beginChange('setPassword', options);
     given.checkName(name, 'user');
     const passwordHash = password === null ? undefined : await this.#hash(password);
@@ -153,11 +149,7 @@ export class AccessClient implements Access {
   async tokens(options?: ListTokensOptions): Promise<readonly AccessToken[]> {
     const call = this.#begin('tokens', options, ['user']);
     const { user } = call.options;
-    const { tokens } = await this.#list(
-      call,
-      ['tokens'],
-      user === undefined ? user : given.checkName(user, 'user'),
-    );
+    const { tokens } = await this.#list(call, ['tokens'], user === undefined ? user : given.checkName(user, 'user'));
     return tokens.map((token) => ({ ...token, expiresMs: expiryOf(token) }));
   }
 
@@ -169,9 +161,7 @@ export class AccessClient implements Access {
   }
 
   async logout(id: string, options?: CallOptions): Promise<void> {
-    await this.#change(this.#begin('logout', options), [
-      { kind: 'logout', id: given.checkText(id, 'a token id') },
-    ]);
+    await this.#change(this.#begin('logout', options), [{ kind: 'logout', id: given.checkText(id, 'a token id') }]);
   }
 
   async explain(question: AccessQuestion, options?: CallOptions): Promise<AccessExplanation> {
@@ -220,10 +210,7 @@ export class AccessClient implements Access {
   }
 
   async table(options?: CallOptions): Promise<AccessTable> {
-    const { version, isEnabled, users, roles } = await this.#list(this.#begin('table', options), [
-      'users',
-      'roles',
-    ]);
+    const { version, isEnabled, users, roles } = await this.#list(this.#begin('table', options), ['users', 'roles']);
     return { version, isEnabled, users, roles: roles.map(toPublicRole) };
   }
 
@@ -286,11 +273,7 @@ export class AccessClient implements Access {
   }
 
   /** Reads all pages of the sections. Users and roles are read again if the table changes in between. */
-  async #list(
-    call: Call,
-    sections: readonly EngineRead<'listAccess'>['section'][],
-    user?: string,
-  ): Promise<Listing> {
+  async #list(call: Call, sections: readonly EngineRead<'listAccess'>['section'][], user?: string): Promise<Listing> {
     for (;;) {
       const pages: AccessPage[] = [];
       for (const section of sections) {
@@ -339,9 +322,7 @@ function selectedSpan(question: AccessQuestion): KeySpan {
   const { right } = question;
   if (right === 'backup' || right === 'operate') return { start: '', end: undefined };
   if (right !== 'read' && right !== 'write') {
-    throw check.invalid(
-      `right must be "read", "write", "backup" or "operate", not ${check.describeArgument(right)}`,
-    );
+    throw check.invalid(`right must be "read", "write", "backup" or "operate", not ${check.describeArgument(right)}`);
   }
   const { form, start, end } = given.parseKeySelection(question, 'the question');
   if (form === 'range') return { start, end };

@@ -21,20 +21,14 @@ export const selectionNames = ['key', 'prefix', 'start', 'end'] as const;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Copies the known fields of an object. */
-export function checkObject<Fields extends object>(
-  given: Fields,
-  known: readonly string[],
-  what: string,
-): Fields {
+export function checkObject<Fields extends object>(given: Fields, known: readonly string[], what: string): Fields {
   if (given === null || typeof given !== 'object' || check.isArray(given)) {
     throw check.invalid(
       `${what} must be an object, not ${given === null ? 'null' : `a value of type ${typeof given}`}`,
     );
   }
   return check.checkFields(given, known, what, (name) =>
-    check.invalid(
-      `${what} has the unknown field ${JSON.stringify(name)}; its fields are ${known.join(', ')}`,
-    ),
+    check.invalid(`${what} has the unknown field ${JSON.stringify(name)}; its fields are ${known.join(', ')}`),
   );
 }
 
@@ -45,8 +39,7 @@ export function checkList<Item>(given: readonly Item[] | undefined, what: string
 }
 
 export function checkName(name: unknown, what: 'user' | 'role'): string {
-  if (typeof name !== 'string')
-    throw check.invalid(`a ${what} name must be text, not ${check.describeArgument(name)}`);
+  if (typeof name !== 'string') throw check.invalid(`a ${what} name must be text, not ${check.describeArgument(name)}`);
   checkAccessName(name, what);
   return name;
 }
@@ -78,12 +71,7 @@ function parseUserLimits(given: AccessUserDefinition['limits'], user: string): U
   );
 }
 
-export function checkInteger(
-  value: unknown,
-  what: string,
-  min: number,
-  max: number = Number.MAX_SAFE_INTEGER,
-): number {
+export function checkInteger(value: unknown, what: string, min: number, max: number = Number.MAX_SAFE_INTEGER): number {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value;
   throw check.invalid(`${what} must be an integer ${min} .. ${max}, not ${check.describeArgument(value)}`);
 }
@@ -120,8 +108,7 @@ export function parseKeySelection(
   if (forms !== 1 || (end !== undefined && start === undefined)) {
     throw check.invalid(`${what} must have exactly one of key, prefix, or start with an optional end`);
   }
-  if (key !== undefined)
-    return { form: 'key', start: check.checkKey(key, `the key of ${what}`), end: undefined };
+  if (key !== undefined) return { form: 'key', start: check.checkKey(key, `the key of ${what}`), end: undefined };
   if (prefix !== undefined)
     return { form: 'prefix', start: check.checkBound(prefix, `the prefix of ${what}`), end: undefined };
   return {

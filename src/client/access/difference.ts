@@ -15,9 +15,7 @@ export interface Definitions {
 export function parseDefinitions(definitions: AccessDefinitions): Definitions {
   const given = checkObject(definitions, ['users', 'roles', 'version', 'isEnabled'], 'the table');
   if (given.users === undefined || given.roles === undefined) {
-    throw check.invalid(
-      'the table must have both users and roles; to remove all of one kind, give an empty array',
-    );
+    throw check.invalid('the table must have both users and roles; to remove all of one kind, give an empty array');
   }
   const roles = checkList(given.roles, 'roles').map(parseRole);
   const users = checkList(given.users, 'users').map((user) =>

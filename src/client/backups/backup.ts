@@ -200,8 +200,7 @@ class OpenBackup implements Backup {
 
   #onFirstFrame(first: Frame | undefined): void {
     const header = first === undefined ? 'its header is incomplete' : decodeHeader(first.body);
-    if (typeof header === 'string')
-      throw new KvorumError('PROTOCOL', `the node sent an invalid backup: ${header}`);
+    if (typeof header === 'string') throw new KvorumError('PROTOCOL', `the node sent an invalid backup: ${header}`);
     this.#header = header;
     this.#engine.endWait();
     this.#opening?.resolve(this);
@@ -211,9 +210,7 @@ class OpenBackup implements Backup {
 
   #onEnd(error: KvorumError | undefined): void {
     if (this.#header === undefined) {
-      this.#onRejected(
-        error ?? new KvorumError('UNAVAILABLE', 'the node ended the backup without sending data'),
-      );
+      this.#onRejected(error ?? new KvorumError('UNAVAILABLE', 'the node ended the backup without sending data'));
       return;
     }
     const why = error ?? this.#truncationError();

@@ -19,14 +19,10 @@ export function createValueFormat<Value, Input>(
     );
   }
   if (!Number.isInteger(version) || version < 1 || version > versionMax) {
-    throw check.invalid(
-      `version must be an integer 1 .. ${versionMax}, not ${check.describeArgument(version)}`,
-    );
+    throw check.invalid(`version must be an integer 1 .. ${versionMax}, not ${check.describeArgument(version)}`);
   }
   if (typeof upgrade !== (version === 1 ? 'undefined' : 'function')) {
-    throw check.invalid(
-      'upgrade must be a function if version is 2 or more, and must be absent for version 1',
-    );
+    throw check.invalid('upgrade must be a function if version is 2 or more, and must be absent for version 1');
   }
   return new ValueFormat(schema, resolveCodec(codec), version, upgrade);
 }

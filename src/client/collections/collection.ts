@@ -28,13 +28,7 @@ import { parseRanges } from '../watch/arguments.js';
 import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
 import type { ValueFormat } from './value-format.js';
-import {
-  deleteWithoutLocks,
-  isLockKey,
-  RangeWithoutLocks,
-  readWithoutLocks,
-  hideLockKey,
-} from './lock-keys.js';
+import { deleteWithoutLocks, isLockKey, RangeWithoutLocks, readWithoutLocks, hideLockKey } from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
 import type {
   Collection,
@@ -125,10 +119,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
       prefix: undefined,
       after: after === undefined ? undefined : this.#idToKey(after, 'after'),
     };
-    return new TypedRange(
-      new RangeWithoutLocks(this.#client, { ...given, ...keys }),
-      this.#toEntry(keysOnly),
-    );
+    return new TypedRange(new RangeWithoutLocks(this.#client, { ...given, ...keys }), this.#toEntry(keysOnly));
   }
 
   async count(options: WithIds<CountOptions> = check.noOptions): Promise<number> {
@@ -183,8 +174,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     const { prefix } = this;
     return (stored) => {
       const { keyText } = stored;
-      if (keyText.startsWith(prefix))
-        return new CollectionEntry(keyText.slice(prefix.length), stored, decode);
+      if (keyText.startsWith(prefix)) return new CollectionEntry(keyText.slice(prefix.length), stored, decode);
       throw check.invalid(
         `the key of the entry must begin with ${prefix}, but it is ${check.describeArgument(keyText)}`,
       );
@@ -199,9 +189,7 @@ export class OpenCollection<Value, Input> implements Collection<Value, Input> {
     return entry;
   }
 
-  #withPrevious<Result extends { readonly previous?: Entry | undefined }>(
-    result: Result,
-  ): WithPrevious<Result, Value> {
+  #withPrevious<Result extends { readonly previous?: Entry | undefined }>(result: Result): WithPrevious<Result, Value> {
     if (result.previous === undefined) return result as WithPrevious<Result, Value>;
     const previous = hideLockKey(result.previous);
     return { ...result, previous: previous && this.entryOf(previous) } as WithPrevious<Result, Value>;

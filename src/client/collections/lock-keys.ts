@@ -76,10 +76,7 @@ export class RangeWithoutLocks implements EntryRange {
  * Returns up to `limit` entries that are not lock keys. `read` cannot resume after a key, so it is repeated
  * with a larger limit.
  */
-export async function readWithoutLocks(
-  read: (limit: number) => Promise<Entry[]>,
-  limit: number,
-): Promise<Entry[]> {
+export async function readWithoutLocks(read: (limit: number) => Promise<Entry[]>, limit: number): Promise<Entry[]> {
   for (let requested = limit; ;) {
     const found = await read(requested);
     const entries = found.filter((entry) => !isLockKey(entry));
@@ -107,11 +104,7 @@ export async function deleteWithoutLocks(
   return deleteListedKeys(client, range, options);
 }
 
-async function deleteListedKeys(
-  client: Client,
-  range: RangeSelection,
-  options: WriteOptions,
-): Promise<DeleteResult> {
+async function deleteListedKeys(client: Client, range: RangeSelection, options: WriteOptions): Promise<DeleteResult> {
   const { timeoutMs, signal } = options;
   const entries = new RangeWithoutLocks(client, { ...range, keysOnly: true, timeoutMs, signal });
   let deleted = 0;

@@ -91,7 +91,5 @@ function toMsgpackTypes(value: unknown, path: string[]): unknown {
 }
 
 function unsupportedError(what: string, path: readonly string[]): TypeError {
-  return new TypeError(
-    `MessagePack cannot hold ${what}${path.length === 0 ? '' : ` (at ${path.join('.')})`}`,
-  );
+  return new TypeError(`MessagePack cannot hold ${what}${path.length === 0 ? '' : ` (at ${path.join('.')})`}`);
 }

@@ -95,7 +95,6 @@ function throwIfZodCheckThrows(schema: StandardSchema<unknown, unknown>, value: 
   try {
     if (schema['~standard'].vendor === 'zod') zod.safeParse?.(value);
   } catch (error) {
-    if (!(error instanceof Error && /synchronous parse/i.test(error.message)))
-      throw new SchemaException(error);
+    if (!(error instanceof Error && /synchronous parse/i.test(error.message))) throw new SchemaException(error);
   }
 }

@@ -51,9 +51,7 @@ export class TypedRange<Value> implements CollectionRange<Value> {
  * iterator.
  */
 class TypedBatches<
-  Batch extends { readonly events: readonly WatchEvent[] } & Partial<
-    Pick<WatchBatch, 'kind' | 'isFirst' | 'more'>
-  >,
+  Batch extends { readonly events: readonly WatchEvent[] } & Partial<Pick<WatchBatch, 'kind' | 'isFirst' | 'more'>>,
   Value,
 > implements AsyncIterableIterator<WithEvents<Batch, Value>> {
   readonly #batches: AsyncIterableIterator<Batch>;
@@ -63,12 +61,7 @@ class TypedBatches<
   /** The last call of `next`. A call may skip batches, so concurrent calls run one after the other. */
   #reading: Promise<unknown> = Promise.resolve();
 
-  constructor(
-    batches: AsyncIterableIterator<Batch>,
-    prefix: string,
-    toEntry: ToEntry<Value>,
-    withPrevious: boolean,
-  ) {
+  constructor(batches: AsyncIterableIterator<Batch>, prefix: string, toEntry: ToEntry<Value>, withPrevious: boolean) {
     this.#batches = batches;
     this.#prefix = prefix;
     this.#toEntry = toEntry;

@@ -34,9 +34,7 @@ export type WithIds<Options> = {
 
 /** The result of a write, with `previous` as a collection entry. */
 export type WithPrevious<Result, Value> = {
-  readonly [Name in keyof Result]: Name extends 'previous'
-    ? CollectionEntry<Value> | undefined
-    : Result[Name];
+  readonly [Name in keyof Result]: Name extends 'previous' ? CollectionEntry<Value> | undefined : Result[Name];
 };
 
 /**
@@ -91,10 +89,7 @@ export interface Collection<Value, Input = Value> {
    * await users.delete('ada');
    * ```
    */
-  delete(
-    target: string | WithIds<RangeSelection>,
-    options?: DeleteOptions,
-  ): Promise<WithPrevious<DeleteResult, Value>>;
+  delete(target: string | WithIds<RangeSelection>, options?: DeleteOptions): Promise<WithPrevious<DeleteResult, Value>>;
   /**
    * Reads the entries in byte order of their ids, at one revision.
    *

@@ -49,9 +49,7 @@ export class ValueFormat<Value, Input> {
       body = this.#codec.encode(output);
     } catch (error) {
       const messagePrefix =
-        error instanceof ValidationError || error instanceof SchemaException
-          ? ''
-          : 'the value cannot be encoded: ';
+        error instanceof ValidationError || error instanceof SchemaException ? '' : 'the value cannot be encoded: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
     this.#checkRoundTrip(operation, key, output, checkValue(body));
@@ -67,8 +65,7 @@ export class ValueFormat<Value, Input> {
       const difference = findDifference(written, this.#validate(this.#codec.decode(body)));
       if (difference !== undefined) throw new ValidationError([{ message: describe(difference) }]);
     } catch (error) {
-      const messagePrefix =
-        'the value would not read back as written, after decoding and validating it again: ';
+      const messagePrefix = 'the value would not read back as written, after decoding and validating it again: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
   }
@@ -93,9 +90,7 @@ export class ValueFormat<Value, Input> {
 
   #decodeValue(body: Uint8Array, version: number): Value {
     if (version > this.#version) {
-      throw new Error(
-        `it has version ${version}, but this collection supports versions up to ${this.#version}`,
-      );
+      throw new Error(`it has version ${version}, but this collection supports versions up to ${this.#version}`);
     }
     const found = this.#codec.decode(body);
     if (version === this.#version || this.#upgrade === undefined) return this.#validate(found);

@@ -63,8 +63,7 @@ class ClockProbe implements LinkOwner {
   /** Gives up without calling back. */
   stop(): void {
     this.timeout.clear();
-    if (this.link !== undefined)
-      this.context.close(this.link, 'the cluster time request is no longer needed');
+    if (this.link !== undefined) this.context.close(this.link, 'the cluster time request is no longer needed');
     this.link = undefined;
   }
 

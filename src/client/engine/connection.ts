@@ -146,8 +146,7 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   private createLiveness(): Liveness {
-    const awaitsResponse = (): boolean =>
-      this.outstanding.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
+    const awaitsResponse = (): boolean => this.outstanding.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
     const expectsPushes = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
     return new Liveness(this.context, {
       get awaitsResponse() {
@@ -285,8 +284,7 @@ export class Connection implements LinkOwner, RequestConnection {
     const isTaken = this.link !== undefined && env.network.send(this.link, message);
     // A socket can stay in the closing state for long without an event, so a failed send starts the liveness
     // timer as an outstanding request does.
-    if (!isTaken && !this.isSendBlocked && this.outstanding.size === 0)
-      this.liveness.startWaiting(env.clock.nowMs());
+    if (!isTaken && !this.isSendBlocked && this.outstanding.size === 0) this.liveness.startWaiting(env.clock.nowMs());
     this.isSendBlocked = !isTaken;
     return isTaken;
   }
@@ -347,9 +345,7 @@ export class Connection implements LinkOwner, RequestConnection {
       const isForeignServer = error.code === 'PROTOCOL' && this.state === 'dialing';
       const message = `not a kvorum node, or one of another version: ${error.message}`;
       this.fail(
-        isForeignServer
-          ? new KvorumError('PROTOCOL', message, { cause: error, details: error.details })
-          : error,
+        isForeignServer ? new KvorumError('PROTOCOL', message, { cause: error, details: error.details }) : error,
       );
     }
   }
@@ -361,8 +357,7 @@ export class Connection implements LinkOwner, RequestConnection {
 
   private receiveFirst(frame: ServerFrame, nowMs: number): void {
     if (frame.kind === 'hello') return this.handleHello(frame, nowMs);
-    if (frame.kind !== 'error')
-      throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} before its hello`);
+    if (frame.kind !== 'error') throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} before its hello`);
     // A node that rejects the token, or one more connection of its user, says so before it closes the connection.
     if (frame.code === 'DENIED') this.fail(new KvorumError('DENIED', frame.message));
     else if (frame.code === 'OVERLOADED') this.fail(new KvorumError('OVERLOADED', frame.message));
@@ -374,10 +369,7 @@ export class Connection implements LinkOwner, RequestConnection {
     switch (frame.kind) {
       case 'hello':
         if (frame.nodeId !== this.nodeId || frame.clusterId !== this.context.clusterId) {
-          throw new KvorumError(
-            'PROTOCOL',
-            'the node sent a second hello with a different node or cluster id',
-          );
+          throw new KvorumError('PROTOCOL', 'the node sent a second hello with a different node or cluster id');
         }
         this.events.onMembers(frame);
         return;
@@ -432,9 +424,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
       this.reset();
-      this.closeLink(
-        'closed as a duplicate: this client is already connected to the same node at another address',
-      );
+      this.closeLink('closed as a duplicate: this client is already connected to the same node at another address');
       this.state = 'parked';
       return;
     }
@@ -517,7 +507,6 @@ export class Connection implements LinkOwner, RequestConnection {
 
   private onDialAlarm(): void {
     if (this.state === 'down') this.dial();
-    else
-      this.fail(new KvorumError('UNAVAILABLE', `no response within ${this.context.limits.dialTimeoutMs} ms`));
+    else this.fail(new KvorumError('UNAVAILABLE', `no response within ${this.context.limits.dialTimeoutMs} ms`));
   }
 }

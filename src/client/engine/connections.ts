@@ -127,9 +127,7 @@ export class Connections {
 
   /** Like `forAddress`, for a request that names its node. A format upgrade may also be relayed. */
   forEndpoint({ request }: PendingRequest, address: string): Connection | undefined {
-    return request.kind === 'raiseFormat' && this.isRelayed
-      ? this.leaderConnection
-      : this.forAddress(address);
+    return request.kind === 'raiseFormat' && this.isRelayed ? this.leaderConnection : this.forAddress(address);
   }
 
   /**
@@ -212,8 +210,7 @@ export class Connections {
     for (const { address, state, lastError } of this.byAddress.values()) {
       if (state === 'ready' || lastError === undefined) return undefined;
       const { code, message, details } = lastError;
-      if (isFinalRejection(lastError))
-        denial ??= new KvorumError(code, `${address}: ${message}`, { details });
+      if (isFinalRejection(lastError)) denial ??= new KvorumError(code, `${address}: ${message}`, { details });
     }
     return denial;
   }
@@ -221,10 +218,7 @@ export class Connections {
   /** Whether no node is connected, and one has refused the connection because of a limit. */
   get isOverloaded(): boolean {
     const all = [...this.byAddress.values()];
-    return (
-      all.every(({ state }) => state !== 'ready') &&
-      all.some(({ lastError }) => lastError?.code === 'OVERLOADED')
-    );
+    return all.every(({ state }) => state !== 'ready') && all.some(({ lastError }) => lastError?.code === 'OVERLOADED');
   }
 
   /** The state of every address, for error messages. */
@@ -265,11 +259,7 @@ export class Connections {
    * Verifies a node's hello. Takes the cluster id from the first hello and the members from each. `seen` is
    * the newest revision that this client has seen.
    */
-  verifyHello(
-    connection: Connection,
-    hello: ServerHello,
-    seen: Revision,
-  ): KvorumError | 'duplicate' | undefined {
+  verifyHello(connection: Connection, hello: ServerHello, seen: Revision): KvorumError | 'duplicate' | undefined {
     const { context } = this;
     try {
       agreedProtocol(ownVersions, hello, 'this client', 'the node');
@@ -277,8 +267,7 @@ export class Connections {
       if (KvorumError.is(error)) return error;
       throw error;
     }
-    if (hello.clusterId === '')
-      return new KvorumError('UNAVAILABLE', 'the node has not bootstrapped its cluster yet');
+    if (hello.clusterId === '') return new KvorumError('UNAVAILABLE', 'the node has not bootstrapped its cluster yet');
     context.clusterId ??= hello.clusterId;
     if (this.isSuccessor(hello, context.clusterId, seen)) {
       context.lineage.markSuperseded(context.clusterId);
@@ -504,20 +493,15 @@ function hasSimilarLoad({ readsOutstanding: a }: Connection, { readsOutstanding:
  * `nearest`, clearly closer and then, if both are busy, the smaller share; finally the fewest outstanding
  * reads.
  */
-function isBetter(
-  a: Connection,
-  b: Connection,
-  request: PendingRequest,
-  nearest: boolean,
-  nowMs: number,
-): boolean {
+function isBetter(a: Connection, b: Connection, request: PendingRequest, nearest: boolean, nowMs: number): boolean {
   if ((a === request.avoidedNode) !== (b === request.avoidedNode)) return b === request.avoidedNode;
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
   const aCanServe = a.reads.canServe(request, nowMs);
   if (aCanServe !== b.reads.canServe(request, nowMs)) return aCanServe;
   if (nearest && isSlower(b.latencyMs, a.latencyMs)) return true;
   if (nearest && isSlower(a.latencyMs, b.latencyMs)) return false;
-  if (nearest && a.reads.recentReads !== b.reads.recentReads && hasSimilarLoad(a, b)) return a.reads.recentReads < b.reads.recentReads;
+  if (nearest && a.reads.recentReads !== b.reads.recentReads && hasSimilarLoad(a, b))
+    return a.reads.recentReads < b.reads.recentReads;
   if (a.readsOutstanding !== b.readsOutstanding) return a.readsOutstanding < b.readsOutstanding;
   return nearest && a.latencyMs < b.latencyMs;
 }

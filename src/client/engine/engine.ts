@@ -22,12 +22,7 @@ import { abandonedError, outcomeSuffix, deadlineError, isFinalRejection } from '
 import { resolveLimits, type ClientLimits } from './limits.js';
 import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
 import { isUrgent, RequestQueues } from './request-queues.js';
-import {
-  createRequest,
-  type PendingRequest,
-  type RequestOwner,
-  type SentRequest,
-} from './pending-request.js';
+import { createRequest, type PendingRequest, type RequestOwner, type SentRequest } from './pending-request.js';
 import type { EngineDone, EngineRequest, EngineResult } from './requests.js';
 import { SeenRevision } from './read-routing.js';
 import { Sessions, type WriteFate } from './sessions.js';
@@ -83,12 +78,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.sender.schedule();
     });
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
-    this.sender = new RequestSender(
-      this.context,
-      this.connections,
-      this.sessions,
-      this.queues,
-      (request, error) => this.complete(request, 'dropped', error),
+    this.sender = new RequestSender(this.context, this.connections, this.sessions, this.queues, (request, error) =>
+      this.complete(request, 'dropped', error),
     );
     this.handler = {
       onOpen: (link) => links.get(link)?.linkOpened(),
@@ -241,19 +232,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** Like `submit`, and returns a handle that cancels the request. */
-  submitCancellable(
-    request: EngineRequest,
-    timeoutMs: number,
-    done: EngineDone,
-  ): Pick<PendingRequest, 'cancel'> {
+  submitCancellable(request: EngineRequest, timeoutMs: number, done: EngineDone): Pick<PendingRequest, 'cancel'> {
     const callback = this.beginCall(request, done);
-    const pending = createRequest(
-      this,
-      this.seenRevision.withMinRevision(request),
-      this.nowMs(),
-      timeoutMs,
-      callback,
-    );
+    const pending = createRequest(this, this.seenRevision.withMinRevision(request), this.nowMs(), timeoutMs, callback);
     this.accept(pending);
     return pending;
   }
@@ -271,8 +252,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * opened, or loses its connection, ends with an error; resuming on another node is up to the reader.
    */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
-    const connection =
-      this.closedError() ?? validateStreamRequest(request) ?? this.connections.forStream(request);
+    const connection = this.closedError() ?? validateStreamRequest(request) ?? this.connections.forStream(request);
     if (connection instanceof KvorumError) {
       return rejectedStream(connection, reader, (callback) => this.context.env.timers.defer(callback));
     }
@@ -494,10 +474,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onLateResponse(response: EngineResult | ErrorResponse): void {
-    this.abandonedFirstWrite.responded(
-      response.requestId,
-      response.kind !== 'error' || this.opensSession(response),
-    );
+    this.abandonedFirstWrite.responded(response.requestId, response.kind !== 'error' || this.opensSession(response));
   }
 
   /**
@@ -514,9 +491,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     for (const connection of this.connections.all) {
       if (connection === leader) continue;
       const isFormer = connection === former;
-      this.rerouteRequests(
-        connection.withdraw((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
-      );
+      this.rerouteRequests(connection.withdraw((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')));
     }
     for (const request of this.queues.delayed) {
       if (request.cause?.code !== 'OVERLOADED') this.onRetry(request);

@@ -144,10 +144,7 @@ export function resolveLimits(overrides: Partial<ClientLimits> = {}): ClientLimi
   for (const [name, value] of Object.entries(overrides)) {
     if (!isLimit(name)) {
       const names = Object.keys(defaultClientLimits).join(', ');
-      throw new KvorumError(
-        'INVALID_ARGUMENT',
-        `limits.${name} is not a limit of the client; its limits are ${names}`,
-      );
+      throw new KvorumError('INVALID_ARGUMENT', `limits.${name} is not a limit of the client; its limits are ${names}`);
     }
     if (value === undefined) continue;
     if (!Number.isSafeInteger(value) || value < 1 || value > timeoutMsMax) {
@@ -157,10 +154,7 @@ export function resolveLimits(overrides: Partial<ClientLimits> = {}): ClientLimi
     limits[name] = value;
   }
   if (limits.reconnectMsMax < limits.reconnectMsMin) {
-    throw new KvorumError(
-      'INVALID_ARGUMENT',
-      'limits.reconnectMsMax must not be below limits.reconnectMsMin',
-    );
+    throw new KvorumError('INVALID_ARGUMENT', 'limits.reconnectMsMax must not be below limits.reconnectMsMin');
   }
   if (limits.retryMsMax < limits.retryMsMin) {
     throw new KvorumError('INVALID_ARGUMENT', 'limits.retryMsMax must not be below limits.retryMsMin');

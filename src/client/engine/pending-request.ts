@@ -194,13 +194,7 @@ class RequestRecord implements RequestBase {
   private retryAlarm: Alarm | undefined = undefined;
   private readonly owner: RequestOwner;
 
-  constructor(
-    owner: RequestOwner,
-    request: EngineRequest,
-    nowMs: number,
-    timeoutMs: number,
-    done: EngineDone,
-  ) {
+  constructor(owner: RequestOwner, request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineDone) {
     const rule = requestRule(request);
     this.owner = owner;
     this.request = request;

@@ -146,8 +146,7 @@ export class ReadRoute<Node extends ReadCandidate> {
   first(request: PendingRequest, leader: Node, nowMs: number): Node {
     const { follower } = this;
     if (follower !== undefined) {
-      const isQuicker =
-        follower.reads.samples > 0 && follower.reads.readMs < dropFollowerRatio * leader.reads.readMs;
+      const isQuicker = follower.reads.samples > 0 && follower.reads.readMs < dropFollowerRatio * leader.reads.readMs;
       const isSampleRecent = nowMs - follower.reads.sampledAtMs < sampleMsMax;
       if (!isQuicker || !isSampleRecent || !isEligible(follower, request, nowMs)) this.follower = undefined;
     }

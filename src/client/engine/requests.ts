@@ -4,13 +4,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import { defined } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
-import type {
-  ClientOperation,
-  Condition,
-  Guard,
-  SessionHeader,
-  TransactionOperation,
-} from '../../kv/commands.js';
+import type { ClientOperation, Condition, Guard, SessionHeader, TransactionOperation } from '../../kv/commands.js';
 import { commandLevels, formatLevels, newestFeatureOf } from '../../kv/format-level.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
@@ -99,10 +93,7 @@ export type RequestKind = EngineRequest['kind'];
 
 /** The response type of each request kind. A conflict is a result, not an error: `written` with that code. */
 export type EngineResponses = {
-  readonly [Kind in RequestKind]: Extract<
-    ResponseFrame,
-    { kind: (typeof requestRules)[Kind]['responseKind'] }
-  >;
+  readonly [Kind in RequestKind]: Extract<ResponseFrame, { kind: (typeof requestRules)[Kind]['responseKind'] }>;
 };
 
 export type EngineResult = EngineResponses[RequestKind];
@@ -136,19 +127,13 @@ export interface RequestRule<Request extends EngineRequest> {
   /** The address of the only node that can serve it, if there is one. */
   endpoint(request: Request): string | undefined;
   /** The frame of one attempt. All attempts of a write carry the same `stamp`. */
-  frame(
-    request: Request,
-    requestId: number,
-    timeoutMs: number,
-    stamp: SessionHeader | undefined,
-  ): RequestFrame;
+  frame(request: Request, requestId: number, timeoutMs: number, stamp: SessionHeader | undefined): RequestFrame;
 }
 
 const writeRule = {
   lane: 'write',
   isMutation: true,
-  bytes: ({ operation }: EngineWrite | EngineTransaction): number =>
-    operationRule(operation).bytes(operation),
+  bytes: ({ operation }: EngineWrite | EngineTransaction): number => operationRule(operation).bytes(operation),
   readFrom: (): ReadFrom => 'leaderOnly',
   needsLatestState: (): boolean => false,
   needsSeenRevision: (): boolean => false,
@@ -187,11 +172,7 @@ function read<Response extends ResponseFrame['kind'], Request = unknown>(
     responseKind,
     bytes,
     level: () => level,
-    frame: (
-      { readFrom: _readFrom, ...request }: EngineRead,
-      requestId: number,
-      timeoutMs: number,
-    ): RequestFrame => ({
+    frame: ({ readFrom: _readFrom, ...request }: EngineRead, requestId: number, timeoutMs: number): RequestFrame => ({
       ...request,
       requestId,
       timeoutMs,
@@ -251,11 +232,7 @@ const requestRules = {
   changes: read('changesResponse', commandLevels.compact, rangeBytes),
   revisionAt: read('revisionAtResponse', commandLevels.compact),
   leases: read('leases', commandLevels.grantLease),
-  leaseKeys: read(
-    'leaseKeys',
-    commandLevels.grantLease,
-    ({ after }: EngineRead<'leaseKeys'>) => after.length,
-  ),
+  leaseKeys: read('leaseKeys', commandLevels.grantLease, ({ after }: EngineRead<'leaseKeys'>) => after.length),
   listAccess: read('accessPage', commandLevels.changeAccess),
   explainAccess: read('accessExplained', commandLevels.changeAccess),
   whoami: read('identity', commandLevels.changeAccess),

@@ -66,12 +66,7 @@ export function isSessionRejection({ code, outcome }: Pick<ErrorResponse, 'code'
 }
 
 /** Errors that only the state machine produces, and that it stores in the session as the write's result. */
-const cachedErrorCodes: readonly string[] = [
-  'GUARD_FAILED',
-  'LEASE_NOT_FOUND',
-  'LEASE_LIMIT',
-  'FUTURE_REVISION',
-];
+const cachedErrorCodes: readonly string[] = ['GUARD_FAILED', 'LEASE_NOT_FOUND', 'LEASE_LIMIT', 'FUTURE_REVISION'];
 /**
  * Errors that the state machine either stores like those above, or that reject the command's contents, in
  * which case every node returns them for every copy.

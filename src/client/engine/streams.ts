@@ -171,10 +171,7 @@ export class StreamTable {
     if (stream === undefined) {
       // The frame was in flight when the stream was closed.
       if (requestId >= this.firstId && requestId <= this.lastId) return;
-      throw new KvorumError(
-        'PROTOCOL',
-        `the node sent ${frame.kind} for stream ${requestId}, which was never opened`,
-      );
+      throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} for stream ${requestId}, which was never opened`);
     }
     switch (frame.kind) {
       case 'streamData':

@@ -31,14 +31,12 @@ export function historyCalls(requester: Requester, options: WriteOptions): Histo
   check.checkGuard(options.guard);
   const send = async <Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
-  ): Promise<EngineResponses[Kind]> =>
-    responseOrThrow(await requester.call<Kind>(request, within()), request);
+  ): Promise<EngineResponses[Kind]> => responseOrThrow(await requester.call<Kind>(request, within()), request);
   // Read linearizably, so that a request for a future revision is rejected immediately. With a weaker read,
   // the node would assume that it lags and wait for that revision.
   const newest = readAtRevision(0);
   return {
-    keyHistory: (key, revision, limit) =>
-      send<'history'>({ kind: 'history', key, limit, ...newest, revision }),
+    keyHistory: (key, revision, limit) => send<'history'>({ kind: 'history', key, limit, ...newest, revision }),
     changes: (span, after, revision) => {
       const position = { afterRevision: after.revision, afterSub: after.sub, limit: changesPageMax };
       return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
@@ -60,8 +58,7 @@ export async function writeAndReadPrevious(
   const within = startDeadline(requester, options);
   const { count, revision } = await requester.write(operation, options);
   const before = revision - 1;
-  const wasAbsent =
-    before === 0 || operation.condition?.revision === 0 || (operation.kind === 'delete' && count === 0);
+  const wasAbsent = before === 0 || operation.condition?.revision === 0 || (operation.kind === 'delete' && count === 0);
   if (wasAbsent) return { count, revision, previous: undefined };
   const read = { ...buildReadFields({ consistency: 'serializable' }), revision: before, minRevision: before };
   const response = await requester.call<'get'>({ kind: 'get', key: operation.key, ...read }, within());

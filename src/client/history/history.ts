@@ -2,14 +2,7 @@
 
 import { unpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type {
-  ChangeRecord,
-  Compare,
-  KeyRecord,
-  KeySpan,
-  Revision,
-  TransactionOperation,
-} from '../../kv/commands.js';
+import type { ChangeRecord, Compare, KeyRecord, KeySpan, Revision, TransactionOperation } from '../../kv/commands.js';
 import type { ChangesResponse, GetResponse, TransactionResponse } from '../../wire/clients/responses.js';
 import { subMax, wireLimits } from '../../wire/limits.js';
 import { formatKey } from '../call-errors.js';
@@ -65,12 +58,7 @@ export async function keyHistory(
 }
 
 /** Returns the differences in ascending key order. */
-export async function diff(
-  calls: HistoryCalls,
-  span: KeySpan,
-  from: Revision,
-  to: Revision,
-): Promise<Difference[]> {
+export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, to: Revision): Promise<Difference[]> {
   const last = await lastChanges(calls, span, from, to);
   const keys = [...last.keys()].sort();
   const before = await recordsAt(calls, keys, from);
@@ -100,9 +88,7 @@ export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpa
   if (response.path.charCodeAt(0) === 1) return { revision: response.revision, keys: success.length };
   const written = named.flatMap((key, at) => {
     const now = revisionReadAt(response, at);
-    return now === (last.get(key)?.deleted === true ? 0 : revision)
-      ? []
-      : [{ key: formatKey(key), revision: now }];
+    return now === (last.get(key)?.deleted === true ? 0 : revision) ? [] : [{ key: formatKey(key), revision: now }];
   });
   const names = written.map(({ key, revision: now }) => `${key} (now at ${now})`);
   const how = names.length > 0 ? `: ${names.join(', ')}` : ', or there were too many later writes to check';
@@ -182,11 +168,7 @@ async function lastChanges(
   }
 }
 
-function toChange(
-  key: ByteString,
-  before: KeyRecord | undefined,
-  after: KeyRecord | undefined,
-): Difference {
+function toChange(key: ByteString, before: KeyRecord | undefined, after: KeyRecord | undefined): Difference {
   const [old, now] = [before, after].map((record) => (record === undefined ? undefined : new Entry(record)));
   const bytes = unpooledBytes(key);
   return { key: bytes, keyText: Buffer.from(bytes).toString('utf8'), before: old, after: now };

@@ -130,11 +130,7 @@ export class Leases {
   async list(options: CallOptions): Promise<readonly LeaseReport[]> {
     const found: LeaseReport[] = [];
     for (;;) {
-      const { leases, more } = await this.#calls.leases(
-        found.at(-1)?.id ?? 0,
-        wireLimits.pageRecordsMax,
-        options,
-      );
+      const { leases, more } = await this.#calls.leases(found.at(-1)?.id ?? 0, wireLimits.pageRecordsMax, options);
       for (const { leaseId: id, ttlMs, remainingMs, keyCount: keys } of leases) {
         found.push({ id, ttlMs, remainingMs, keys });
       }
@@ -223,11 +219,7 @@ export class Leases {
    * Grants a lease with a random id, or returns `undefined` if that id is taken. `accept` is called while the
    * grant is still tracked as in flight, so that a concurrent `close` cannot miss the lease.
    */
-  async #tryToGrant<T>(
-    ttlMs: number,
-    options: WriteOptions,
-    accept: (id: LeaseId) => T,
-  ): Promise<T | undefined> {
+  async #tryToGrant<T>(ttlMs: number, options: WriteOptions, accept: (id: LeaseId) => T): Promise<T | undefined> {
     if (this.#closed !== undefined) throw this.#closed;
     const id = this.#engine.randomId();
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
@@ -239,9 +231,7 @@ export class Leases {
         if (KvorumError.is(error, 'CONFLICT')) return undefined;
         // The caller never learns the id, so only this code can revoke the lease.
         if (mayHaveBeenGranted(error)) {
-          this.#whileInFlight(lease, () => this.#revoke(id, { timeoutMs: closeTimeoutMs })).catch(
-            () => undefined,
-          );
+          this.#whileInFlight(lease, () => this.#revoke(id, { timeoutMs: closeTimeoutMs })).catch(() => undefined);
         }
         throw error;
       }
@@ -291,12 +281,7 @@ class RenewedRegistration implements Registration {
   #isClosed = false;
   #failures = 0;
 
-  constructor(
-    engine: ClientEngine,
-    register: RegisterFunction,
-    lease: OpenLease,
-    grant: () => Promise<OpenLease>,
-  ) {
+  constructor(engine: ClientEngine, register: RegisterFunction, lease: OpenLease, grant: () => Promise<OpenLease>) {
     this.#engine = engine;
     this.#register = register;
     this.#grant = grant;

@@ -158,8 +158,7 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   onRenewalFailed(): void {
-    if (this.isAlive)
-      this.#scheduleAlarm(this.#engine.elapsedMs(this.#confirmed) + this.ttlMs * batchFraction);
+    if (this.isAlive) this.#scheduleAlarm(this.#engine.elapsedMs(this.#confirmed) + this.ttlMs * batchFraction);
   }
 
   onNotFound(): void {

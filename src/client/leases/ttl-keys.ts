@@ -68,10 +68,7 @@ export class TtlKeys {
         const { byTtl, leases, release } = this.#shared.reserve(timed.ttlsMs, untilMs);
         try {
           if (!(await this.#ready(leases, timed, untilMs, scope))) continue;
-          return await write(
-            (ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
-            remainingMs(),
-          );
+          return await write((ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'), remainingMs());
         } catch (error) {
           if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
           const unusable = timed.isTransaction ? await this.#findEndedOrFull(leases, timed, remainingMs()) : leases;
@@ -98,9 +95,7 @@ export class TtlKeys {
   ): Promise<readonly SharedLease[]> {
     const counts = await Promise.all(
       leases.map(({ id }) =>
-        this.#requests
-          .countKeys(defined(id, 'the id of a lease'), { timeoutMs, signal })
-          .catch(() => undefined),
+        this.#requests.countKeys(defined(id, 'the id of a lease'), { timeoutMs, signal }).catch(() => undefined),
       ),
     );
     return leases.filter((_, at) => {
@@ -114,12 +109,7 @@ export class TtlKeys {
    * Waits until all the leases are granted or renewed. Returns false if one failed, a retry with another
    * lease may succeed, and the deadline has not passed. Throws on any other failure.
    */
-  async #ready(
-    leases: readonly SharedLease[],
-    timed: TtlWrite,
-    untilMs: number,
-    scope: WaitScope,
-  ): Promise<boolean> {
+  async #ready(leases: readonly SharedLease[], timed: TtlWrite, untilMs: number, scope: WaitScope): Promise<boolean> {
     // The pending grant or renewal may come from another call with a later deadline. This call then needs its
     // own timer.
     const cancelTimeout = leases.some(({ pendingUntilMs }) => pendingUntilMs > untilMs)

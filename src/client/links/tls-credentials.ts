@@ -138,11 +138,7 @@ export class CredentialSource {
   #warning = '';
 
   /** `load` loads new credentials or rejects with the reason. If it is `undefined`, they never change. */
-  constructor(
-    credentials: TlsCredentials,
-    load: (() => Promise<TlsCredentials>) | undefined,
-    nowMs = platform.nowMs,
-  ) {
+  constructor(credentials: TlsCredentials, load: (() => Promise<TlsCredentials>) | undefined, nowMs = platform.nowMs) {
     this.#credentials = credentials;
     this.#load = load;
     this.#nowMs = nowMs;

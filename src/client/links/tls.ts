@@ -68,8 +68,7 @@ export class TlsDial {
     let peerCertificate: X509Certificate | undefined;
     // Cache the certificate, because Node returns the leaf only once: each later call returns the next
     // certificate of the chain.
-    const certificate = (): X509Certificate | undefined =>
-      (peerCertificate ??= socket.getPeerX509Certificate());
+    const certificate = (): X509Certificate | undefined => (peerCertificate ??= socket.getPeerX509Certificate());
     const settle: SocketCallback = (error, socket) => {
       if (this.#isOver) return;
       this.#isOver = true;
@@ -97,10 +96,7 @@ export class TlsDial {
         return settle(null, socket);
       }
       socket.destroy(
-        new KvorumError(
-          'IDENTITY',
-          'the node resumed an earlier TLS session, so its identity was not verified',
-        ),
+        new KvorumError('IDENTITY', 'the node resumed an earlier TLS session, so its identity was not verified'),
       );
     });
     socket.on('error', (error) => settle(handshakeError(error, peerCertificate, socket)));
@@ -124,8 +120,7 @@ function verifyNodeIdentity(
   cluster: string | undefined,
   host: string,
 ): Error | undefined {
-  if (peerCertificate === undefined)
-    return certificateRejection(peerCertificate, 'a node must present a certificate');
+  if (peerCertificate === undefined) return certificateRejection(peerCertificate, 'a node must present a certificate');
   try {
     const uri = findIdentityUri(peerCertificate);
     if (uri !== undefined) {
@@ -143,8 +138,7 @@ function verifyNodeIdentity(
     // nodes identify a certificate without a URI by `tls.names` in the cluster file, but clients do not have
     // that file.
     const isOfOwnCluster = cluster !== undefined && uri !== undefined;
-    if (isOfOwnCluster || checkServerIdentity(host, peerCertificate.toLegacyObject()) === undefined)
-      return undefined;
+    if (isOfOwnCluster || checkServerIdentity(host, peerCertificate.toLegacyObject()) === undefined) return undefined;
   } catch (error) {
     return error as Error;
   }
@@ -155,11 +149,7 @@ function verifyNodeIdentity(
   );
 }
 
-function handshakeError(
-  error: Error,
-  peerCertificate: X509Certificate | undefined,
-  socket: TLSSocket,
-): Error {
+function handshakeError(error: Error, peerCertificate: X509Certificate | undefined, socket: TLSSocket): Error {
   // An error from `verifyNodeIdentity` already has a suitable message.
   if (KvorumError.is(error) || !socket.authorizationError) return error;
   // Node has no code for some of OpenSSL's errors, such as a violated name constraint.

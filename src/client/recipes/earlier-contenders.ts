@@ -60,9 +60,7 @@ export async function contendersBelow(
   const entries = await search(kv, prefix, below).catch((error: unknown) => {
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   });
-  const found = entries
-    ? parseContenders(prefix, entries)
-    : (await readWaitQueue(kv, prefix, noTimeout)).contenders;
+  const found = entries ? parseContenders(prefix, entries) : (await readWaitQueue(kv, prefix, noTimeout)).contenders;
   return found.filter(({ token }) => token < below);
 }
 

@@ -126,12 +126,7 @@ export class Locks {
     }
   }
 
-  async #acquireWith(
-    lease: LeaseState,
-    request: Contention,
-    waiting: WaitScope,
-    own?: OpenLease,
-  ): Promise<OpenLock> {
+  async #acquireWith(lease: LeaseState, request: Contention, waiting: WaitScope, own?: OpenLease): Promise<OpenLock> {
     const { name, waitMs } = request;
     const waitQueue = new WaitQueue(this.#calls.kv, name, lease, own?.grantError);
     const scope = new WaitScope();

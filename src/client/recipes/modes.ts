@@ -26,11 +26,7 @@ export function conflicts(mode: Mode, other: string): boolean {
 }
 
 /** The contenders that conflict with `mode`. Throws as `checkMode` does. */
-export function findConflicting(
-  name: string,
-  mode: Mode,
-  contenders: readonly Contender[],
-): readonly Contender[] {
+export function findConflicting(name: string, mode: Mode, contenders: readonly Contender[]): readonly Contender[] {
   if (mode === 'candidate') return contenders;
   return contenders.filter(({ entry }) => {
     // Keys of etcd's own recipes have no value: their locks are exclusive.
@@ -44,8 +40,7 @@ export function findConflicting(
 export function checkMode(name: string, mode: Mode, other: string): void {
   const isSemaphore = mode.startsWith('places') || other.startsWith('places');
   if (!isSemaphore || mode === other || mode === 'candidate') return;
-  const describeMode = (one: string): string =>
-    one.startsWith('places') ? one.replace('places', 'places:') : one;
+  const describeMode = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);
   const message = `lock ${name}: it is used with ${describeMode(other)}, but was requested with ${describeMode(mode)}; all callers must use the same number of permits`;
   throw new KvorumError('INVALID_ARGUMENT', message);
 }

@@ -66,12 +66,7 @@ export class WaitQueue {
   #entering: Promise<unknown> | undefined;
 
   /** `granted` resolves when the lease's grant completes. If the grant failed, the lease's signal aborts. */
-  constructor(
-    kv: WaitQueueCalls,
-    name: string,
-    lease: LeaseState,
-    granted: Promise<unknown> = Promise.resolve(),
-  ) {
+  constructor(kv: WaitQueueCalls, name: string, lease: LeaseState, granted: Promise<unknown> = Promise.resolve()) {
     this.#kv = kv;
     this.#prefix = `${name}/`;
     this.#lease = lease;
@@ -129,9 +124,7 @@ export class WaitQueue {
     let readsNothing = sampleSize === 0;
     for (;;) {
       try {
-        const found = await (readsNothing
-          ? this.#enterWithoutReading(value)
-          : this.#enterAndRead(value, sampleSize));
+        const found = await (readsNothing ? this.#enterWithoutReading(value) : this.#enterAndRead(value, sampleSize));
         if ('token' in found) return found;
         // The key is from an earlier attempt and is about to be deleted, so reusing it would lose the lock.
         if (found.existing !== undefined) await this.leave(found.existing.createRevision);
@@ -209,17 +202,11 @@ export async function readWaitQueue(
 }
 
 /** Adds the lock's current holder, if it can be read, to the error of a write whose guard failed. */
-export async function guardError(
-  kv: Pick<Kvorum, 'range'>,
-  key: string,
-  error: KvorumError,
-): Promise<KvorumError> {
+export async function guardError(kv: Pick<Kvorum, 'range'>, key: string, error: KvorumError): Promise<KvorumError> {
   const prefix = key.slice(0, key.lastIndexOf('/') + 1);
   // A guard may also be a job's claim or any other key.
   if (prefix === '' || !leaseIdPattern.test(key.slice(prefix.length))) return error;
-  const state = await readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupMs }).catch(
-    () => undefined,
-  );
+  const state = await readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupMs }).catch(() => undefined);
   if (state === undefined) return error;
   const token = state.contenders[0]?.token;
   const now = token === undefined ? 'it is no longer held' : `its current holder has fencing token ${token}`;

@@ -32,13 +32,7 @@ import {
   toTransactionOperation,
 } from './operations.js';
 import { parseExpiry } from './ttl-steps.js';
-import type {
-  CompareOptions,
-  LeasedStep,
-  RangeStep,
-  TransactionFunction,
-  TransactionScope,
-} from './types.js';
+import type { CompareOptions, LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
 import { valueAfter, WriteBuffer } from './write-buffer.js';
 
 /** The requests that a transaction sends. `timeoutMs` is the time left until the deadline of the call. */
@@ -293,8 +287,7 @@ export class Attempt implements TransactionScope {
    */
   private buildCommit(extra: TransactionOperation): TransactionOperation {
     const compare: Compare[] = [...extra.compare];
-    for (const [of, number] of this.keysRead)
-      compare.push({ kind: 'modRevision', of, relation: '=', number });
+    for (const [of, number] of this.keysRead) compare.push({ kind: 'modRevision', of, relation: '=', number });
     const since = this.pinnedRevision ?? 0;
     for (const of of this.spansRead) compare.push({ kind: 'unchanged', of, since });
     const { expectations } = this.buffer;
@@ -335,8 +328,7 @@ export class Attempt implements TransactionScope {
   private async read(key: ByteString): Promise<KeyRecord | undefined> {
     const response = await this.readAtPinnedRevision(
       (revision) => this.call.calls.get(key, revision, this.timeLeftMs()),
-      ({ revision, record }, pinned) =>
-        revision > pinned && record !== undefined && record.modRevision <= pinned,
+      ({ revision, record }, pinned) => revision > pinned && record !== undefined && record.modRevision <= pinned,
     );
     const record = response?.record;
     this.keysRead.set(key, record?.modRevision ?? 0);

@@ -137,16 +137,14 @@ export function parseBatch(given: unknown): TransactionOperation {
   if (success.length === 0) throw check.invalid('the batch must have a step');
   for (const step of success) {
     const isWrite = step.kind !== 'get' && step.kind !== 'range' && step.kind !== 'transaction';
-    if (!isWrite)
-      throw check.invalid('a batch accepts only write steps; use txn for reads and nested transactions');
+    if (!isWrite) throw check.invalid('a batch accepts only write steps; use txn for reads and nested transactions');
   }
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
 /** The transaction that reads the keys of `getMany`. */
 export function buildGetMany(keys: unknown): TransactionOperation {
-  if (!check.isArray(keys))
-    throw check.invalid(`getMany takes an array of keys, not ${check.describeArgument(keys)}`);
+  if (!check.isArray(keys)) throw check.invalid(`getMany takes an array of keys, not ${check.describeArgument(keys)}`);
   const [count, max] = [check.readSafely('keys', () => keys.length), kvLimits.commandKeysMax];
   if (count > max) {
     const message = `getMany was given ${count} keys, over the limit of ${max}; read them in parts, at one revision`;
@@ -158,10 +156,7 @@ export function buildGetMany(keys: unknown): TransactionOperation {
 }
 
 /** The results of the steps that were executed. */
-export function buildOutcome(
-  operation: TransactionOperation,
-  response: TransactionResponse,
-): TransactionOutcome {
+export function buildOutcome(operation: TransactionOperation, response: TransactionResponse): TransactionOutcome {
   const { path } = response;
   let reached = 0;
   let resultIndex = 0;
@@ -209,8 +204,7 @@ export function buildOutcome(
 
 /** Throws for a transaction that took effect but whose response lacks step results. */
 function throwMissingResults({ results, revision, path }: TransactionResponse): never {
-  if (results.length > 0)
-    throw new KvorumError('PROTOCOL', 'the response has fewer results than executed steps');
+  if (results.length > 0) throw new KvorumError('PROTOCOL', 'the response has fewer results than executed steps');
   const succeeded = path.charCodeAt(0) === 1;
   const message = `the transaction was applied by revision ${revision} and its compares ${succeeded ? 'held' : 'did not hold'}, but its step results are gone because history was compacted`;
   throw new KvorumError('RESULT_GONE', message, {
@@ -318,9 +312,7 @@ export function encodeInteger(given: unknown, name: string): Uint8Array {
   const text = isInteger ? String(given) : '';
   if (isInteger && text.replace('-', '').length <= 18) return toBytes(text === '-0' ? '0' : text);
   const advice = Number.isInteger(given) ? '; above 2^53 give a BigInt' : '';
-  throw check.invalid(
-    `${name} must be an integer of up to 18 digits, not ${check.describeArgument(given)}${advice}`,
-  );
+  throw check.invalid(`${name} must be an integer of up to 18 digits, not ${check.describeArgument(given)}${advice}`);
 }
 
 /** Validates the range of a range step, or of `scope.range` in a `transact` function. */
@@ -380,9 +372,7 @@ function parseRelation<T>(given: unknown, isValue: (one: unknown) => one is T, n
       `${name} is compared with ${check.describeArgument(entry?.[1])}: it must be text or bytes for a value, and a number for the other fields`,
     );
   }
-  throw check.invalid(
-    `${name} must be a value, or one such as { '!=': value }; relations are ${relations.join(' ')}`,
-  );
+  throw check.invalid(`${name} must be a value, or one such as { '!=': value }; relations are ${relations.join(' ')}`);
 }
 
 function checkList(given: unknown, name: string): readonly unknown[] {

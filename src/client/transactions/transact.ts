@@ -68,9 +68,7 @@ function randomPause(engine: ClientEngine, msMax: number): Promise<void> {
 }
 
 function tooManyConflicts(attempts: number, changed: readonly Changed[]): KvorumError {
-  const names = changed.map(
-    ({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`,
-  );
+  const names = changed.map(({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`);
   const what = names.length === 0 ? 'a range that it read' : names.join(', ');
   const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}; nothing was changed`;
   return new KvorumError('CONFLICT', message, { details: { operation: 'transact', attempts, changed } });

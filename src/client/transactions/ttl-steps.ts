@@ -30,10 +30,7 @@ export function collectTtls({ success, failure }: TransactionOperation, found: n
 }
 
 /** A copy in which every step with a TTL has the lease that `leaseOf` returns for it. */
-export function withLeases(
-  operation: TransactionOperation,
-  leaseOf: (ttlMs: number) => LeaseId,
-): TransactionOperation {
+export function withLeases(operation: TransactionOperation, leaseOf: (ttlMs: number) => LeaseId): TransactionOperation {
   const leased = (step: TransactionStep): TransactionStep => {
     if (step.kind === 'transaction') return withLeases(step, leaseOf);
     if (!hasTtl(step)) return step;

@@ -5,8 +5,7 @@ import type { Entry } from '../entry.js';
 import type { BytesLike, LeaseLike, RangeSelection } from '../options.js';
 
 /** A comparison: a plain value for equality, or one operator, as in `{ '!=': 'sold' }` or `{ '>': 3 }`. */
-export type Wanted<T> =
-  T | { readonly '=': T } | { readonly '!=': T } | { readonly '<': T } | { readonly '>': T };
+export type Wanted<T> = T | { readonly '=': T } | { readonly '!=': T } | { readonly '<': T } | { readonly '>': T };
 
 /** The conditions of a compare. All that are set must hold. */
 export interface CompareFields {
@@ -123,8 +122,7 @@ export interface TransactionStep {
 }
 
 /** A step that writes. `batch` accepts only these. */
-export type WriteStep =
-  PutStep | DeleteStep | IncrementStep | MinStep | MaxStep | AppendStep | PutStampedStep;
+export type WriteStep = PutStep | DeleteStep | IncrementStep | MinStep | MaxStep | AppendStep | PutStampedStep;
 /** Any step of a transaction: a write, a read or a nested transaction. */
 export type Step = WriteStep | GetStep | RangeStep | TransactionStep;
 

@@ -5,13 +5,7 @@ import type { KeySpan } from '../../kv/commands.js';
 import { encodeWatchRequest } from '../../wire/clients/watches.js';
 import { subMax, wireLimits } from '../../wire/limits.js';
 import * as check from '../arguments.js';
-import {
-  fieldNames,
-  selectionNames,
-  type WatchOptions,
-  type WatchPosition,
-  type WatchSelection,
-} from '../options.js';
+import { fieldNames, selectionNames, type WatchOptions, type WatchPosition, type WatchSelection } from '../options.js';
 import type { WatchQuery } from './subscription.js';
 
 export function parseWatchQuery(options: WatchOptions): WatchQuery {
@@ -63,9 +57,7 @@ function isPlainObject(given: unknown): given is object {
 export function checkPosition(given: unknown, name: string): WatchPosition {
   if (typeof given === 'number') return { revision: check.checkRevision(given, name, 0) };
   if (!isPlainObject(given)) {
-    throw check.invalid(
-      `${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`,
-    );
+    throw check.invalid(`${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`);
   }
   const { revision, sub } = check.checkFields<Partial<WatchPosition>>(given, positionNames, name, (field) =>
     check.invalid(`${field} is not a field of a position; its fields are revision and sub`),
@@ -73,9 +65,7 @@ export function checkPosition(given: unknown, name: string): WatchPosition {
   const known = { revision: check.checkRevision(revision, `${name}.revision`, 0) };
   if (sub === undefined) return known;
   if (check.checkRevision(sub, `${name}.sub`, 0) <= subMax) return { ...known, sub };
-  throw check.invalid(
-    `${name}.sub must be at most ${subMax}, not ${sub}; pass the position of a batch unchanged`,
-  );
+  throw check.invalid(`${name}.sub must be at most ${subMax}, not ${sub}; pass the position of a batch unchanged`);
 }
 
 export function parseRanges({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {

@@ -151,8 +151,7 @@ export class Subscription {
   private open(): void {
     if (this.isClosed) return;
     const { revision, sub = subMax } = this.cursor ?? startOfHistory;
-    const from =
-      this.snapshotReason !== undefined ? 'current' : this.cursor === undefined ? this.query.from : 'place';
+    const from = this.snapshotReason !== undefined ? 'current' : this.cursor === undefined ? this.query.from : 'place';
     const argument = encodeWatchRequest({ ...this.query, from, revision, sub });
     this.snapshot = undefined;
     const { readFrom } = this.query;
@@ -229,8 +228,7 @@ export class Subscription {
     }
     // Record only revisions that the node has reported. The start revision that the caller requested may be
     // in the future, and the client's non-linearizable reads would then wait for it.
-    if (this.cursor !== undefined && this.cursor !== requested)
-      this.engine.observeRevision(this.cursor.revision);
+    if (this.cursor !== undefined && this.cursor !== requested) this.engine.observeRevision(this.cursor.revision);
     // The last batch returns the credit for the whole payload.
     if (batch === undefined) from.consumed(payload.length);
     else this.sink.arrived({ batch, bytes: payload.length, from });
@@ -275,8 +273,7 @@ export class Subscription {
     const { revision: lastRevision, sub: lastSub } = this.cursor ?? { revision: 0 };
     const isFirst = revision > lastRevision;
     const first = changes[0];
-    const follows =
-      isFirst || (revision === lastRevision && lastSub !== undefined && (first?.sub ?? 0) > lastSub);
+    const follows = isFirst || (revision === lastRevision && lastSub !== undefined && (first?.sub ?? 0) > lastSub);
     if (!follows || first === undefined || this.snapshot !== undefined) {
       throw new KvorumError('PROTOCOL', `the node sent revision ${revision} after ${lastRevision}`);
     }
@@ -306,8 +303,7 @@ export class Subscription {
 function toWatchEvent(change: WatchedChange, modRevision: Revision): WatchEvent {
   const { key, value, createRevision, version, leaseId, previous } = change;
   // No spread: this runs for every change of every watch.
-  const entry =
-    version === 0 ? undefined : new Entry({ key, value, createRevision, modRevision, version, leaseId });
+  const entry = version === 0 ? undefined : new Entry({ key, value, createRevision, modRevision, version, leaseId });
   return new WatchEvent(key, modRevision, entry, previous && new Entry(previous));
 }
 

@@ -18,12 +18,7 @@ export class WatchEvent {
   readonly #key: ByteString;
 
   /** @internal */
-  constructor(
-    key: ByteString,
-    revision: Revision,
-    entry: Entry | undefined,
-    previous: Entry | undefined = undefined,
-  ) {
+  constructor(key: ByteString, revision: Revision, entry: Entry | undefined, previous: Entry | undefined = undefined) {
     this.kind = entry === undefined ? 'delete' : 'put';
     this.revision = revision;
     this.entry = entry;

@@ -46,11 +46,7 @@ export function Tokens(): VNode {
   );
 }
 
-function TokenRow({
-  token: { id, user, note, isLogin, createdMs, expiresMs },
-}: {
-  readonly token: Token;
-}): VNode {
+function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: { readonly token: Token }): VNode {
   const revoke = (): void =>
     propose({
       title: 'Revoke token',

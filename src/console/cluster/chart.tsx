@@ -36,10 +36,7 @@ function optionsFor(box: HTMLElement, onCursor: (index: number | undefined) => v
       { ...axis, size: 24, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(clock) },
       { ...axis, size: 48, space: 24, grid: { stroke: colour('--line'), width: 1 } },
     ],
-    series: [
-      {},
-      { stroke: colour('--accent'), fill: colour('--accent-soft'), width: 2, points: { show: false } },
-    ],
+    series: [{}, { stroke: colour('--accent'), fill: colour('--accent-soft'), width: 2, points: { show: false } }],
   };
 }
 

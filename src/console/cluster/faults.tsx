@@ -21,11 +21,7 @@ function inject(fault: string, node: string): void {
   );
 }
 
-export function FaultButtons({
-  sample: { node, role, isPartitioned },
-}: {
-  readonly sample: DevSample;
-}): VNode {
+export function FaultButtons({ sample: { node, role, isPartitioned } }: { readonly sample: DevSample }): VNode {
   const isStopped = role === 'stopped';
   return (
     <footer>
@@ -94,11 +90,7 @@ function Lanes({ state, hasButtons }: { readonly state: DevState; readonly hasBu
       return right === 0 ? (
         []
       ) : (
-        <div
-          class={`span ${role} ${isPartitioned ? 'partitioned' : ''}`}
-          style={style}
-          title={`${role}, term ${term}`}
-        >
+        <div class={`span ${role} ${isPartitioned ? 'partitioned' : ''}`} style={style} title={`${role}, term ${term}`}>
           {role === 'leader' && right - left > 7 && `term ${term}`}
         </div>
       );
@@ -133,13 +125,9 @@ function timelineEvents({ timeline }: DevState): { atMs: number; text: string }[
   return events.slice(-eventsMax).reverse();
 }
 
-function describeChange(
-  before: DevSample | undefined,
-  { role, term, isPartitioned }: DevSample,
-): string | undefined {
+function describeChange(before: DevSample | undefined, { role, term, isPartitioned }: DevSample): string | undefined {
   if (role === 'stopped') return 'stopped';
-  if (isPartitioned !== (before?.isPartitioned ?? false))
-    return isPartitioned ? 'was partitioned' : 'was reconnected';
+  if (isPartitioned !== (before?.isPartitioned ?? false)) return isPartitioned ? 'was partitioned' : 'was reconnected';
   if (role === 'starting') return 'started';
   if (role === 'leader') return `became the leader of term ${term}`;
   return before?.role === 'leader' ? 'stepped down' : undefined;

@@ -14,24 +14,16 @@ const isServing = ({ leader, hasQuorum }: Status): boolean => hasQuorum ?? leade
 
 export function HealthBadge(): VNode | null {
   const { data, error } = status.value;
-  if (error !== undefined)
-    return <Badge tone="bad">{error.status === 401 ? 'Signed out' : 'Not connected'}</Badge>;
+  if (error !== undefined) return <Badge tone="bad">{error.status === 401 ? 'Signed out' : 'Not connected'}</Badge>;
   if (data === undefined) return null;
   if (!isServing(data)) return <Badge tone="bad">No quorum</Badge>;
-  return collectWarnings(data).length > 0 ? (
-    <Badge tone="warn">Degraded</Badge>
-  ) : (
-    <Badge tone="good">Healthy</Badge>
-  );
+  return collectWarnings(data).length > 0 ? <Badge tone="warn">Degraded</Badge> : <Badge tone="good">Healthy</Badge>;
 }
 
 function collectWarnings(cluster: Status): (readonly [Tone, string])[] {
   const warnings = new Map<string, Tone>();
   if (!isServing(cluster))
-    warnings.set(
-      'No quorum: reads and writes wait until a majority of the voters has elected a leader.',
-      'bad',
-    );
+    warnings.set('No quorum: reads and writes wait until a majority of the voters has elected a leader.', 'bad');
   for (const { id, reachable, difference, spaceShortage, trouble } of cluster.nodes) {
     if (difference) warnings.set(`The members' states differ: ${difference}`, 'bad');
     if (spaceShortage) warnings.set(`${id} has no space for writes: ${spaceShortage}`, 'bad');
@@ -66,9 +58,7 @@ export function ClusterScreen(): VNode {
   const { data: cluster } = status.value;
   const samples = rates.value;
   const times = samples.map(({ atMs }) => atMs / 1_000);
-  const about = cluster
-    ? `${plural(cluster.nodes.length, 'node')} · ID ${cluster.clusterId ?? 'unknown'}`
-    : 'Loading…';
+  const about = cluster ? `${plural(cluster.nodes.length, 'node')} · ID ${cluster.clusterId ?? 'unknown'}` : 'Loading…';
   const hasControls = config.value.devOrigin !== undefined;
   return (
     <>

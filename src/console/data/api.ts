@@ -26,9 +26,7 @@ export class ApiError extends Error {
 }
 
 export function asApiError(error: unknown): ApiError {
-  return error instanceof ApiError
-    ? error
-    : new ApiError(error instanceof Error ? error.message : String(error), 0);
+  return error instanceof ApiError ? error : new ApiError(error instanceof Error ? error.message : String(error), 0);
 }
 
 export interface SendOptions {
@@ -62,12 +60,7 @@ export async function send(call: ApiCall, options: SendOptions = {}): Promise<Re
   // A proxy's own error has no problem document, and says nothing of the outcome.
   const problem = (await response.json().catch(() => ({}))) as { detail?: string; outcome?: string };
   const { detail = `the response has the status ${status}`, outcome } = problem;
-  if (
-    status === 401 &&
-    options.token === undefined &&
-    used === token.peek() &&
-    rejection.peek() === undefined
-  ) {
+  if (status === 401 && options.token === undefined && used === token.peek() && rejection.peek() === undefined) {
     rejection.value = describeRejection(used, detail);
     isSignInOpen.value = true;
   }

@@ -75,8 +75,7 @@ export function lagOf({ nodes }: Status, { appliedIndex }: NodeReport): number |
 
 export function startPolling(): void {
   pollWhileVisible(readSelf, ({ data }) => (self.value = data), { everyMs: 5_000 });
-  const readStatus = (stop: AbortSignal): Promise<Status> =>
-    getJson('/v1/status', { timeoutMs: 1_000 }, stop);
+  const readStatus = (stop: AbortSignal): Promise<Status> => getJson('/v1/status', { timeoutMs: 1_000 }, stop);
   pollWhileVisible(readStatus, showStatus, { everyMs: 1_000 });
   const { devOrigin } = config.value;
   if (devOrigin === undefined) return;
@@ -100,9 +99,7 @@ function showStatus(result: Loaded<Status>): void {
   if (data === undefined || error !== undefined || !data.nodes.some((node) => node.reachable)) return;
   const [atMs, last] = [Date.now(), rates.value.at(-1)];
   const revision = Math.max(...data.nodes.map((node) => node.revision ?? 0));
-  const writesPerSecond = last
-    ? Math.max(0, ((revision - last.revision) * 1_000) / (atMs - last.atMs))
-    : null;
+  const writesPerSecond = last ? Math.max(0, ((revision - last.revision) * 1_000) / (atMs - last.atMs)) : null;
   const lag = Math.max(...data.nodes.map((node) => lagOf(data, node) ?? 0));
   rates.value = [...rates.value, { atMs, revision, writesPerSecond, lag }].slice(-samplesMax);
 }
@@ -112,7 +109,6 @@ function showDev(result: Loaded<DevState>): void {
   dev.value = result;
   const { nodeId, devOrigin = ownBaseUrl } = config.value;
   const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);
-  const isLost =
-    own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');
+  const isLost = own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');
   apiBase.value = isLost ? devOrigin : ownBaseUrl;
 }

@@ -46,15 +46,8 @@ export async function readEntry(key: Bytes, signal: AbortSignal): Promise<Entry 
   }
 }
 
-export async function readLevel(
-  query: Query,
-  signal: AbortSignal,
-): Promise<{ children: TreeChild[]; more: boolean }> {
-  const { children, more } = await getJson<{ children: TreeChild[]; more: boolean }>(
-    '/v1/tree',
-    query,
-    signal,
-  );
+export async function readLevel(query: Query, signal: AbortSignal): Promise<{ children: TreeChild[]; more: boolean }> {
+  const { children, more } = await getJson<{ children: TreeChild[]; more: boolean }>('/v1/tree', query, signal);
   return { children: children.map((child) => ({ ...child, key: readBytesField(child, 'key') ?? '' })), more };
 }
 

@@ -11,10 +11,7 @@ export interface Route {
 
 function currentRoute(): Route {
   const [, screen = 'cluster', query = ''] = /^#\/(\w+)\??(.*)$/.exec(location.hash) ?? [];
-  const pairs = [...query.matchAll(/(\w+)=([^&]*)/g)].map(([, name = '', value = '']) => [
-    name,
-    percentDecode(value),
-  ]);
+  const pairs = [...query.matchAll(/(\w+)=([^&]*)/g)].map(([, name = '', value = '']) => [name, percentDecode(value)]);
   return { screen, parameters: Object.fromEntries(pairs) as Route['parameters'] };
 }
 

@@ -43,8 +43,7 @@ export function startEdit(base: Entry): void {
 }
 
 export function startNewKey(name: Bytes): void {
-  if (!drafts.value.has(newKeyId))
-    setDraft(newKeyId, { name: showKey(name), text: '', format: 'Text', base: null });
+  if (!drafts.value.has(newKeyId)) setDraft(newKeyId, { name: showKey(name), text: '', format: 'Text', base: null });
   setParameters({ new: 1, key: undefined });
 }
 

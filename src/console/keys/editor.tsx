@@ -85,17 +85,14 @@ function Conflict({ draft, current }: { readonly draft: Draft; readonly current:
   if (current.value === parseDraft(draft)) return <Notice tone="good">The key already has your value.</Notice>;
   return (
     <Notice tone="warn">
-      This key was changed at revision {formatCount(current.modRevision)} while you were editing. Compare the
-      two versions before you overwrite it.
+      This key was changed at revision {formatCount(current.modRevision)} while you were editing. Compare the two
+      versions before you overwrite it.
     </Notice>
   );
 }
 
 /** A write keeps only the current lease, so a lock or a registration that is written back would never expire. */
-export function LeaseWarning(props: {
-  readonly old: Entry | null;
-  readonly current: Entry | null;
-}): VNode | null {
+export function LeaseWarning(props: { readonly old: Entry | null; readonly current: Entry | null }): VNode | null {
   if (!props.old?.leaseId || props.current?.leaseId) return null;
   return <Notice tone="warn">This key had a lease. It is written without one, so it will not expire.</Notice>;
 }
@@ -105,8 +102,7 @@ function convert(id: Bytes, draft: Draft, format: Draft['format']): string | und
   const value = parseDraft(draft);
   if (value === undefined) return notHex;
   const text = format === 'Hex' ? toHex(value) : editableText(value);
-  if (text === undefined)
-    return 'This value has control characters or is not UTF-8, so it can be edited only as hex.';
+  if (text === undefined) return 'This value has control characters or is not UTF-8, so it can be edited only as hex.';
   setDraft(id, { ...draft, text, format });
   return undefined;
 }
@@ -118,8 +114,7 @@ function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | unde
   if (value === undefined) return notHex;
   if (value.length > valueBytesMax)
     return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
-  const condition =
-    base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
+  const condition = base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
   propose({
     title: 'Save key',
     details: (

@@ -39,11 +39,7 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
       ) : (
         <Result of={loaded}>
           {(current) =>
-            tab === 'History' ? (
-              <Versions name={name} current={current} />
-            ) : (
-              <Current name={name} entry={current} />
-            )
+            tab === 'History' ? <Versions name={name} current={current} /> : <Current name={name} entry={current} />
           }
         </Result>
       )}
@@ -102,11 +98,7 @@ interface History {
 }
 
 async function readHistory(key: Bytes, revision: number | undefined, stop: AbortSignal): Promise<History> {
-  const { changes, more } = await getJson<History>(
-    '/v1/history',
-    { key, revision, limit: versionsPerPage },
-    stop,
-  );
+  const { changes, more } = await getJson<History>('/v1/history', { key, revision, limit: versionsPerPage }, stop);
   return {
     changes: changes.map((change) => ({ ...change, entry: change.entry && parseEntry(change.entry) })),
     more,
@@ -130,9 +122,7 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
               <article key={revision} class="version" aria-label={`Revision ${revision}`}>
                 <div class="row">
                   <strong>Revision {formatCount(revision)}</strong>
-                  <span class="muted">
-                    {entry && `version ${entry.version} · ${formatBytes(entry.value.length)}`}
-                  </span>
+                  <span class="muted">{entry && `version ${entry.version} · ${formatBytes(entry.value.length)}`}</span>
                   {entry === null && <Badge tone="bad">deleted</Badge>}
                   {revision === current?.modRevision ? (
                     <Badge tone="good">current</Badge>
@@ -160,8 +150,8 @@ function proposeRestore(old: Entry, current: Entry | null): void {
     details: (
       <>
         <p>
-          Writes the value of revision {formatCount(old.modRevision)} to <code>{showKey(old.key)}</code> as a
-          new version, unless the key changes first.
+          Writes the value of revision {formatCount(old.modRevision)} to <code>{showKey(old.key)}</code> as a new
+          version, unless the key changes first.
         </p>
         <LeaseWarning old={old} current={current} />
         <DiffView before={current?.value} after={old.value} />

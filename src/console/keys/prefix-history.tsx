@@ -40,9 +40,7 @@ const shownMax = 50;
 const slidingPauseMs = 120;
 
 async function compare(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
-  const read = async (
-    at: number | undefined,
-  ): Promise<{ entries: Map<Bytes, Entry>; last: Bytes | undefined }> => {
+  const read = async (at: number | undefined): Promise<{ entries: Map<Bytes, Entry>; last: Bytes | undefined }> => {
     if (at === 0) return { entries: new Map(), last: undefined };
     const query = { ...span, revision: at, limit: keysMax };
     const page = await getJson<{ entries: object[]; next: string | null }>('/v1/range', query, stop);
@@ -76,9 +74,7 @@ export function HistoryScreen(): VNode {
         <Result of={revisions}>{(range) => <Slider range={range} chosen={chosen} />}</Result>
       </section>
       {chosen === undefined || self.value === undefined ? (
-        <Empty title="Move the slider back">
-          The keys that have changed since that revision appear here.
-        </Empty>
+        <Empty title="Move the slider back">The keys that have changed since that revision appear here.</Empty>
       ) : (
         <Changes key={JSON.stringify(span)} span={span} revision={chosen} />
       )}
@@ -86,13 +82,7 @@ export function HistoryScreen(): VNode {
   );
 }
 
-function Slider({
-  range,
-  chosen,
-}: {
-  readonly range: Revisions;
-  readonly chosen: number | undefined;
-}): VNode {
+function Slider({ range, chosen }: { readonly range: Revisions; readonly chosen: number | undefined }): VNode {
   const [dragged, setDragged] = useState<number | undefined>(undefined);
   useEffect(() => {
     if (dragged === undefined) return undefined;
@@ -150,8 +140,7 @@ function Differences({ revision, differences, lastKey }: Comparison): VNode {
     <Card title={title} tools={canRestoreAll && restoreAll}>
       {lastKey !== undefined && (
         <Notice tone="warn">
-          Only the keys up to <code>{showKey(lastKey)}</code> were compared. Use a longer prefix to see the
-          others.
+          Only the keys up to <code>{showKey(lastKey)}</code> were compared. Use a longer prefix to see the others.
         </Notice>
       )}
       {differences.slice(0, shownMax).map((one) => (
@@ -168,9 +157,7 @@ function Differences({ revision, differences, lastKey }: Comparison): VNode {
           <DiffView before={one.past?.value} after={one.now?.value} />
         </article>
       ))}
-      {differences.length > shownMax && (
-        <p class="muted">And {plural(differences.length - shownMax, 'more key')}.</p>
-      )}
+      {differences.length > shownMax && <p class="muted">And {plural(differences.length - shownMax, 'more key')}.</p>}
     </Card>
   );
 }
@@ -192,10 +179,9 @@ function proposeRestore(differences: readonly Difference[], revision: number): v
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
       <p>
-        This writes {plural(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one
-        transaction, unless one of them changes first.
-        {leased > 0 &&
-          ` It brings back ${plural(leased, 'leased key')} without a lease, so they will not expire.`}
+        This writes {plural(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one transaction,
+        unless one of them changes first.
+        {leased > 0 && ` It brings back ${plural(leased, 'leased key')} without a lease, so they will not expire.`}
       </p>
     ),
     call: jsonCall('POST', '/v1/txn', { compare: conditions, success }),

@@ -109,13 +109,7 @@ export function PrefixField(props: {
 }
 
 /** A user with grants sees one of their ranges at a time. */
-export function Grants({
-  readable,
-  span,
-}: {
-  readonly readable: readonly Span[];
-  readonly span: Span;
-}): VNode | null {
+export function Grants({ readable, span }: { readonly readable: readonly Span[]; readonly span: Span }): VNode | null {
   if (readable[0]?.start === '' && readable[0].end === undefined) return null;
   return (
     <div class="chips" role="group" aria-label="Your grants">
@@ -145,9 +139,7 @@ function UnsavedEdits(): VNode | null {
 
 function DirectoryPane({ prefix }: { readonly prefix: Bytes }): VNode {
   const remove = (): void =>
-    void proposeDeletion(prefix).catch((error) =>
-      showToast(`Cannot count the keys: ${asApiError(error).message}`),
-    );
+    void proposeDeletion(prefix).catch((error) => showToast(`Cannot count the keys: ${asApiError(error).message}`));
   return (
     <>
       <header>
@@ -170,8 +162,8 @@ async function proposeDeletion(prefix: Bytes): Promise<void> {
     title: 'Delete prefix',
     details: (
       <p>
-        This deletes every key that starts with <code>{showKey(prefix)}</code>:{' '}
-        <strong>{plural(count, 'key')}</strong> at the moment.
+        This deletes every key that starts with <code>{showKey(prefix)}</code>: <strong>{plural(count, 'key')}</strong>{' '}
+        at the moment.
       </p>
     ),
     call: jsonCall('POST', '/v1/txn', { success: [{ delete: toField('prefix', prefix) }] }),

@@ -67,18 +67,14 @@ function Level({ prefix, span, isRoot }: LevelProps & { readonly isRoot?: boolea
     <Result of={level}>
       {({ children, more }) => (
         <ul>
-          {after !== undefined && (
-            <PageLink label="Previous page" onClick={() => setPages(pages.slice(0, -1))} />
-          )}
+          {after !== undefined && <PageLink label="Previous page" onClick={() => setPages(pages.slice(0, -1))} />}
           {children.map((child) => (
             <li key={child.key}>
               <Row child={child} name={showKey(child.key.slice(nameAt) || child.key)} />
               {child.isDirectory && expanded.value.has(child.key) && <Level prefix={child.key} span={span} />}
             </li>
           ))}
-          {more && (
-            <PageLink label="Next page" onClick={() => setPages([...pages, children.at(-1)?.key ?? ''])} />
-          )}
+          {more && <PageLink label="Next page" onClick={() => setPages([...pages, children.at(-1)?.key ?? ''])} />}
           {isRoot && children.length === 0 && (
             <Empty title={prefix === '' ? 'No keys yet' : 'No key has this prefix'}>
               Keys appear here as soon as a client writes them.
@@ -115,11 +111,7 @@ function Row({ child, name }: { readonly child: TreeChild; readonly name: string
     });
   };
   return (
-    <button
-      aria-expanded={isOpen}
-      aria-current={key === (isDirectory ? directory : selectedKey)}
-      onClick={select}
-    >
+    <button aria-expanded={isOpen} aria-current={key === (isDirectory ? directory : selectedKey)} onClick={select}>
       <span class="name">{name}</span>{' '}
       {!isDirectory && (
         <span key={modRevision} class={modRevision === firstRevision.current ? 'preview' : 'preview changed'}>

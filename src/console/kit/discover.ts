@@ -30,24 +30,16 @@ function detectKitKind(prefix: Bytes, children: readonly TreeChild[]): KitKind |
 export async function discover(readable: readonly Span[], stop: AbortSignal): Promise<KitItem[]> {
   const found: KitItem[] = [];
   const queue = readable.map((span) => ({ prefix: '', span }));
-  for (
-    let requests = 0, next = queue.shift();
-    next && requests < requestsMax;
-    requests++, next = queue.shift()
-  ) {
+  for (let requests = 0, next = queue.shift(); next && requests < requestsMax; requests++, next = queue.shift()) {
     const { prefix, span } = next;
     const { children } = await readLevel({ prefix, ...span }, stop);
     const kind = detectKitKind(prefix, children);
     if (kind !== undefined) found.push({ kind, prefix });
     // The consumers of an event log can have task queues below it.
     const directories = children
-      .filter(
-        ({ key, isDirectory }) =>
-          isDirectory && kind !== 'queue' && (kind !== 'log' || key === `${prefix}c/`),
-      )
+      .filter(({ key, isDirectory }) => isDirectory && kind !== 'queue' && (kind !== 'log' || key === `${prefix}c/`))
       .slice(0, prefix === '' ? undefined : subdirectoriesMax);
-    for (const { key } of directories)
-      queue.push({ prefix: key, span: intersect(span, spanOfPrefix(key)) ?? span });
+    for (const { key } of directories) queue.push({ prefix: key, span: intersect(span, spanOfPrefix(key)) ?? span });
   }
   return found;
 }

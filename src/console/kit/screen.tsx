@@ -80,10 +80,7 @@ function Items(props: {
       <h3>{kinds[kind].title}</h3>
       {items.length === 0 && <span class="muted">None found</span>}
       {items.map(({ prefix }) => (
-        <a
-          href={linkTo('kit', { kind, prefix })}
-          aria-current={kind === selected?.kind && prefix === selected.prefix}
-        >
+        <a href={linkTo('kit', { kind, prefix })} aria-current={kind === selected?.kind && prefix === selected.prefix}>
           {showKey(prefix)}
         </a>
       ))}
@@ -100,19 +97,15 @@ interface Follower {
 }
 
 function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
-  const loaded = useLoad(
-    (stop) => getJson<{ followers: Follower[] }>('/v1/kit/followers', { prefix }, stop),
-    [],
-    { everyMs: 2_000 },
-  );
+  const loaded = useLoad((stop) => getJson<{ followers: Follower[] }>('/v1/kit/followers', { prefix }, stop), [], {
+    everyMs: 2_000,
+  });
   return (
     <Card title={`Followers of ${showKey(prefix)}`}>
       <Result of={loaded}>
         {({ followers }) =>
           followers.length === 0 ? (
-            <Empty title="No followers">
-              A follower appears when a process first calls follow() or on().
-            </Empty>
+            <Empty title="No followers">A follower appears when a process first calls follow() or on().</Empty>
           ) : (
             <Table head={['Follower', 'State', 'Lag', 'Event types']}>
               {followers.map(({ name, lag, types, isActive, blocked }) => (
@@ -165,8 +158,8 @@ function Blocker({
   return (
     <Notice tone="warn">
       <span>
-        <Name text={name} /> is blocked by the <Name text={type} /> event <Name text={id} /> since{' '}
-        {formatTime(sinceMs)}, after {plural(attempts, 'attempt')}: {visibleLines(error.message)}
+        <Name text={name} /> is blocked by the <Name text={type} /> event <Name text={id} /> since {formatTime(sinceMs)}
+        , after {plural(attempts, 'attempt')}: {visibleLines(error.message)}
       </span>
       <WriteButton onClick={skip}>Skip event</WriteButton>
     </Notice>
@@ -189,16 +182,13 @@ function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
     everyMs: 2_000,
   });
   const count =
-    loaded.data &&
-    `${formatCount(loaded.data.instances.length)}${loaded.data.more ? ' or more' : ''} healthy`;
+    loaded.data && `${formatCount(loaded.data.instances.length)}${loaded.data.more ? ' or more' : ''} healthy`;
   return (
     <Card title={`Instances of ${showKey(prefix)}`} tools={<span class="muted">{count}</span>}>
       <Result of={loaded}>
         {({ instances }) =>
           instances.length === 0 ? (
-            <Empty title="No healthy instances">
-              An instance is listed while it renews its registration.
-            </Empty>
+            <Empty title="No healthy instances">An instance is listed while it renews its registration.</Empty>
           ) : (
             <Table head={['Address', 'Service', 'ID', 'TTL', 'Metadata']}>
               {instances.map(({ service, id, address, meta, ttlMs }) => (

@@ -144,11 +144,9 @@ const stepLabels: Readonly<Record<string, string>> = { run: 'ran', undo: 'undone
 
 function TaskDetails({ prefix, id }: { readonly prefix: Bytes; readonly id: string }): VNode {
   type Details = { task: Task; steps: { kind: string; step?: number; name?: string }[] };
-  const details = useLoad(
-    (stop) => getJson<Details>('/v1/kit/task', { prefix, id: encode(id) }, stop),
-    [id],
-    { everyMs: 2_000 },
-  );
+  const details = useLoad((stop) => getJson<Details>('/v1/kit/task', { prefix, id: encode(id) }, stop), [id], {
+    everyMs: 2_000,
+  });
   return (
     <Card title={`Task ${showKey(encode(id))}`}>
       <Result of={details}>

@@ -11,8 +11,7 @@ const hidden = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2
 
 export function fromUint8Array(array: Uint8Array): Bytes {
   let bytes = '';
-  for (let at = 0; at < array.length; at += 8_192)
-    bytes += String.fromCharCode(...array.subarray(at, at + 8_192));
+  for (let at = 0; at < array.length; at += 8_192) bytes += String.fromCharCode(...array.subarray(at, at + 8_192));
   return bytes;
 }
 
@@ -95,9 +94,7 @@ export function percentEncode(bytes: Bytes): string {
 }
 
 export function percentDecode(text: string): Bytes {
-  return encode(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) =>
-    String.fromCharCode(parseInt(digits, 16)),
-  );
+  return encode(text).replace(/%([0-9a-f]{2})/gi, (_, digits: string) => String.fromCharCode(parseInt(digits, 16)));
 }
 
 /** Reads the field `name` or `nameBase64` of the API's JSON. */

@@ -33,8 +33,7 @@ function align(a: readonly string[], b: readonly string[]): DiffLine[] {
   const common = (i: number, j: number): number => lengths[i * width + j] ?? 0;
   for (let i = a.length - 1; isSmall && i >= 0; i--) {
     for (let j = b.length - 1; j >= 0; j--) {
-      lengths[i * width + j] =
-        a[i] === b[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
+      lengths[i * width + j] = a[i] === b[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
     }
   }
   const lines: DiffLine[] = [];

@@ -67,9 +67,7 @@ export function CurlButton({ call }: { readonly call: ApiCall }): VNode {
       <button type="button" class="quiet" onClick={copy}>
         Copy as curl
       </button>
-      {shown && (
-        <textarea class="curl" aria-label="curl command" readOnly rows={3} value={curlCommand(shown)} />
-      )}
+      {shown && <textarea class="curl" aria-label="curl command" readOnly rows={3} value={curlCommand(shown)} />}
     </>
   );
 }
@@ -124,10 +122,7 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
           <button type="button" onClick={close}>
             {state === 'ready' ? 'Cancel' : 'Close'}
           </button>
-          <button
-            class={action.isDangerous ? 'primary danger' : 'primary'}
-            disabled={isBlocked || isReadOnly.value}
-          >
+          <button class={action.isDangerous ? 'primary danger' : 'primary'} disabled={isBlocked || isReadOnly.value}>
             {state === 'sending' ? 'Sending…' : action.verb}
           </button>
         </footer>

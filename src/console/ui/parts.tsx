@@ -97,10 +97,7 @@ export function Facts({ facts }: { readonly facts: Readonly<Record<string, Compo
 }
 
 /** Shows the result's error above its last good data. */
-export function Result<T>(props: {
-  readonly of: Loaded<T>;
-  readonly children: (data: T) => ComponentChildren;
-}): VNode {
+export function Result<T>(props: { readonly of: Loaded<T>; readonly children: (data: T) => ComponentChildren }): VNode {
   const { data, error } = props.of;
   // A banner above the screen reports a lost connection and rejected credentials.
   const isReported = data !== undefined && (error?.status === 0 || error?.status === 401);
@@ -124,13 +121,7 @@ interface TabsProps<Option> {
   readonly describe?: (option: Option) => string;
 }
 
-export function Tabs<Option extends string>({
-  label,
-  options,
-  value,
-  onChange,
-  describe,
-}: TabsProps<Option>): VNode {
+export function Tabs<Option extends string>({ label, options, value, onChange, describe }: TabsProps<Option>): VNode {
   return (
     <div class="tabs" role="group" aria-label={label}>
       {options.map((option) => (
@@ -148,13 +139,7 @@ export function WriteButton(
 ): VNode {
   const title = isReadOnly.value ? 'The console is read-only. Turn on "Allow changes" first.' : undefined;
   return (
-    <button
-      type="button"
-      class={props.kind}
-      disabled={isReadOnly.value}
-      title={title}
-      onClick={props.onClick}
-    >
+    <button type="button" class={props.kind} disabled={isReadOnly.value} title={title} onClick={props.onClick}>
       {props.children}
     </button>
   );

@@ -30,8 +30,7 @@ async function tokenFor(method: string, field: (name: string) => string): Promis
     return (await fetchJson<{ token: string }>(login, { token: '' })).token;
   }
   const given = field('token').trim();
-  if (!/^kvt_\w+$/.test(given))
-    throw new Error('a token starts with kvt_, and has only letters, digits and _');
+  if (!/^kvt_\w+$/.test(given)) throw new Error('a token starts with kvt_, and has only letters, digits and _');
   await send({ path: '/v1/whoami' }, { token: given });
   return given;
 }

@@ -12,22 +12,14 @@ type Format = 'JSON' | 'Text' | 'Hex';
 /** Laying out a megabyte of text blocks the page, so a large value is shown in part at first. */
 const firstCharacters = 32_768;
 
-export function ValueView({
-  value,
-  label = 'Value',
-}: {
-  readonly value: Bytes;
-  readonly label?: string;
-}): VNode {
+export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; readonly label?: string }): VNode {
   const [chosen, choose] = useState<Format | undefined>(undefined);
   const [isWhole, setWhole] = useState(false);
   const texts = useMemo(() => {
     const text = decode(value);
     return { JSON: text && /^\s*[[{]/.test(text) ? indentJson(text) : undefined, Text: text };
   }, [value]);
-  const formats = (['JSON', 'Text', 'Hex'] as const).filter(
-    (one) => one === 'Hex' || texts[one] !== undefined,
-  );
+  const formats = (['JSON', 'Text', 'Hex'] as const).filter((one) => one === 'Hex' || texts[one] !== undefined);
   const format = formats.find((one) => one === chosen) ?? formats[0] ?? 'Hex';
   const source = format === 'Hex' ? value : (texts[format] ?? '');
   const part = isWhole ? source : source.slice(0, format === 'Hex' ? firstCharacters / 4 : firstCharacters);

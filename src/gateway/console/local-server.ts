@@ -122,8 +122,7 @@ class LocalRoutes {
         sessions?.check(readHeader(request.headers, 'kvorum-console-session'));
         return serve(request);
       };
-    if (path.startsWith('/v1/') || path === '/metrics')
-      return guarded((request) => upstream.forward(request));
+    if (path.startsWith('/v1/') || path === '/metrics') return guarded((request) => upstream.forward(request));
     if (path === '/console/dev' && controls !== undefined)
       return guarded((request) => handleControl(controls, request));
     if (path !== '/console/session' || sessions === undefined) return undefined;
@@ -163,11 +162,7 @@ async function postedJson(request: ApiRequest): Promise<Json> {
     throw new HttpError(405, 'INVALID_ARGUMENT', `${path} does not support ${method}`, { allow: 'POST' });
   // A page can send a POST of any other type to another site without asking that site first.
   if (!/^application\/json[ \t]*(?:;|$)/i.test(readHeader(headers, 'content-type') ?? ''))
-    throw new HttpError(
-      415,
-      'INVALID_ARGUMENT',
-      `POST ${path} needs the header Content-Type: application/json`,
-    );
+    throw new HttpError(415, 'INVALID_ARGUMENT', `POST ${path} needs the header Content-Type: application/json`);
   const text = Buffer.from(await request.body(1_024)).toString();
   try {
     return { ...(JSON.parse(text) as Json) };

@@ -45,11 +45,7 @@ const mediaTypes: ReadonlyMap<string, string> = new Map([
 const acceptsGzip = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i;
 const files = new Map<string, Promise<PageFile>>();
 
-export async function servePage(
-  request: ApiRequest,
-  rules: BrowserRules,
-  config: PageConfig,
-): Promise<Reply> {
+export async function servePage(request: ApiRequest, rules: BrowserRules, config: PageConfig): Promise<Reply> {
   try {
     rules.checkHost(request);
     rules.checkOrigin(request, true);
@@ -85,8 +81,7 @@ async function pageReply({ method, path, headers: given }: ApiRequest, config: P
     etag: tag,
   };
   if (given['if-none-match'] === tag) return { status: 304, headers };
-  if (!acceptsGzip.test(readHeader(given, 'accept-encoding') ?? ''))
-    return { status: 200, headers, body: plain };
+  if (!acceptsGzip.test(readHeader(given, 'accept-encoding') ?? '')) return { status: 200, headers, body: plain };
   return { status: 200, headers: { ...headers, 'content-encoding': 'gzip' }, body: gzipped };
 }
 

@@ -31,10 +31,6 @@ export class ConsoleSessions {
 
   check(session: string | undefined): void {
     if (session !== undefined && this.digests.includes(sha256(session))) return;
-    throw new HttpError(
-      403,
-      'DENIED',
-      'this tab has no console session; open the newest link in the terminal',
-    );
+    throw new HttpError(403, 'DENIED', 'this tab has no console session; open the newest link in the terminal');
   }
 }

@@ -30,16 +30,10 @@ const bodyBytesMax = 4 * 1_048_576;
 const dialTimeoutMs = 2_000;
 /** Longer than the longest wait of a request, and than the interval of a watch's progress events. */
 const silenceMsMax = 65_000;
-const requestHeaders = ['Authorization', 'Content-Type', 'Accept', ...Object.keys(headerDescriptions)].map(
-  (name) => name.toLowerCase(),
+const requestHeaders = ['Authorization', 'Content-Type', 'Accept', ...Object.keys(headerDescriptions)].map((name) =>
+  name.toLowerCase(),
 );
-const connectionHeaders = new Set([
-  'connection',
-  'keep-alive',
-  'content-length',
-  'transfer-encoding',
-  'date',
-]);
+const connectionHeaders = new Set(['connection', 'keep-alive', 'content-length', 'transfer-encoding', 'date']);
 
 export class Upstream {
   private readonly options: UpstreamOptions;
@@ -112,21 +106,13 @@ export class Upstream {
         plain?.destroy();
         reject(error);
       };
-      const timer = setTimeout(
-        () => settle(new Error(`no connection after ${dialTimeoutMs} ms`)),
-        dialTimeoutMs,
-      );
+      const timer = setTimeout(() => settle(new Error(`no connection after ${dialTimeoutMs} ms`)), dialTimeoutMs);
       secure?.open(target, settle);
       plain?.on('error', settle).once('connect', () => settle(null, plain));
     });
   }
 
-  private async exchange(
-    socket: Socket,
-    address: string,
-    request: ApiRequest,
-    body: Uint8Array,
-  ): Promise<Reply> {
+  private async exchange(socket: Socket, address: string, request: ApiRequest, body: Uint8Array): Promise<Reply> {
     const { token } = this.options;
     const headers: Record<string, string> = { host: address };
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
@@ -146,8 +132,7 @@ export class Upstream {
       status: response.statusCode ?? 502,
       headers: Object.fromEntries(passed.map(([name, value]) => [name, String(value)])),
     };
-    if (reply.headers['content-type'] === 'text/event-stream')
-      return { ...reply, stream: readUntilError(response) };
+    if (reply.headers['content-type'] === 'text/event-stream') return { ...reply, stream: readUntilError(response) };
     return { ...reply, body: Buffer.concat((await response.toArray()) as Buffer[]) };
   }
 }

@@ -14,8 +14,7 @@ export function clusterService(context: EtcdContext): Handlers {
   const change = async (kind: 'remove' | 'promote', nodeId: string, call: EtcdCall) => {
     await changeMember(context, call, kind, nodeId);
     // A node that was removed stops, so it cannot wait for the change to arrive.
-    if (kind === 'remove' && nodeId === context.backend.status().status.nodeId)
-      return { header: context.header() };
+    if (kind === 'remove' && nodeId === context.backend.status().status.nodeId) return { header: context.header() };
     // The change is committed, so failing to see it here is no reason to report a failure.
     await context.backend.readIndex(context.step(call)).catch(() => undefined);
     return listing();

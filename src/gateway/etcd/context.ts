@@ -91,8 +91,7 @@ export class EtcdContext {
   /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
   hold(call: EtcdCall, bytes: number): void {
     if (call.heldBytes + bytes > responseBytesMax) throw responseTooLarge;
-    if (bytes > 0 && this.heldBytes + bytes > this.settings.bufferedBytesMax)
-      throw etcdErrors.tooManyRequests;
+    if (bytes > 0 && this.heldBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
     call.heldBytes += bytes;
     this.heldBytes += bytes;
   }

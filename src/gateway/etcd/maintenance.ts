@@ -70,11 +70,7 @@ function listAlarms(context: EtcdContext): MessageInit<'AlarmMember'>[] {
 }
 
 /** The content hash of the keys at a revision, or at the latest one for 0, folded to 32 bits. */
-function hashAt(
-  context: EtcdContext,
-  call: EtcdCall,
-  revision: number,
-): Promise<ResponseOf<'Maintenance.HashKV'>> {
+function hashAt(context: EtcdContext, call: EtcdCall, revision: number): Promise<ResponseOf<'Maintenance.HashKV'>> {
   const isLocal = revision <= context.cluster().revision;
   return readLatest(context, call, isLocal, async (latest) => {
     if (revision > latest.revision) throw etcdErrors.futureRevision;

@@ -23,8 +23,7 @@ export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Prom
   const loadOnce = lazyImport(() => load(backend, parts));
   const loaded = (): Promise<Loaded> => (loading = loadOnce());
   if (parts.options.cluster.etcd?.enabled !== false) {
-    for (const prefix of jsonPrefixes)
-      network.mount(prefix, async (request) => (await loaded()).json.handle(request));
+    for (const prefix of jsonPrefixes) network.mount(prefix, async (request) => (await loaded()).json.handle(request));
     network.serveHttp2((connection) => {
       loaded()
         .then(({ grpc }) => grpc.accept(connection))

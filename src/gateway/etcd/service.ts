@@ -99,11 +99,7 @@ export type UnaryResult<Name extends MethodName> = ResponseOf<Name> | ChunkedRes
  */
 export type Handler<Name extends MethodName> = {
   unary: (request: RequestOf<Name>, call: EtcdCall) => UnaryResult<Name> | Promise<UnaryResult<Name>>;
-  serverStream: (
-    request: RequestOf<Name>,
-    call: EtcdCall,
-    out: ResponseStream<ResponseOf<Name>>,
-  ) => Promise<void>;
+  serverStream: (request: RequestOf<Name>, call: EtcdCall, out: ResponseStream<ResponseOf<Name>>) => Promise<void>;
   bidi: (
     requests: AsyncIterable<RequestOf<Name>>,
     call: EtcdCall,
@@ -116,11 +112,7 @@ export type Handlers = { readonly [Name in MethodName]?: Handler<Name> };
 
 /** What a transport needs of the API. Both methods reject only with an `EtcdError`. */
 export interface EtcdServer {
-  unary<Name extends MethodName>(
-    name: Name,
-    request: RequestOf<Name>,
-    call: EtcdCall,
-  ): Promise<UnaryResult<Name>>;
+  unary<Name extends MethodName>(name: Name, request: RequestOf<Name>, call: EtcdCall): Promise<UnaryResult<Name>>;
   /** Serves either kind of stream. A server-streaming method uses the first request. */
   stream<Name extends MethodName>(
     name: Name,

@@ -60,9 +60,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
       browserRules.checkHost(request);
       cors = browserRules.checkOrigin(request);
       const isPreflight = cors !== undefined && request.method === 'OPTIONS';
-      reply = isPreflight
-        ? { status: 204, headers: { ...preflightHeaders } }
-        : await serve(backend, parses, request);
+      reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, parses, request);
     } catch (error) {
       const isExpected = error instanceof HttpError || KvorumError.is(error);
       reply = errorReply(isExpected ? error : internalError(request, error, report));
@@ -85,13 +83,7 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   const isLimited = backend.isAccessEnabled() === true && operationId !== 'keepLease';
   const release = isLimited ? backend.admit(principal, method !== 'GET') : undefined;
   try {
-    return await run(
-      backend,
-      parses,
-      request,
-      match,
-      withAddress(backend, principal, clientAddress(request.remote)),
-    );
+    return await run(backend, parses, request, match, withAddress(backend, principal, clientAddress(request.remote)));
   } catch (error) {
     // If this node has only now learned that the credentials are not valid, the status is 401.
     if (KvorumError.is(error, 'DENIED') && error.outcome === 'none' && !hasCertificateOnly(principal))

@@ -18,11 +18,7 @@ type Request = Pick<ApiRequest, 'identity' | 'headers' | 'remote'>;
  *
  * Tokens need no check for TLS here: without it, a node listens only on loopback or with `--insecure`.
  */
-export function authenticate(
-  backend: Backend,
-  request: Request,
-  operation: string,
-): Principal | Promise<Principal> {
+export function authenticate(backend: Backend, request: Request, operation: string): Principal | Promise<Principal> {
   const isOpen = request.headers['authorization'] === undefined && backend.isAccessEnabled() !== true;
   return isOpen ? toPrincipal(request.identity) : identify(backend, request, operation);
 }

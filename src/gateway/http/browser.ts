@@ -25,9 +25,7 @@ const exposedHeaders =
 /** The further headers of the response to a CORS preflight request. */
 export const preflightHeaders: Readonly<Record<string, string>> = {
   'access-control-allow-methods': 'GET, PUT, POST, DELETE',
-  'access-control-allow-headers': ['Authorization', 'Content-Type', ...Object.keys(headerDescriptions)].join(
-    ', ',
-  ),
+  'access-control-allow-headers': ['Authorization', 'Content-Type', ...Object.keys(headerDescriptions)].join(', '),
   'access-control-max-age': '600',
 };
 

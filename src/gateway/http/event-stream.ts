@@ -126,7 +126,6 @@ export class EventEncoder {
   private event(name: string, id: Revision | undefined, data: () => unknown): Format {
     const retry = this.isFirst ? `retry: ${retryMs}\n` : '';
     this.isFirst = false;
-    return () =>
-      `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data())}\n${retry}\n`;
+    return () => `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data())}\n${retry}\n`;
   }
 }

@@ -59,9 +59,7 @@ export function parseCondition(headers: Headers): Condition | undefined {
   const match = readHeader(headers, 'if-match');
   const noneMatch = readHeader(headers, 'if-none-match');
   if (noneMatch === undefined) {
-    return match === undefined
-      ? undefined
-      : { kind: 'modRevision', revision: parseEntityTag('If-Match', match) };
+    return match === undefined ? undefined : { kind: 'modRevision', revision: parseEntityTag('If-Match', match) };
   }
   if (match !== undefined) throw invalid('If-Match and If-None-Match exclude each other; give one of them');
   if (noneMatch === '*') return { kind: 'modRevision', revision: 0 };

@@ -111,8 +111,7 @@ function withRecordStep({ transaction, deletedKey }: IdempotentWrite, key: strin
 function replay(entry: Entry, request: string): IdempotentResult {
   const record = parseRecord(entry);
   if (record?.request !== request) {
-    const message =
-      'this Idempotency-Key was already used for a different request; use a new key for each request';
+    const message = 'this Idempotency-Key was already used for a different request; use a new key for each request';
     throw new HttpError(422, 'IDEMPOTENCY_MISMATCH', message);
   }
   return {

@@ -41,8 +41,7 @@ export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>, isSecr
 }
 
 function parseJson(bytes: Uint8Array, isSecret: boolean): unknown {
-  if (!isUtf8(bytes))
-    throw invalid('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
+  if (!isUtf8(bytes)) throw invalid('the body is not UTF-8; send bytes as base64, in a field such as valueBase64');
   try {
     // Some Windows tools write a byte order mark.
     return parseJsonStrictly(

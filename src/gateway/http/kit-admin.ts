@@ -31,23 +31,13 @@ export async function skip(
   return {};
 }
 
-export async function tasks(
-  kv: KvorumClient,
-  prefix: string,
-  state: TaskState,
-  limit: number,
-): Promise<object> {
+export async function tasks(kv: KvorumClient, prefix: string, state: TaskState, limit: number): Promise<object> {
   const admin = new TaskAdmin(kv, prefix);
   const found = await admin.listFirst(state, limit, scannedTasksMax);
   return { counts: await admin.counts(), ...found };
 }
 
-export async function task(
-  kv: KvorumClient,
-  prefix: string,
-  id: string,
-  options: InspectOptions,
-): Promise<object> {
+export async function task(kv: KvorumClient, prefix: string, id: string, options: InspectOptions): Promise<object> {
   const details = await new TaskAdmin(kv, prefix).inspect(id, options);
   if (details === undefined) throw new HttpError(404, 'NOT_FOUND', noTask(prefix, id));
   const { input, result, eventType, steps: stepReports, ...status } = details;

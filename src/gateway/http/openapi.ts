@@ -20,8 +20,7 @@ const binary = { type: 'string', format: 'binary' };
 
 const responseHeaders = {
   'Kvorum-Revision': {
-    description:
-      'The revision that the request read or wrote; otherwise the latest that the node has applied.',
+    description: 'The revision that the request read or wrote; otherwise the latest that the node has applied.',
     schema: { type: 'integer', format: 'int64' },
   },
 };
@@ -68,10 +67,7 @@ export function openApiDocument(routes: readonly Route[]): Json {
     components: {
       securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
       responses: Object.fromEntries(
-        Object.entries(commonWriteErrors).map(([status, meaning]) => [
-          `Error${status}`,
-          problemResponse(meaning),
-        ]),
+        Object.entries(commonWriteErrors).map(([status, meaning]) => [`Error${status}`, problemResponse(meaning)]),
       ),
       schemas: Object.fromEntries(Object.entries(schemas).map(([id, schema]) => [id, embedSchema(schema)])),
     },

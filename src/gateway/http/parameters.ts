@@ -35,10 +35,7 @@ export const callParameters = {
 };
 
 export const spanParameters = {
-  prefix: z
-    .string()
-    .optional()
-    .describe('Selects the keys with this prefix. Cannot be combined with start or end.'),
+  prefix: z.string().optional().describe('Selects the keys with this prefix. Cannot be combined with start or end.'),
   start: z.string().optional().describe('The first key, inclusive.'),
   end: z.string().optional().describe('The end of the range, exclusive.'),
 };
@@ -47,10 +44,7 @@ export const readParameters = {
   revision: integer(1).optional().describe('Reads the state at this past revision.'),
   minRevision: integer(0).optional().describe('Waits until the node has applied this revision.'),
   consistency: z
-    .enum(
-      ['linearizable', 'leaderLease', 'serializable'],
-      'must be linearizable, leaderLease or serializable',
-    )
+    .enum(['linearizable', 'leaderLease', 'serializable'], 'must be linearizable, leaderLease or serializable')
     .optional()
     .describe('Default linearizable. A serializable read needs no quorum and may be stale.'),
   maxStalenessMs: integer(0, 2 ** 31 - 1)
@@ -67,9 +61,7 @@ export function parseConsistency(given: ParametersOf<typeof readParameters>): Co
 }
 
 /** The selected keys: all of them if nothing is given. */
-export function parseSpan(
-  given: ParametersOf<typeof spanParameters> & { key?: ByteString | undefined },
-): KeySpan {
+export function parseSpan(given: ParametersOf<typeof spanParameters> & { key?: ByteString | undefined }): KeySpan {
   const [prefix, start, end] = [given.prefix, given.start, given.end].map((bound) =>
     bound === undefined ? undefined : fromByteString(bound),
   );
@@ -133,8 +125,7 @@ export class ParameterParser {
     }
     if (values[name] !== undefined) throw invalid(`the parameter ${name} is given twice; give it once`);
     const parsed = parameter.schema.safeParse(parameter.convert(name, text));
-    if (!parsed.success)
-      throw invalid(`${name} ${parsed.error.issues[0]?.message}, not "${formatKey(text)}"`);
+    if (!parsed.success) throw invalid(`${name} ${parsed.error.issues[0]?.message}, not "${formatKey(text)}"`);
     values[name] = parsed.data;
   }
 }

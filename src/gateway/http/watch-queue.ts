@@ -30,10 +30,7 @@ export function changesAfter(ranges: readonly KeySpan[], revision: Revision): Wa
 }
 
 export function stalledError(): KvorumError {
-  return new KvorumError(
-    'UNAVAILABLE',
-    'this node cannot confirm that it is up to date; resume on another node',
-  );
+  return new KvorumError('UNAVAILABLE', 'this node cannot confirm that it is up to date; resume on another node');
 }
 
 /** It closes itself when the request's signal aborts. */

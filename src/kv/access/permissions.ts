@@ -3,15 +3,7 @@
 
 import type { KeySpan, PrincipalName } from '../commands.js';
 import { Intervals, idempotencyRecordSpan, coveredSpans } from './intervals.js';
-import {
-  accessLimits,
-  rootRole,
-  userNameOf,
-  type AccessView,
-  type Role,
-  type User,
-  type Verb,
-} from './model.js';
+import { accessLimits, rootRole, userNameOf, type AccessView, type Role, type User, type Verb } from './model.js';
 
 /** The union of a user's roles. */
 export interface UserPermissions {

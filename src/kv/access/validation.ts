@@ -73,9 +73,7 @@ export function checkRole({ name, grants }: Role): void {
   checkStoredRoleName(name);
   const { roleGrantsMax } = accessLimits;
   if (grants.length > roleGrantsMax) {
-    invalid(
-      `the role "${name}" has ${grants.length} grants; the limit is ${roleGrantsMax}, so split the role`,
-    );
+    invalid(`the role "${name}" has ${grants.length} grants; the limit is ${roleGrantsMax}, so split the role`);
   }
   grants.forEach((grant, position) => checkGrant(grant, `grant ${position + 1} of the role "${name}"`));
 }
@@ -107,9 +105,7 @@ function checkStoredRoleName(name: string): void {
 function checkCredentialHolder(name: string): void {
   checkAccessName(name, 'user');
   if (name !== anonymousUser) return;
-  invalid(
-    `the user "${anonymousUser}" stands for callers without credentials, so it has no password or token`,
-  );
+  invalid(`the user "${anonymousUser}" stands for callers without credentials, so it has no password or token`);
 }
 
 /** The message omits the value, which may be a whole token given by mistake. */

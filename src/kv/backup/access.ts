@@ -43,15 +43,12 @@ export function readSavedAccess(
     pages.at(-1)?.push({ name: key.slice(accessPrefix.length), bytes });
   };
   const readAfter = (after: ByteString): void =>
-    view.fetchRange(
-      { ...prefixRange(accessPrefix, after, pageRecords), bytesMax: pageBytes },
-      (error, records) => {
-        const failure = error ?? catchKvorumError(() => records.forEach(take));
-        const last = records.at(-1);
-        if (failure === undefined && last !== undefined) readAfter(last.key);
-        else done(failure, { isEnabled, pages: hasDefinitions ? pages : [] });
-      },
-    );
+    view.fetchRange({ ...prefixRange(accessPrefix, after, pageRecords), bytesMax: pageBytes }, (error, records) => {
+      const failure = error ?? catchKvorumError(() => records.forEach(take));
+      const last = records.at(-1);
+      if (failure === undefined && last !== undefined) readAfter(last.key);
+      else done(failure, { isEnabled, pages: hasDefinitions ? pages : [] });
+    });
   readAfter('');
 }
 
@@ -60,8 +57,5 @@ export function restoredAccessRecord({ name, bytes }: SavedAccessItem, after: By
   const key = accessPrefix + name;
   const value = writeChecksum(Buffer.from(concatBytes([bytes, new Uint8Array(checksumBytes)])));
   if (accessRecord.decode(key, value).kind !== 'token' && key > after) return { key, value };
-  throw new KvorumError(
-    'CORRUPT',
-    `the backup is corrupt: the access item ${name} is a token or out of order`,
-  );
+  throw new KvorumError('CORRUPT', `the backup is corrupt: the access item ${name} is a token or out of order`);
 }

@@ -125,10 +125,7 @@ export class BackupStateReader {
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
   }
 
-  private readAccess(
-    state: SavedState,
-    done: (error: Error | undefined, state: SavedState | undefined) => void,
-  ): void {
+  private readAccess(state: SavedState, done: (error: Error | undefined, state: SavedState | undefined) => void): void {
     readSavedAccess(this.view, (error, { isEnabled, pages }) => {
       if (error !== undefined) return done(error, undefined);
       this.accessPages = pages;

@@ -104,12 +104,7 @@ export class RestoreWriter {
    * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
    * backup's format level is unsupported.
    */
-  constructor(
-    store: Pick<OrderedStore, 'getSync'>,
-    saved: SavedState,
-    wallTimeMs: number,
-    software: Software,
-  ) {
+  constructor(store: Pick<OrderedStore, 'getSync'>, saved: SavedState, wallTimeMs: number, software: Software) {
     checkKnownLevel(saved.formatLevel, software, 'the backup has');
     this.store = store;
     this.saved = saved;

@@ -48,8 +48,7 @@ const leaderCommands = { expireTables, raiseFormat, compactHistory, expireLeases
 /** The rule of each operation. A rule must be called only with operations of its own kind. */
 export const operationRules: Readonly<Record<OperationKind, OperationRule<ClientOperation>>> = operations;
 
-export const leaderCommandRules: Readonly<Record<LeaderCommandKind, LeaderCommandRule<LeaderCommand>>> =
-  leaderCommands;
+export const leaderCommandRules: Readonly<Record<LeaderCommandKind, LeaderCommandRule<LeaderCommand>>> = leaderCommands;
 
 /** Visits every key and range that an operation may read or write. */
 export function visitTouches(operation: ClientOperation, visitor: TouchVisitor): void {

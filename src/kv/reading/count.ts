@@ -66,10 +66,8 @@ class KeyCounter {
   add(span: KeySpan): void {
     const { source, revision } = this;
     const { store, memtables } = source;
-    const isRecent =
-      revision === source.newestRevision() || revision + 1 >= (memtables.unflushedFrom ?? Infinity);
-    if (!isRecent || isEmpty(span) || isOneKey(span) || this.rejection() !== undefined)
-      return this.scan(span);
+    const isRecent = revision === source.newestRevision() || revision + 1 >= (memtables.unflushedFrom ?? Infinity);
+    if (!isRecent || isEmpty(span) || isOneKey(span) || this.rejection() !== undefined) return this.scan(span);
     const hold = memtables.openHold();
     const range = {
       ...liveRange(span.start, span.end, keysPerSliceMax, false),
@@ -130,17 +128,11 @@ function countBelow(stored: readonly StoreRecord[], key: ByteString): number {
 }
 
 /** Whether the key existed at `revision`. Reads only versions after it, and those are in memory. */
-function existedAt(
-  memtables: Memtables,
-  key: ByteString,
-  head: Head | undefined,
-  revision: Revision,
-): boolean {
+function existedAt(memtables: Memtables, key: ByteString, head: Head | undefined, revision: Revision): boolean {
   if (head === undefined) return false;
   if (head.modRevision <= revision) return !head.deleted;
   if (!head.deleted && head.createRevision <= revision) return true;
   let link = firstLinkBack(head, revision);
-  while (link.revision > revision)
-    link = nextLinkBack(memtables.version(key, link.revision, link.sub), revision);
+  while (link.revision > revision) link = nextLinkBack(memtables.version(key, link.revision, link.sub), revision);
   return link.revision !== 0;
 }

@@ -73,11 +73,7 @@ export function toKeyOnly(key: ByteString, head: Head): KeyRecord {
 }
 
 /** The error for a future or compacted revision, or `undefined` if the revision is readable. */
-export function revisionError(
-  revision: Revision,
-  newest: Revision,
-  compacted: Revision,
-): KvorumError | undefined {
+export function revisionError(revision: Revision, newest: Revision, compacted: Revision): KvorumError | undefined {
   if (revision > newest) return futureRevision(revision, newest);
   return revision < compacted ? compactedError(revision, compacted) : undefined;
 }

@@ -81,11 +81,7 @@ export function readRevisions(
 }
 
 /** The next revisions after `after`, up to about one slice, or `undefined` if they are not in memory. */
-export function revisionsInMemory(
-  memtables: Memtables,
-  after: Revision,
-  through: Revision,
-): Revisions | undefined {
+export function revisionsInMemory(memtables: Memtables, after: Revision, through: Revision): Revisions | undefined {
   if (after < through && after + 1 < (memtables.historyFrom ?? Infinity)) return undefined;
   for (let limit = sliceRecords; ; limit *= 2) {
     const versions = memtables.versionsAfterPosition(revisionEnd(after), through, limit);

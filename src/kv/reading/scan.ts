@@ -141,11 +141,7 @@ class Scan {
     // needed. Skip them, because they are numerous where keys churn, as under a lock.
     const isWritten = revision + 1 < (memtables.unflushedFrom ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
-    const merged = (
-      error: Error | undefined,
-      live: readonly StoreRecord[],
-      deleted: readonly StoreRecord[],
-    ): void => {
+    const merged = (error: Error | undefined, live: readonly StoreRecord[], deleted: readonly StoreRecord[]): void => {
       this.catchStoreErrors(() => {
         if (error === undefined) this.merge(live, deleted);
       });
@@ -164,13 +160,7 @@ class Scan {
   private merge(live: readonly StoreRecord[], tombstones: readonly StoreRecord[]): void {
     const { sliceKeys, reverse } = this.plan;
     const { remaining } = this;
-    const { covered, candidates } = this.source.memtables.merge(
-      remaining,
-      sliceKeys,
-      reverse,
-      live,
-      tombstones,
-    );
+    const { covered, candidates } = this.source.memtables.merge(remaining, sliceKeys, reverse, live, tombstones);
     this.candidates = reverse ? candidates.reverse() : candidates;
     this.position = 0;
     if (reverse) this.remaining = { start: remaining.start, end: covered.start };

@@ -87,10 +87,7 @@ export function* readTransaction(
 
 function* evaluate(reader: Reader, compare: Compare, revision: Revision): ReadCoroutine<boolean> {
   if (compare.kind === 'unchanged') {
-    throw new KvorumError(
-      'INVALID_ARGUMENT',
-      'an `unchanged` compare is allowed only in a transaction that writes',
-    );
+    throw new KvorumError('INVALID_ARGUMENT', 'an `unchanged` compare is allowed only in a transaction that writes');
   }
   const { of, kind } = compare;
   const keysOnly = kind !== 'value';
@@ -224,8 +221,7 @@ class Results {
       case 'delete': {
         const { key } = step;
         let count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.previousRevision, true)).length;
-        if (count > 0 && this.verifiesDeletes)
-          count -= (yield* this.reader.key(key, this.after, true)).length;
+        if (count > 0 && this.verifiesDeletes) count -= (yield* this.reader.key(key, this.after, true)).length;
         this.deleted.add(key);
         return { count, more: false, records: [] };
       }

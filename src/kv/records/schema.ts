@@ -240,12 +240,7 @@ export function withoutPrefix(storeKey: ByteString): ByteString {
 }
 
 /** The store range of the live keys in `start` .. `end`. An undefined `end` means no upper bound. */
-export function liveRange(
-  start: ByteString,
-  end: ByteString | undefined,
-  limit: number,
-  reverse: boolean,
-): StoreRange {
+export function liveRange(start: ByteString, end: ByteString | undefined, limit: number, reverse: boolean): StoreRange {
   return { start: livePrefix + start, end: end === undefined ? liveEnd : livePrefix + end, limit, reverse };
 }
 
@@ -269,11 +264,7 @@ export function prefixRange(prefix: ByteString, after: ByteString, limit: number
 }
 
 /** History after a position, through revision `through`. */
-export function historyAfter(
-  { revision, sub }: HistoryPosition,
-  through: Revision,
-  limit: number,
-): StoreRange {
+export function historyAfter({ revision, sub }: HistoryPosition, through: Revision, limit: number): StoreRange {
   const end = versionKey(through + 1, 0);
   return { start: `${versionKey(revision, sub)}\x00`, end, limit, reverse: false };
 }
@@ -486,11 +477,7 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
  */
 export function decodeStaging(record: Uint8Array): StagingRecord {
   const bytes = asBuffer(record);
-  if (
-    bytes.length !== stagingBytes ||
-    bytes.readUInt32BE(0) !== storeFormatVersion ||
-    !hasValidChecksum(bytes)
-  ) {
+  if (bytes.length !== stagingBytes || bytes.readUInt32BE(0) !== storeFormatVersion || !hasValidChecksum(bytes)) {
     throw corrupt(stagingKey, `is not a valid record of store format ${storeFormatVersion}`);
   }
   return {

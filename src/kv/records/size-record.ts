@@ -32,8 +32,7 @@ export const sizeRecord: RecordKind<SizeRecord> = {
 
   decode(storeKey, record) {
     const bytes = asBuffer(record);
-    if (bytes.length !== recordBytes)
-      throw corrupt(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
+    if (bytes.length !== recordBytes) throw corrupt(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
     if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
     const dataBytes = readNumber(bytes, 0, storeKey);
     return { dataBytes, contentHigh: bytes.readUInt32BE(8), contentLow: bytes.readUInt32BE(12) };

@@ -32,10 +32,7 @@ export function headLinkCount(historyLength: number): number {
  * Clears links to compacted versions before they are written. Some replicas still have those links and others
  * never did, but all must write the same bytes.
  */
-export function clearCompactedLinks(
-  headLinks: readonly SkipLink[],
-  compactedRevision: Revision,
-): readonly SkipLink[] {
+export function clearCompactedLinks(headLinks: readonly SkipLink[], compactedRevision: Revision): readonly SkipLink[] {
   // Head links are ordered newest first.
   const gone = headLinks.findIndex(({ revision }) => revision <= compactedRevision);
   if (gone < 0 || headLinks[gone]?.revision === 0) return headLinks;

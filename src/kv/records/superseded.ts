@@ -4,14 +4,7 @@
 import { asBuffer, putUint64, putUint32, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
-import {
-  corrupt,
-  readNumber,
-  checksumError,
-  supersededPrefix,
-  versionKey,
-  type HistoryPosition,
-} from './schema.js';
+import { corrupt, readNumber, checksumError, supersededPrefix, versionKey, type HistoryPosition } from './schema.js';
 
 /** A version or deletion, and the position that it superseded: (0, 0) if none. */
 export interface PredecessorLink extends HistoryPosition {

@@ -82,7 +82,10 @@ export function prepareStaging(
  * position. Then no incoming record refers to one that is unexpectedly missing.
  */
 function canResume({ revision, gcProgress }: StagingRecord, { startedThrough, doneThrough }: GcProgress): boolean {
-  const isSame = gcProgress.startedThrough === startedThrough && gcProgress.doneThrough === doneThrough && startedThrough === doneThrough;
+  const isSame =
+    gcProgress.startedThrough === startedThrough &&
+    gcProgress.doneThrough === doneThrough &&
+    startedThrough === doneThrough;
   return isSame || revision === 0 || Math.max(gcProgress.startedThrough, startedThrough) < revision;
 }
 
@@ -156,11 +159,17 @@ function verifyProgress(
 ): StagingRecord {
   const position = last === undefined ? startPosition : parseHistoryKey(last.key);
   if (position === undefined) throw corrupt(last?.key ?? '', 'is not a history record');
-  const empty = { ...startPosition, contentHigh: 0, contentLow: 0, gcProgress, compactedRevision: 0, isComplete: false };
+  const empty = {
+    ...startPosition,
+    contentHigh: 0,
+    contentLow: 0,
+    gcProgress,
+    compactedRevision: 0,
+    isComplete: false,
+  };
   const { isComplete, ...staging } = recorded === undefined || recorded.revision === 0 ? empty : recorded;
   const { revision, sub } = staging;
-  if (revision === position.revision && (isComplete || sub === position.sub))
-    return { ...staging, sub: position.sub };
+  if (revision === position.revision && (isComplete || sub === position.sub)) return { ...staging, sub: position.sub };
   // The sender had garbage-collected the last records.
   const isRemoved = sub === subMax && position.revision < revision && revision <= staging.gcProgress.startedThrough;
   if (isRemoved) return staging;

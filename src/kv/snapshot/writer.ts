@@ -115,10 +115,7 @@ export class SnapshotWriter {
   takeHistory(records: readonly StoreRecord[]): StoreOperation[] {
     assert(!this.ended, 'history records arrived after the end of the snapshot');
     if (this.lastTableKey !== undefined)
-      throw unexpectedRecord(
-        records[0]?.key ?? '',
-        'arrived after the table records, but history must come first',
-      );
+      throw unexpectedRecord(records[0]?.key ?? '', 'arrived after the table records, but history must come first');
     const operations: StoreOperation[] = [];
     const content = new ContentHash();
     content.set(this.content.high, this.content.low);
@@ -294,9 +291,7 @@ export class SnapshotWriter {
       found.every(({ revision, sub, valueBytes }, i) => {
         const link = expected[i];
         if (revision === 0 || link?.revision === 0) return true;
-        return (
-          revision === link?.revision && sub === link.sub && valueBytes === link.valueBytes
-        );
+        return revision === link?.revision && sub === link.sub && valueBytes === link.valueBytes;
       })
     );
   }
@@ -329,10 +324,7 @@ function versionAfter(
   }
   const version = decodeReceived(storeKey, () => decodeVersion(value, undefined, here.revision, here.sub));
   if (version.key.length > kvLimits.keyBytesMax || version.valueBytes > kvLimits.largeValueBytesMax) {
-    throw unexpectedRecord(
-      storeKey,
-      `has ${version.key.length} bytes of key and ${version.valueBytes} of value`,
-    );
+    throw unexpectedRecord(storeKey, `has ${version.key.length} bytes of key and ${version.valueBytes} of value`);
   }
   const isEmpty = version.valueBytes + version.createRevision + version.version + version.leaseId === 0;
   if (version.deleted && !isEmpty) throw unexpectedRecord(storeKey, 'is a tombstone but has value fields');
@@ -371,7 +363,5 @@ function unexpectedRecord(storeKey: ByteString, what: string): KvorumError {
 /** Formats a store key for messages. */
 function formatStoreKey(storeKey: ByteString): string {
   const position = parseHistoryKey(storeKey);
-  return position === undefined
-    ? JSON.stringify(storeKey.slice(0, 100))
-    : `V/${position.revision}.${position.sub}`;
+  return position === undefined ? JSON.stringify(storeKey.slice(0, 100)) : `V/${position.revision}.${position.sub}`;
 }

@@ -6,14 +6,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
-import {
-  userNameOf,
-  type AccessState,
-  type AccessView,
-  type Role,
-  type Token,
-  type User,
-} from '../access/model.js';
+import { userNameOf, type AccessState, type AccessView, type Role, type Token, type User } from '../access/model.js';
 import { Permissions } from '../access/permissions.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { accessKey, accessRecord, keyOfItem, type AccessItem } from '../records/access-record.js';

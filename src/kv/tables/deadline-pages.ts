@@ -101,8 +101,7 @@ export class DeadlinePages {
     const page = this.getOrCreatePage(parsePageNumber(storeKey));
     for (const { id, deadlineMs } of decodePage(storeKey, record)) {
       const lease = leases.get(id);
-      if (lease === undefined)
-        throw corrupt(storeKey, `has the deadline of lease ${id}, which does not exist`);
+      if (lease === undefined) throw corrupt(storeKey, `has the deadline of lease ${id}, which does not exist`);
       lease.deadlineMs = deadlineMs;
       lease.page = page;
       page.leases.push(lease);
@@ -139,8 +138,7 @@ export function isPageKey(storeKey: ByteString): boolean {
 }
 
 function parsePageNumber(storeKey: ByteString): number {
-  if (storeKey.length !== pagePrefix.length + 2)
-    throw corrupt(storeKey, 'has an invalid key for a deadline page');
+  if (storeKey.length !== pagePrefix.length + 2) throw corrupt(storeKey, 'has an invalid key for a deadline page');
   return (storeKey.charCodeAt(pagePrefix.length) << 8) | storeKey.charCodeAt(pagePrefix.length + 1);
 }
 
@@ -169,10 +167,7 @@ export function decodePage(storeKey: ByteString, record: Uint8Array): readonly D
     const id = readNumber(bytes, at, storeKey);
     const isInPlace = id % pageCount === number && id > (deadlines.at(-1)?.id ?? 0);
     if (!isInPlace)
-      throw corrupt(
-        storeKey,
-        `has lease ${id} at byte ${at}, which is out of order or belongs to another page`,
-      );
+      throw corrupt(storeKey, `has lease ${id} at byte ${at}, which is out of order or belongs to another page`);
     deadlines.push({ id, deadlineMs: readNumber(bytes, at + 8, storeKey) });
   }
   return deadlines;

@@ -13,14 +13,7 @@ import type { RecordKind } from '../records/record-kind.js';
 import { corrupt, leasePrefix, readNumber, checksumError } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
-import {
-  DeadlinePages,
-  decodePage,
-  encodePage,
-  isPageKey,
-  type Deadline,
-  type PagedLease,
-} from './deadline-pages.js';
+import { DeadlinePages, decodePage, encodePage, isPageKey, type Deadline, type PagedLease } from './deadline-pages.js';
 import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 

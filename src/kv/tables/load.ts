@@ -15,13 +15,7 @@ export function loadTables(store: OrderedStore, tables: Tables, done: Done): voi
 }
 
 /** `position` is the index of the table, and `after` the last store key read from it. */
-function loadFrom(
-  store: OrderedStore,
-  tables: Tables,
-  position: number,
-  after: ByteString,
-  done: Done,
-): void {
+function loadFrom(store: OrderedStore, tables: Tables, position: number, after: ByteString, done: Done): void {
   const kind = tables.kinds[position];
   const table = tables.all[position];
   if (kind === undefined || table === undefined) return done(undefined);

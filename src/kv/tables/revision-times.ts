@@ -158,10 +158,7 @@ function decodeRevisionTime(storeKey: ByteString, record: Uint8Array): RevisionT
   const bytes = asBuffer(record);
   const keyBytes = Buffer.from(withoutPrefix(storeKey), 'latin1');
   if (bytes.length !== storedBytes || keyBytes.length !== 8) {
-    throw corrupt(
-      storeKey,
-      `has ${bytes.length} bytes, not ${storedBytes}, or an invalid revision in its key`,
-    );
+    throw corrupt(storeKey, `has ${bytes.length} bytes, not ${storedBytes}, or an invalid revision in its key`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   return {

@@ -26,14 +26,7 @@ import {
 } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import {
-  corrupt,
-  readNumber,
-  checksumError,
-  sessionKey,
-  sessionPrefix,
-  withoutPrefix,
-} from '../records/schema.js';
+import { corrupt, readNumber, checksumError, sessionKey, sessionPrefix, withoutPrefix } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
@@ -377,8 +370,7 @@ export function isValidHeader(header: SessionHeader): boolean {
   return (
     Number.isSafeInteger(header.sequence) &&
     Number.isSafeInteger(header.acknowledgedThrough) &&
-    (usesSlot(header) ||
-      (Number.isSafeInteger(header.createdClusterTimeMs) && header.createdClusterTimeMs >= 0))
+    (usesSlot(header) || (Number.isSafeInteger(header.createdClusterTimeMs) && header.createdClusterTimeMs >= 0))
   );
 }
 
@@ -396,12 +388,7 @@ function deadlineAfter(createdMs: number, nowMs: number): number {
   return Math.max(createdMs, nowMs) + kvLimits.sessionTtlMs;
 }
 
-function newSession(
-  id: SessionId,
-  owner: PrincipalName | undefined,
-  createdMs: number,
-  nowMs: number,
-): Session {
+function newSession(id: SessionId, owner: PrincipalName | undefined, createdMs: number, nowMs: number): Session {
   const hash = new Hash64().text(id);
   if (owner !== undefined) hash.text(owner);
   const [idHigh, idLow] = hash.words();
@@ -498,8 +485,7 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
     if (offset + storedOutcomeBytes > end) throw lengthMismatch(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
     const code = codesByNumber[number & ~hasPath];
-    if (code === undefined)
-      throw corrupt(storeKey, `has an unknown write outcome code at byte ${offset + 2}`);
+    if (code === undefined) throw corrupt(storeKey, `has an unknown write outcome code at byte ${offset + 2}`);
     const sequence = session.acknowledgedThrough + bytes.readUInt16BE(offset);
     const revision = readNumber(bytes, offset + 3, storeKey);
     const keys = bytes.readUInt32BE(offset + 11);
@@ -534,8 +520,7 @@ function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotC
   const storeKey = sessionKey(id);
   if (at + storedSlotBytes > end) throw corrupt(storeKey, `has a truncated session slot at byte ${at}`);
   const slot = record.readUInt32BE(at);
-  if (slot >= kvLimits.sessionsMax)
-    throw corrupt(storeKey, `has session slot ${slot}, which is out of range`);
+  if (slot >= kvLimits.sessionsMax) throw corrupt(storeKey, `has session slot ${slot}, which is out of range`);
   const epochPosition = record.readUInt32BE(at + 4);
   return createSlotClaim(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }

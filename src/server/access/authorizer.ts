@@ -131,9 +131,6 @@ export class Authorizer {
   }
 }
 
-function describeRequester({
-  principal,
-  address,
-}: Requester): Pick<AccessDecision, 'principal' | 'address' | 'user'> {
+function describeRequester({ principal, address }: Requester): Pick<AccessDecision, 'principal' | 'address' | 'user'> {
   return { principal, address, user: userNameOf(principal.name) };
 }

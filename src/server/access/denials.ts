@@ -25,19 +25,11 @@ const shownKeyBytesMax = 100;
 const decoder = new TextDecoder();
 
 /** Whether the principal's token, if it has one, is still valid. */
-export function hasValidToken(
-  table: AccessView,
-  { name, tokenId }: Principal,
-  wallMs: () => number,
-): boolean {
+export function hasValidToken(table: AccessView, { name, tokenId }: Principal, wallMs: () => number): boolean {
   if (tokenId === undefined) return true;
   const token = table.tokens.get(tokenId);
   // Every request passes here, so a token that never expires does not read the clock.
-  return (
-    token !== undefined &&
-    tokenBelongsTo(token, name) &&
-    (token.expiresMs === 0 || !isExpired(token, wallMs()))
-  );
+  return token !== undefined && tokenBelongsTo(token, name) && (token.expiresMs === 0 || !isExpired(token, wallMs()));
 }
 
 /** The last principal that each token was found to belong to, which spares parsing it for each request. */

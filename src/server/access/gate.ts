@@ -241,8 +241,7 @@ export class AccessGate implements AccessChecks {
         return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
       }
       // No other node can report this node's status, so the local table decides that request.
-      if (isConfirmed || (frame.kind === 'status' && !this.isUndecided))
-        return this.check(caller, frame, true);
+      if (isConfirmed || (frame.kind === 'status' && !this.isUndecided)) return this.check(caller, frame, true);
       caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', unconfirmedMessage));
     });
   }

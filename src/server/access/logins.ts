@@ -65,9 +65,7 @@ export class Logins {
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
     // The ReadIndex round ensures that this node has applied any recent password change or format upgrade.
     this.gate.freshness.await(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
-      const error = isConfirmed
-        ? this.findRejection(login)
-        : new KvorumError('UNAVAILABLE', unconfirmedMessage);
+      const error = isConfirmed ? this.findRejection(login) : new KvorumError('UNAVAILABLE', unconfirmedMessage);
       if (error !== undefined) return fail(login, error);
       this.waiting.push(login);
       this.checkNext();
@@ -140,8 +138,7 @@ export class Logins {
       }
       const stored = this.gate.authorizer.table.users.get(frame.user)?.passwordHash;
       this.isHashing = true;
-      const done = (hash: ByteString | undefined): void =>
-        void timers.defer(() => this.onHashed(login, stored, hash));
+      const done = (hash: ByteString | undefined): void => void timers.defer(() => this.onHashed(login, stored, hash));
       this.hasher(frame.password, saltOf(stored), done, this.waiting.length > 0);
     }
   }
@@ -167,8 +164,7 @@ export class Logins {
     const command = encodeCommand({ kind: 'login', token, passwordHash });
     const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, [command]);
     const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
-    if (result?.accepted === true)
-      this.proposed.set(result.firstIndex, { ...login, term: result.term, token, text });
+    if (result?.accepted === true) this.proposed.set(result.firstIndex, { ...login, term: result.term, token, text });
     else fail(login, new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry"));
   }
 

@@ -32,8 +32,7 @@ class LowPriorityHasher {
 
   /** Resolves with `undefined` if the worker is busy, cannot run, or exits first. */
   hash(password: Uint8Array, salt: Uint8Array): Promise<ByteString | undefined> {
-    const worker =
-      this.isAvailable && this.resolve === undefined ? (this.worker ??= this.start()) : undefined;
+    const worker = this.isAvailable && this.resolve === undefined ? (this.worker ??= this.start()) : undefined;
     if (worker === undefined) return Promise.resolve(undefined);
     // Posting a view would copy its whole buffer, which holds other requests.
     worker.postMessage({

@@ -19,5 +19,4 @@ export const threadPoolHasher: PasswordHasher = (password, salt, done) => {
 };
 
 /** For the simulator, in which nothing may depend on real time. */
-export const blockingHasher: PasswordHasher = (password, salt, done) =>
-  done(hashPasswordSync(password, salt));
+export const blockingHasher: PasswordHasher = (password, salt, done) => done(hashPasswordSync(password, salt));

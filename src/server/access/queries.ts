@@ -67,16 +67,12 @@ function buildPage(
     }
     case 'roles': {
       const { items, more } = takePage(table.roles, after, ({ grants }) =>
-        grants.reduce(
-          (sum, { start, end = '' }) => sum + 5 * valueBytes + start.length + end.length,
-          8 * valueBytes,
-        ),
+        grants.reduce((sum, { start, end = '' }) => sum + 5 * valueBytes + start.length + end.length, 8 * valueBytes),
       );
       return { ...empty, roles: items, more };
     }
     case 'tokens': {
-      const ofUser =
-        user === undefined ? table.tokens : [...table.tokens].filter(([, one]) => one.user === user);
+      const ofUser = user === undefined ? table.tokens : [...table.tokens].filter(([, one]) => one.user === user);
       const { items, more } = takePage(ofUser, after, ({ note }) => 8 * valueBytes + note.length);
       const tokens = items.map(({ sha256: _sha256, ...rest }) => rest);
       return { ...empty, tokens, more };
@@ -140,8 +136,7 @@ function explain(table: Table, frame: ExplainAccessRequest, principal: Principal
   const name = frame.user ?? userNameOf(principal.name) ?? principal.name;
   const user = table.users.get(name);
   const nothing = { roles: [], grants: [] };
-  if (user === undefined)
-    return { isAllowed: false, reason: `the user "${name}" does not exist`, ...nothing };
+  if (user === undefined) return { isAllowed: false, reason: `the user "${name}" does not exist`, ...nothing };
   const { right, start, end } = frame;
   const isOnKeys = right === 'read' || right === 'write';
   const rights: Rights = isOnKeys

@@ -33,8 +33,7 @@ export class UserSlots {
     const name = userNameOf(principal.name);
     const count = counts.get(name) ?? 0;
     const user = findLimitedUser(this.table, principal);
-    if (user !== undefined && count >= (user.limits[limit] ?? Infinity))
-      return limitError(user, limit, 'close some');
+    if (user !== undefined && count >= (user.limits[limit] ?? Infinity)) return limitError(user, limit, 'close some');
     counts.set(name, count + 1);
     let isHeld = true;
     return () => {
@@ -90,8 +89,7 @@ export class UserRates {
     if (requests === Infinity && bytes === Infinity) return undefined;
     const nowMs = this.clock.nowMs();
     let buckets = this.bucketsByUser.get(user);
-    if (buckets === undefined)
-      this.bucketsByUser.set(user, (buckets = { requests, bytes, refilledAtMs: nowMs }));
+    if (buckets === undefined) this.bucketsByUser.set(user, (buckets = { requests, bytes, refilledAtMs: nowMs }));
     const seconds = (nowMs - buckets.refilledAtMs) / 1_000;
     if (seconds <= 0) return buckets;
     buckets.requests = Math.min(requests, buckets.requests + seconds * requests);

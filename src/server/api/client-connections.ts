@@ -8,13 +8,7 @@ import { KvorumError, type Outcome } from '../../base/errors.js';
 import { sharedBytesMin } from '../../base/sharing.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
-import type {
-  LeaderNotice,
-  ServerFrame,
-  ServerHello,
-  StreamData,
-  StreamEnd,
-} from '../../wire/clients/responses.js';
+import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
 import { healthLevel } from '../../wire/clients/status.js';
 import { agreedProtocol, largeValuesProtocol, ownVersions } from '../../wire/versions.js';
@@ -135,8 +129,7 @@ class Client implements StreamCaller {
 
   /** Queues the response. It is sent at the end of the tick. */
   respond(frame: ResponseFrame): void {
-    if (this.requests.end(frame.requestId))
-      this.clients.enqueue(this, this.isProtocol3 ? forProtocol3(frame) : frame);
+    if (this.requests.end(frame.requestId)) this.clients.enqueue(this, this.isProtocol3 ? forProtocol3(frame) : frame);
   }
 
   sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
@@ -216,9 +209,7 @@ export class ClientConnections {
   private rejectOutdated(client: Client, message: Uint8Array): void {
     client.isOutdated = true;
     try {
-      const isSent = rejectProtocol2(message).every((response) =>
-        this.options.network.send(client.link, response),
-      );
+      const isSent = rejectProtocol2(message).every((response) => this.options.network.send(client.link, response));
       if (!isSent) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
     } catch (error) {
       this.onError(client, error);
@@ -309,8 +300,7 @@ export class ClientConnections {
   private request(client: Client, frame: RequestFrame): void {
     client.isIdleCandidate = false;
     const excess = this.options.rates?.charge(client.principal, frame);
-    if (excess !== undefined)
-      return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
+    if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
     if (client.requests.begin()) {
       const mayLeave = client.isRelayed || frame.kind === 'status';
       if (!mayLeave || !this.options.forward(client, frame)) this.options.request(client, frame);
@@ -361,17 +351,13 @@ export class ClientConnections {
     if (typeof own === 'string') throw new KvorumError('UNAVAILABLE', own);
     const ids = [undefined, own.clusterId, ...(own.earlierIds ?? [])];
     if (!ids.includes(hello.clusterId)) {
-      throw new KvorumError(
-        'IDENTITY',
-        `this node belongs to cluster ${own.clusterId}, not ${hello.clusterId}`,
-      );
+      throw new KvorumError('IDENTITY', `this node belongs to cluster ${own.clusterId}, not ${hello.clusterId}`);
     }
     const slot = this.options.connections?.take(client.principal);
     if (slot instanceof KvorumError) this.rejectHandshake(client, slot);
     client.freeSlot = slot;
     let rejection = this.options.network.admit(client.link);
-    if (rejection?.details['isFull'] === true && this.evictIdle())
-      rejection = this.options.network.admit(client.link);
+    if (rejection?.details['isFull'] === true && this.evictIdle()) rejection = this.options.network.admit(client.link);
     if (rejection !== undefined) throw rejection;
     client.isHandshakeDone = true;
     client.supportsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
@@ -386,11 +372,7 @@ export class ClientConnections {
   private evictIdle(): boolean {
     for (let client = this.idle.pop(); client !== undefined; client = this.idle.pop()) {
       if (!this.isIdle(client)) continue;
-      this.disconnect(
-        client,
-        'OVERLOADED',
-        'this idle connection was closed to free a slot for a new client',
-      );
+      this.disconnect(client, 'OVERLOADED', 'this idle connection was closed to free a slot for a new client');
       return true;
     }
     if (this.isIdleScanRunning) return false;
@@ -486,9 +468,7 @@ export class ClientConnections {
         return [];
       }
       const message = `cannot encode the response: ${reason}`;
-      return encodeServerMessages([
-        errorResponse(frame.requestId, code, message, outcomeIfUnsent(frame.kind)),
-      ]);
+      return encodeServerMessages([errorResponse(frame.requestId, code, message, outcomeIfUnsent(frame.kind))]);
     }
   }
 

@@ -39,8 +39,7 @@ export function toHeavyRead(
   const { caller, requestId, deadlineMs, key, revision } = request;
   const read = (pace: Pace, deliver: DeferredGet['deliver']): void => {
     const known = stateMachine.getCached(key, revision);
-    if (known !== undefined)
-      return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
+    if (known !== undefined) return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
     const query = { ...singleKeyQuery, start: key, end: `${key}\x00`, revision };
     stateMachine.range(query, (error, page) => deliver(error, page.revision, page.records[0]), pace);
   };

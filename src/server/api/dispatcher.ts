@@ -17,15 +17,7 @@ import {
 } from './streams.js';
 
 /** The frames that a connection handles itself. */
-const connectionKinds = [
-  'hello',
-  'cancel',
-  'ping',
-  'relay',
-  'openStream',
-  'streamCredit',
-  'closeStream',
-] as const;
+const connectionKinds = ['hello', 'cancel', 'ping', 'relay', 'openStream', 'streamCredit', 'closeStream'] as const;
 const connectionKindSet: ReadonlySet<string> = new Set(connectionKinds);
 
 /** A frame that gets exactly one response from a replica. */
@@ -93,8 +85,7 @@ export class RequestDispatcher {
   /** Without a replica, the response is `UNAVAILABLE`. */
   request(caller: Caller, frame: RequestFrame): void {
     const services = this.options.services();
-    if (services === undefined)
-      caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', notRunningMessage));
+    if (services === undefined) caller.respond(errorResponse(frame.requestId, 'UNAVAILABLE', notRunningMessage));
     else services.access.request(caller, frame);
   }
 

@@ -69,11 +69,7 @@ export class FormatUpgrade {
       this.confirm(caller, requestId);
     } else {
       caller.respond(
-        errorResponse(
-          requestId,
-          'NOT_LEADER',
-          'the upgrade was not applied because the leader changed; retry',
-        ),
+        errorResponse(requestId, 'NOT_LEADER', 'the upgrade was not applied because the leader changed; retry'),
       );
     }
   }
@@ -100,10 +96,7 @@ export class FormatUpgrade {
     }
     if (level === formatLevel) return;
     if (level < formatLevel) {
-      throw new KvorumError(
-        'UNSUPPORTED',
-        `cannot downgrade the cluster from format level ${formatLevel} to ${level}`,
-      );
+      throw new KvorumError('UNSUPPORTED', `cannot downgrade the cluster from format level ${formatLevel} to ${level}`);
     }
     if (level > software.formatLevelMax) {
       throw new KvorumError(

@@ -141,8 +141,7 @@ export class HeavyReads {
         if (this.runningCount >= runningMax) return;
         this.dropAborted(queue);
         const read = queue.waiting[0];
-        if (read === undefined || queue.running >= callerRunningMax || queue.caller.writableBytes <= 0)
-          continue;
+        if (read === undefined || queue.running >= callerRunningMax || queue.caller.writableBytes <= 0) continue;
         queue.waiting.shift();
         this.waitingCount--;
         // Move this caller to the end of the round-robin order.

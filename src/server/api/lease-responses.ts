@@ -4,12 +4,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { isShared, mayUse } from '../../kv/tables/owner.js';
-import type {
-  LeaseSummary,
-  LeaseKeysResponse,
-  LeasesResponse,
-  Renewal,
-} from '../../wire/clients/responses.js';
+import type { LeaseSummary, LeaseKeysResponse, LeasesResponse, Renewal } from '../../wire/clients/responses.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 import { anonymous, type Principal } from './caller.js';
@@ -63,10 +58,7 @@ export function leaseKeysResponse(
   if (found === undefined) return undefined;
   const [lease] = found;
   if (lease?.id !== leaseId) {
-    throw new KvorumError(
-      'LEASE_NOT_FOUND',
-      `lease ${leaseId} not found (expired, revoked or never granted)`,
-    );
+    throw new KvorumError('LEASE_NOT_FOUND', `lease ${leaseId} not found (expired, revoked or never granted)`);
   }
   if (!isVisible(lease)) {
     const reason = isShared(lease.owner)

@@ -3,12 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { usesSlot, kvLimits, type ClientCommand } from '../../kv/commands.js';
-import {
-  newestFeatureOf,
-  type CommandFeature,
-  type LevelGatedKind,
-  type Software,
-} from '../../kv/format-level.js';
+import { newestFeatureOf, type CommandFeature, type LevelGatedKind, type Software } from '../../kv/format-level.js';
 import { anonymous, type Caller } from './caller.js';
 
 /**

@@ -85,8 +85,7 @@ export class Proposals {
   /** Returns false, without queuing the write, if a limit is reached. */
   add(write: PendingWrite): boolean {
     if (this.commands >= this.limits.pendingCommandsMax) return false;
-    if (this.commands > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax)
-      return false;
+    if (this.commands > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax) return false;
     this.commands++;
     this.bytes += write.bytes.length;
     this.growthBytes += write.growthBytes ?? 0;
@@ -111,9 +110,7 @@ export class Proposals {
         times,
         formatLevel,
         writes.map((write) => write.bytes),
-        isAuthorized || writes.some(hasPrincipal)
-          ? writes.map((write) => write.command.principal)
-          : undefined,
+        isAuthorized || writes.some(hasPrincipal) ? writes.map((write) => write.command.principal) : undefined,
         isAuthorized ? writes.map((write) => write.command.authorization) : undefined,
       );
       batches.push({ payload, times, writes });
@@ -125,8 +122,7 @@ export class Proposals {
     let takenBytes = 0;
     for (const queued of this.queued) {
       const write = logsPrincipals ? withPrincipal(queued) : queued;
-      const writeBytes =
-        write.bytes.length + principalTagBytes(write.command.principal, write.command.authorization);
+      const writeBytes = write.bytes.length + principalTagBytes(write.command.principal, write.command.authorization);
       takenBytes += writeBytes;
       if (taken > 0 && takenBytes > proposalBytesMax) break;
       taken++;

@@ -11,19 +11,8 @@ import type { KeyRecord, Revision } from '../../kv/commands.js';
 import type { Heavy, StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
-import type {
-  GetRequest,
-  ReadFrame,
-  ReadTransactionRequest,
-  RevisionAtRequest,
-} from '../../wire/clients/requests.js';
-import {
-  errorResponse,
-  isStorageFailure,
-  type ResponseFrame,
-  type Caller,
-  type Principal,
-} from './caller.js';
+import type { GetRequest, ReadFrame, ReadTransactionRequest, RevisionAtRequest } from '../../wire/clients/requests.js';
+import { errorResponse, isStorageFailure, type ResponseFrame, type Caller, type Principal } from './caller.js';
 import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { toHeavyRead, type DeferredGet } from './deferred-get.js';
@@ -181,8 +170,7 @@ export class Reads {
     this.pending++;
     const nowMs = this.options.clock.nowMs();
     const canSkipReadIndex = this.canSkipReadIndex(frame);
-    const rejectAtMs =
-      nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
+    const rejectAtMs = nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
     const deadlineMs = nowMs + frame.timeoutMs;
     const { accessRevision } = this.options.access;
     const read: Read = {
@@ -511,17 +499,9 @@ export class Reads {
   private executeTransaction(read: Read, frame: ReadTransactionRequest): void {
     const { caller, deadlineMs } = read;
     try {
-      this.transactions.forReadOnly(
-        { caller, requestId: frame.requestId },
-        deadlineMs,
-        frame,
-        (error, response) => {
-          this.finish(
-            read,
-            error === undefined ? (response as ResponseFrame) : errorResponseFor(frame, error),
-          );
-        },
-      );
+      this.transactions.forReadOnly({ caller, requestId: frame.requestId }, deadlineMs, frame, (error, response) => {
+        this.finish(read, error === undefined ? (response as ResponseFrame) : errorResponseFor(frame, error));
+      });
     } catch (error) {
       this.finish(read, errorResponseFor(frame, error));
     }
@@ -534,8 +514,7 @@ export class Reads {
       deadlineMs: read.deadlineMs,
       begin: (pace, ended) =>
         runScan(this.options.stateMachine, frame, pace, (error, response) => {
-          if (!this.halted)
-            this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
+          if (!this.halted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
           ended();
         }),
       reject: (error) => this.finish(read, errorResponseFor(frame, error)),

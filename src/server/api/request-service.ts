@@ -49,11 +49,9 @@ export class RequestService {
       sliceMs: config.sliceMs,
       slowRequests: this.slowRequests,
       firstRequestId: replica.firstReadId,
-      requestReadIndex: (requestId, mayUseLease) =>
-        context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
+      requestReadIndex: (requestId, mayUseLease) => context.loop.step({ kind: 'readIndex', requestId, mayUseLease }),
       holdsLease: replica.holdsLease,
-      leaderTimeMs: () =>
-        context.raft.role === 'leader' ? replica.clusterClock.stamp().clusterTimeMs : undefined,
+      leaderTimeMs: () => (context.raft.role === 'leader' ? replica.clusterClock.stamp().clusterTimeMs : undefined),
       wake,
     });
     this.statuses = new StatusRequests({ status, health, wake });
@@ -90,9 +88,7 @@ export class RequestService {
   }
 
   entryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
-    this.proposals.applied(index, term, results, (write, result) =>
-      this.requests.respondToWrite(write, result),
-    );
+    this.proposals.applied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
     this.formatUpgrade.applied(index, term);
     this.slowRequests?.applied(index);
   }
@@ -124,10 +120,7 @@ export class RequestService {
     }
     const error =
       result?.reason === 'uncommittedLimit'
-        ? new KvorumError(
-            'OVERLOADED',
-            'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time',
-          )
+        ? new KvorumError('OVERLOADED', 'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time')
         : this.replica.notLeader();
     this.proposals.drop(batches, (write) => this.requests.failRejected(write, error));
   }
@@ -158,10 +151,7 @@ export class RequestService {
     if (isNewest || diskError !== undefined) return error;
     // A new leader cannot enforce the quota yet: the entries still to be applied may contain this write, or
     // deletes that free space.
-    return new KvorumError(
-      'UNAVAILABLE',
-      'the new leader has not confirmed the size of the store yet; retry',
-    );
+    return new KvorumError('UNAVAILABLE', 'the new leader has not confirmed the size of the store yet; retry');
   }
 
   private checkQuota(command: ClientCommand, isNewest: boolean): KvorumError | undefined {

@@ -133,11 +133,7 @@ export class Requests {
    * apply, so a failure to build the response must not throw.
    */
   respondToWrite(write: PendingWrite, result: CommandResult | undefined): void {
-    if (
-      result?.code === 'UNAVAILABLE' &&
-      !write.caller.isGone &&
-      !write.caller.isCancelled(write.requestId)
-    ) {
+    if (result?.code === 'UNAVAILABLE' && !write.caller.isGone && !write.caller.isCancelled(write.requestId)) {
       // The access rules changed between this node's check and the write's position in the log, so authorize
       // the write again.
       const { caller, requestId, bytes: command } = write;
@@ -196,8 +192,7 @@ export class Requests {
       const rejection = this.options.checkWrite(command, caller);
       if (rejection !== undefined) throw rejection;
       const { session } = command;
-      if (session.sequence === 1 && !usesSlot(session))
-        this.options.sessionLimiter.claim(caller, session.sessionId);
+      if (session.sequence === 1 && !usesSlot(session)) this.options.sessionLimiter.claim(caller, session.sessionId);
       const growthBytes = this.options.growthBound?.(command);
       const first = !this.options.proposals.hasQueued;
       if (
@@ -209,10 +204,7 @@ export class Requests {
           growthBytes,
         })
       ) {
-        throw new KvorumError(
-          'OVERLOADED',
-          'this node has reached its limit of pending writes; send fewer at a time',
-        );
+        throw new KvorumError('OVERLOADED', 'this node has reached its limit of pending writes; send fewer at a time');
       }
       if (first) this.options.wake();
     } catch (error) {
@@ -225,11 +217,7 @@ export class Requests {
   private responseTo(write: PendingWrite, result: CommandResult | undefined): ResponseFrame | undefined {
     const { requestId } = write;
     if (result === undefined) {
-      return errorResponse(
-        requestId,
-        'NOT_LEADER',
-        'the write was not applied because the leader changed; retry',
-      );
+      return errorResponse(requestId, 'NOT_LEADER', 'the write was not applied because the leader changed; retry');
     }
     try {
       return this.withSlot(write, this.responseForResult(write, result));
@@ -242,10 +230,7 @@ export class Requests {
    * Adds the session's slot to the response if the client identified its session by id. Only an applied write
    * proves that the caller may use the session, so errors and deferred responses leave this to a later write.
    */
-  private withSlot(
-    { caller, command }: PendingWrite,
-    response: ResponseFrame | undefined,
-  ): ResponseFrame | undefined {
+  private withSlot({ caller, command }: PendingWrite, response: ResponseFrame | undefined): ResponseFrame | undefined {
     const { session } = command;
     if (usesSlot(session) || !caller.supportsSlots) return response;
     if (response?.kind !== 'written' && response?.kind !== 'transacted') return response;
@@ -439,8 +424,7 @@ function rejectedLeaseId(operation: ClientOperation, { count, path = '' }: Comma
  */
 function deniedResponse(requestId: number, operation: ClientOperation, result: CommandResult): ErrorResponse {
   const isPlanned = result.path !== undefined;
-  const usesLease =
-    operation.kind === 'revokeLease' || (operation.kind === 'put' && operation.leaseId !== undefined);
+  const usesLease = operation.kind === 'revokeLease' || (operation.kind === 'put' && operation.leaseId !== undefined);
   if (!isPlanned && !usesLease) {
     return errorResponse(
       requestId,
@@ -450,11 +434,7 @@ function deniedResponse(requestId: number, operation: ClientOperation, result: C
     );
   }
   const what = `lease ${rejectedLeaseId(operation, result)}${isPlanned ? '' : ', or the session,'}`;
-  return errorResponse(
-    requestId,
-    'DENIED',
-    `${what} belongs to another client identity; nothing was changed`,
-  );
+  return errorResponse(requestId, 'DENIED', `${what} belongs to another client identity; nothing was changed`);
 }
 
 /** The error message for `LEASE_NOT_FOUND` or `LEASE_LIMIT`. */

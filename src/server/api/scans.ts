@@ -4,12 +4,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { Pace, StateMachine } from '../../kv/state-machine.js';
 import type { ChangesResponse, CountResponse, RangeResponse } from '../../wire/clients/responses.js';
-import type {
-  ChangesRequest,
-  CountRequest,
-  KeyHistoryRequest,
-  RangeRequest,
-} from '../../wire/clients/requests.js';
+import type { ChangesRequest, CountRequest, KeyHistoryRequest, RangeRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 
 export type ScanRequest = RangeRequest | CountRequest | KeyHistoryRequest | ChangesRequest;

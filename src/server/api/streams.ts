@@ -169,10 +169,7 @@ export class Streams {
     // A stream that exceeds the limit stays in the table until its error has been sent. Disconnect a client
     // that does not even read these errors.
     if (reader.streams.size >= 2 * caller.limits.streamsMax) {
-      throw new KvorumError(
-        'OVERLOADED',
-        `${reader.streams.size} streams are waiting for this client to read`,
-      );
+      throw new KvorumError('OVERLOADED', `${reader.streams.size} streams are waiting for this client to read`);
     }
     // Closed streams leave the queue only when it is served, which never happens while the client does not
     // read.
@@ -291,12 +288,7 @@ export class Streams {
   }
 
   /** Pulls frames from one stream, at least one if available. Returns their size in bytes. */
-  private pull(
-    stream: Stream,
-    sliceBytes: number,
-    startedMs: Millis,
-    frames: (StreamData | StreamEnd)[],
-  ): number {
+  private pull(stream: Stream, sliceBytes: number, startedMs: Millis, frames: (StreamData | StreamEnd)[]): number {
     let bytes = 0;
     while (stream.isReady && stream.ending === undefined && bytes < sliceBytes) {
       if (bytes > 0 && this.isSliceOver(startedMs)) break;
@@ -361,10 +353,7 @@ export class Streams {
     const { topics, streamsMax } = this.options;
     const topic = Object.hasOwn(topics, name) ? topics[name] : undefined;
     if (topic === undefined) {
-      throw new KvorumError(
-        'UNSUPPORTED',
-        `this node does not support the stream topic ${JSON.stringify(name)}`,
-      );
+      throw new KvorumError('UNSUPPORTED', `this node does not support the stream topic ${JSON.stringify(name)}`);
     }
     const { streamsMax: callerStreamsMax } = reader.caller.limits;
     if (reader.openCount >= callerStreamsMax) {

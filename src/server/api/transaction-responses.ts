@@ -76,12 +76,7 @@ export class TransactionResponses {
   }
 
   /** Evaluates a read-only transaction at the requested revision, or at the latest. */
-  forReadOnly(
-    requester: Requester,
-    deadlineMs: number,
-    frame: ReadTransactionRequest,
-    deliver: Deliver,
-  ): void {
+  forReadOnly(requester: Requester, deadlineMs: number, frame: ReadTransactionRequest, deliver: Deliver): void {
     const { requestId } = requester;
     const newest = this.options.stateMachine.revision;
     if (frame.revision > newest) {

@@ -102,13 +102,7 @@ class OpenBackup implements StreamSource {
   private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'done' = 'starting';
   private pauseTimer: TimerHandle | undefined;
 
-  constructor(
-    context: BackupsContext,
-    writer: Writer,
-    options: BackupOptions,
-    out: StreamSink,
-    closed: () => void,
-  ) {
+  constructor(context: BackupsContext, writer: Writer, options: BackupOptions, out: StreamSink, closed: () => void) {
     this.writer = writer;
     this.context = context;
     this.options = options;

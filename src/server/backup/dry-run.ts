@@ -12,10 +12,7 @@ import type { RestoredStore } from './restore.js';
  * Works in a temporary subdirectory of `directory`, which needs space for all the data, and removes it at the
  * end. Rejects with the error that a real restore would give.
  */
-export async function dryRunRestore(
-  backup: AsyncIterable<Uint8Array>,
-  directory: string,
-): Promise<RestoredStore> {
+export async function dryRunRestore(backup: AsyncIterable<Uint8Array>, directory: string): Promise<RestoredStore> {
   const scratch = await mkdtemp(join(directory, 'kvorum-rehearsal-'));
   const stores = new LevelStores(scratch);
   try {

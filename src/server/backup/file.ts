@@ -49,11 +49,7 @@ export async function openBackupToRestore(
  * verifies it instead. Opening and reading both reject with `CONFIG` if the file is unreadable, and with
  * `ABORTED` at the first chunk after the signal fires.
  */
-export async function openBackupFile(
-  path: string,
-  signal: AbortSignal,
-  acceptDataLoss = false,
-): Promise<BackupFile> {
+export async function openBackupFile(path: string, signal: AbortSignal, acceptDataLoss = false): Promise<BackupFile> {
   const file = await open(path).catch(throwUnreadable(path));
   try {
     const stats = await file.stat().catch(throwUnreadable(path));

@@ -239,8 +239,7 @@ export function readMember(disk: NodeDisk, dataDirectory: string): Member {
     const { clusterId, earlierIds = [] } = record.bootstrap;
     return { nodeId: identity.nodeId, clusterId, earlierIds };
   }
-  const what =
-    identity === undefined ? "is not a node's data directory" : 'belongs to a node that was never a member';
+  const what = identity === undefined ? "is not a node's data directory" : 'belongs to a node that was never a member';
   throw new KvorumError('CONFIG', `${dataDirectory} ${what}: there is nothing to save`);
 }
 

@@ -46,9 +46,7 @@ async function tryLock(dataDirectory: string): Promise<DirectoryLock | undefined
 }
 
 async function listFiles(dataDirectory: string): Promise<string> {
-  const top = (await readdir(dataDirectory, { withFileTypes: true })).filter(({ name }) =>
-    nodeFile.test(name),
-  );
+  const top = (await readdir(dataDirectory, { withFileTypes: true })).filter(({ name }) => nodeFile.test(name));
   const lines: string[] = [];
   for (const entry of top) {
     const path = join(dataDirectory, entry.name);

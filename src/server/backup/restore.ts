@@ -108,8 +108,7 @@ class Restore {
   private end(): void {
     this.decoder.end();
     const { writer, header } = this;
-    if (writer === undefined || header === undefined)
-      throw new KvorumError('INTERNAL', 'the backup has no header');
+    if (writer === undefined || header === undefined) throw new KvorumError('INTERNAL', 'the backup has no header');
     if (writer.endLeases()) {
       this.write(() => this.attempt(() => this.end()));
       return;

@@ -53,7 +53,6 @@ export class SalvageReport {
 
   key(kind: 'missing' | 'uncertain', key: ByteString, text: string): void {
     if (++this.keyCount <= listedKeysMax) this.findings.push({ kind, key, text });
-    else if (this.keyCount === listedKeysMax + 1)
-      this.lost(`more keys than the ${listedKeysMax} that are listed`);
+    else if (this.keyCount === listedKeysMax + 1) this.lost(`more keys than the ${listedKeysMax} that are listed`);
   }
 }

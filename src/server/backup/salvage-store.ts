@@ -67,15 +67,11 @@ export async function salvageStore(
   if (applied !== undefined) checkKnownLevel(applied.formatLevel, currentSoftware, 'the store has');
   const { revision, isValid } = await findNewest(records, applied?.revision ?? 0);
   if (applied === undefined && revision === 0) {
-    throw new KvorumError(
-      'CORRUPT',
-      `nothing can be salvaged: the store ${directory} has no readable record`,
-    );
+    throw new KvorumError('CORRUPT', `nothing can be salvaged: the store ${directory} has no readable record`);
   }
   const headsThrough = ofMain.length === 0 && isValid ? (applied?.revision ?? 0) : 0;
   const found = await selectVersions(records, report, headsThrough, ofHistory.length === 0 && isValid);
-  const isExact =
-    applied !== undefined && found.contentHash === hashHex(applied.contentHigh, applied.contentLow);
+  const isExact = applied !== undefined && found.contentHash === hashHex(applied.contentHigh, applied.contentLow);
   report.lost(
     isExact
       ? `history; the current keys match the store's content hash at revision ${revision}`
@@ -112,8 +108,7 @@ async function findNewest(
       const head = unlessCorrupt(() => kind.decode(record.key, record.value));
       found.isValid &&= head !== undefined;
       if (head === undefined) continue;
-      const key =
-        newestPrefix + (prefix === versionPrefix ? (head as Version).key : withoutPrefix(record.key));
+      const key = newestPrefix + (prefix === versionPrefix ? (head as Version).key : withoutPrefix(record.key));
       const known = records.get(key);
       if (known !== undefined && decodeNewest(known)[0] > head.modRevision) continue;
       found.revision = Math.max(found.revision, head.modRevision);
@@ -147,11 +142,8 @@ async function selectVersions(
       report.key('missing', key, `its value of revision ${revision} is unreadable`);
       continue;
     }
-    if (!hasHead && !isHistoryIntact)
-      report.key('uncertain', key, `it may have changed after revision ${revision}`);
-    content.add(
-      ...hashRecord(key, found.value, found.createRevision, revision, found.version, found.leaseId),
-    );
+    if (!hasHead && !isHistoryIntact) report.key('uncertain', key, `it may have changed after revision ${revision}`);
+    content.add(...hashRecord(key, found.value, found.createRevision, revision, found.version, found.leaseId));
     hasLargeValues ||= isLarge(found.value);
     await records.put(savedPrefix + versionKey(revision, sub), new Uint8Array(0));
   }
@@ -177,10 +169,7 @@ async function* savedVersions(records: SalvagedRecords): AsyncGenerator<SavedPar
  * Reads the access table if it can be proved complete. Only the hash over all tables reveals a missing or
  * outdated record, such as the one that says whether access control is on.
  */
-async function verifiedAccess(
-  records: SalvagedRecords,
-  applied: AppliedRecord,
-): Promise<SavedAccess | undefined> {
+async function verifiedAccess(records: SalvagedRecords, applied: AppliedRecord): Promise<SavedAccess | undefined> {
   if (applied.formatLevel < accessLevel) return { isEnabled: false, pages: [] };
   const hash = new ContentHash();
   const items: StoreRecord[] = [];
@@ -200,9 +189,7 @@ async function verifiedAccess(
         items.filter(({ key }) => key >= start),
       ),
   };
-  return new Promise((resolve) =>
-    readSavedAccess(view, (error, access) => resolve(error ? undefined : access)),
-  );
+  return new Promise((resolve) => readSavedAccess(view, (error, access) => resolve(error ? undefined : access)));
 }
 
 function versionAt(records: SalvagedRecords, storeKey: ByteString): Version | undefined {

@@ -68,8 +68,7 @@ async function findPlainBackupProblem(options: SalvageOptions): Promise<KvorumEr
   } catch (error) {
     if (isLegacy || !KvorumError.is(error) || error.details['newerFormat'] === true) throw error;
     // `CONFIG` means that a file which identifies the member is missing.
-    if (error.code === 'CORRUPT' || error.code === 'CONFIG' || /EIO/.test(String(error.details['errno'])))
-      return error;
+    if (error.code === 'CORRUPT' || error.code === 'CONFIG' || /EIO/.test(String(error.details['errno']))) return error;
     throw error;
   }
 }
@@ -97,9 +96,7 @@ class Salvage {
     if (member === undefined) throw problem;
     await removeDirectory(scratchDirectory);
     this.report.corruptFiles([problem.message, ...log.problems]);
-    const { state, commitIndex, parts, hasHistory } = await this.read(names.store, log).finally(() =>
-      guard.verify(),
-    );
+    const { state, commitIndex, parts, hasHistory } = await this.read(names.store, log).finally(() => guard.verify());
     const { summary, findings } = this.report;
     const header: BackupHeader = {
       ...member,
@@ -121,8 +118,7 @@ class Salvage {
   }
 
   async close(): Promise<void> {
-    for (let cleanup = this.cleanups.pop(); cleanup !== undefined; cleanup = this.cleanups.pop())
-      await cleanup();
+    for (let cleanup = this.cleanups.pop(); cleanup !== undefined; cleanup = this.cleanups.pop()) await cleanup();
   }
 
   private async read(store: string, log: SalvagedLog): Promise<Contents & { hasHistory: boolean }> {
@@ -133,17 +129,12 @@ class Salvage {
       (hasWholeLog && log.lastIndex > 0 ? await this.replay('log', undefined, log) : undefined);
     if (replayed === undefined) return { ...(await this.readRecords(directory, log)), hasHistory: false };
     const changesAccess = reportUnapplied(log, replayed.state.index, this.report);
-    if (changesAccess && replayed.state.isAccessEnabled !== true)
-      this.report.loseAccess(this.options.mayLoseAccess);
+    if (changesAccess && replayed.state.isAccessEnabled !== true) this.report.loseAccess(this.options.mayLoseAccess);
     return { ...replayed, hasHistory: true };
   }
 
   /** Applies the log to a copy of `store`, or to an empty store. Returns `undefined` if the result is corrupt. */
-  private async replay(
-    name: string,
-    store: string | undefined,
-    log: SalvagedLog,
-  ): Promise<Contents | undefined> {
+  private async replay(name: string, store: string | undefined, log: SalvagedLog): Promise<Contents | undefined> {
     const scratch = join(this.options.scratchDirectory, name);
     const stores = new LevelStores(scratch);
     this.cleanups.push(() => stores.closeAll());

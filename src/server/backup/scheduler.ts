@@ -126,8 +126,7 @@ export class BackupScheduler {
     } catch (error) {
       // Do not retry early: a retry would save another backup, and the extra backups would displace the older
       // ones ahead of time.
-      if (!aborter.signal.aborted)
-        this.onFailure(error, 'it was saved, but an old backup could not be deleted: ');
+      if (!aborter.signal.aborted) this.onFailure(error, 'it was saved, but an old backup could not be deleted: ');
     }
     // If backups take longer than the interval, still pause between them, so that the node is not saving
     // backups all the time.

@@ -20,8 +20,7 @@ export async function copyStore(from: string, to: string): Promise<void> {
     await copyDirectory(from, to);
   } catch (cause) {
     const { message, code: errno } = cause as NodeJS.ErrnoException;
-    const advice =
-      errno === 'ENOSPC' ? '; write the backup to a disk with space for a copy of the store' : '';
+    const advice = errno === 'ENOSPC' ? '; write the backup to a disk with space for a copy of the store' : '';
     const details = { path: to, errno };
     throw new KvorumError('DISK', `cannot copy the store: ${message}${advice}`, { details, cause });
   }

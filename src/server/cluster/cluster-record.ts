@@ -71,10 +71,7 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
   if (json === undefined) return undefined;
   const secret = ClusterSecret.fromRecord(json['secret']);
   if (!isRecord(json) || secret === undefined) {
-    throw new KvorumError(
-      'CORRUPT',
-      `${recordPath} is corrupt: restore the data directory, or replace the member`,
-    );
+    throw new KvorumError('CORRUPT', `${recordPath} is corrupt: restore the data directory, or replace the member`);
   }
   const { state, formation: bootstrap, memberId, members, admits: admittedNodes } = json;
   return {
@@ -110,8 +107,7 @@ function isRecord(
 ): json is Readonly<Record<string, unknown>> & StoredClusterRecord {
   if (json['state'] !== 'forming' && json['state'] !== 'formed') return false;
   const bootstrap = json['formation'] as Partial<BootstrapRecord> | null | undefined;
-  if (typeof bootstrap !== 'object' || bootstrap === null || typeof bootstrap.clusterId !== 'string')
-    return false;
+  if (typeof bootstrap !== 'object' || bootstrap === null || typeof bootstrap.clusterId !== 'string') return false;
   if (!Array.isArray(bootstrap.members) || bootstrap.members.length === 0) return false;
   if (!Number.isSafeInteger(bootstrap.formatLevel)) return false;
   if (!isMembers(json['members']) || !isOptionalId(json['memberId'])) return false;

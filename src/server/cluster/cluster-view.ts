@@ -181,9 +181,7 @@ export class ClusterView {
 
   /** The configuration at the start of the log. `payload` is the last applied configuration entry, if any. */
   firstConfiguration(bootstrap: BootstrapRecord, payload: Uint8Array | undefined): Configuration {
-    return payload === undefined
-      ? this.toConfiguration(initialMembers(bootstrap))
-      : this.readConfiguration(payload);
+    return payload === undefined ? this.toConfiguration(initialMembers(bootstrap)) : this.readConfiguration(payload);
   }
 
   /** Records an applied configuration entry. */
@@ -231,8 +229,7 @@ export class ClusterView {
   private suspectReported(nodeId: NodeId): boolean {
     const { reported } = this;
     if (reported === undefined || reported === this.committed) return false;
-    const dialedAddress = (): string | undefined =>
-      this.others.find((other) => other.nodeId === nodeId)?.address;
+    const dialedAddress = (): string | undefined => this.others.find((other) => other.nodeId === nodeId)?.address;
     const before = dialedAddress();
     reported.isSuspect = true;
     if (dialedAddress() !== before) return true;
@@ -323,7 +320,11 @@ export class ClusterView {
   }
 
   private memberOf(nodeId: NodeId): ClusterMember | undefined {
-    const newestFirst = [this.isReportedNewer ? this.reported?.members : undefined, this.effectiveMembers, this.applied];
+    const newestFirst = [
+      this.isReportedNewer ? this.reported?.members : undefined,
+      this.effectiveMembers,
+      this.applied,
+    ];
     for (const members of [...newestFirst, this.reported?.members]) {
       const found = members?.members.find((member) => member.nodeId === nodeId);
       if (found !== undefined) return found;

@@ -72,9 +72,7 @@ export function checkPeer(
       `node ${hello.nodeId} is not a member of the cluster of node ${own.nodeId}: stop it, or ${joinAdvice}`,
     );
   }
-  return hello.instanceId === member.instanceId
-    ? undefined
-    : reject('otherData', otherDataMessage(hello.nodeId));
+  return hello.instanceId === member.instanceId ? undefined : reject('otherData', otherDataMessage(hello.nodeId));
 }
 
 function checkPeerBeforeBootstrap(
@@ -149,10 +147,7 @@ export function checkBootstrap(
 ): KvorumError | undefined {
   const member = members.find((candidate) => candidate.nodeId === own.nodeId);
   if (member === undefined) {
-    return new KvorumError(
-      'IDENTITY',
-      `the cluster was bootstrapped without node ${own.nodeId}: ${joinAdvice}`,
-    );
+    return new KvorumError('IDENTITY', `the cluster was bootstrapped without node ${own.nodeId}: ${joinAdvice}`);
   }
   if (member.instanceId !== own.instanceId) return new KvorumError('IDENTITY', otherDataMessage(own.nodeId));
   return outdatedSoftwareError(own, peer);

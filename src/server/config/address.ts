@@ -13,9 +13,7 @@ const addressPattern = /^([^\s:/[\]]+|\[[0-9a-fA-F:]+\]):(\d{1,5})$/;
 export function addressProblem(text: string): string | undefined {
   const port = addressPattern.exec(text)?.[2];
   if (port === undefined) return 'must be host:port';
-  return Number(port) >= 1 && Number(port) <= 65_535
-    ? undefined
-    : `must have a port of 1 to 65535, not ${port}`;
+  return Number(port) >= 1 && Number(port) <= 65_535 ? undefined : `must have a port of 1 to 65535, not ${port}`;
 }
 
 /** The address must be valid. */

@@ -41,10 +41,7 @@ export const backupFields = z.strictObject({
 });
 
 /** Merges the options over the cluster file. Returns `undefined` if backups are off. Throws `CONFIG`. */
-export function resolveBackupSchedule(
-  options: BackupConfig = {},
-  file: BackupConfig = {},
-): BackupSchedule | undefined {
+export function resolveBackupSchedule(options: BackupConfig = {}, file: BackupConfig = {}): BackupSchedule | undefined {
   const parsed = backupFields.safeParse({
     directory: options.directory ?? file.directory,
     intervalMs: options.intervalMs ?? file.intervalMs,

@@ -132,9 +132,7 @@ function describeIssue(issue: z.core.$ZodRawIssue): string | undefined {
       return `has no field ${unknown}; the fields are ${fieldsAt(issue.path ?? []).join(', ')}`;
     }
     case 'too_small':
-      return issue.origin === 'array'
-        ? `must have at least ${issue.minimum} entry`
-        : `must be above ${issue.minimum}`;
+      return issue.origin === 'array' ? `must have at least ${issue.minimum} entry` : `must be above ${issue.minimum}`;
     case 'too_big':
       return `must have at most ${issue.maximum} entries`;
     case 'invalid_value':

@@ -29,9 +29,7 @@ export const httpFields = z.strictObject({
     .optional(),
   origins: z
     .array(
-      z
-        .string()
-        .refine(isOrigin, 'must be an origin such as https://example.com, without path, default port or *'),
+      z.string().refine(isOrigin, 'must be an origin such as https://example.com, without path, default port or *'),
     )
     .optional(),
 });

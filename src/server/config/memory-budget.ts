@@ -53,8 +53,7 @@ export function divideMemory(options: MemoryOptions, limitBytes = Infinity): Mem
   // Memtables at their minimum size may have taken more than their share.
   const leftBytes =
     (budgetBytes ?? Infinity) - memtableMemoryFactor * groupBytesMax - (options.cacheBytesMax ?? derivedBytesMin);
-  const entryCacheBytesMax =
-    options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
+  const entryCacheBytesMax = options.entryCacheBytesMax ?? derived(Math.min(share * entries.default, leftBytes));
   const otherBytes = memtableMemoryFactor * groupBytesMax + entryCacheBytesMax;
   const restBytes = budgetBytes === undefined ? share * cache.default : budgetBytes - otherBytes;
   const cacheBytesMax = options.cacheBytesMax ?? derived(Math.min(restBytes, cache.max));

@@ -144,8 +144,7 @@ const storeSettings = {
     min: 0,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'bytes',
-    description:
-      'size of the live keys and values at which writes that add data are rejected; 0 turns the quota off',
+    description: 'size of the live keys and values at which writes that add data are rejected; 0 turns the quota off',
   },
   quotaWarningPercent: {
     default: 80,

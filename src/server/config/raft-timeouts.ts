@@ -16,16 +16,8 @@ const heartbeatsPerElection = 3;
  * contradict each other are left for `validateRaftConfig` to report.
  */
 export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts {
-  const {
-    heartbeatIntervalMs: heartbeatMs,
-    electionTimeoutMsMin: minMs,
-    electionTimeoutMsMax: maxMs,
-  } = given;
-  const {
-    heartbeatIntervalMs: heartbeat,
-    electionTimeoutMsMin: min,
-    electionTimeoutMsMax: max,
-  } = raftSettings;
+  const { heartbeatIntervalMs: heartbeatMs, electionTimeoutMsMin: minMs, electionTimeoutMsMax: maxMs } = given;
+  const { heartbeatIntervalMs: heartbeat, electionTimeoutMsMin: min, electionTimeoutMsMax: max } = raftSettings;
   const withDefaults = {
     heartbeatIntervalMs: heartbeatMs ?? heartbeat.default,
     electionTimeoutMsMin: minMs ?? min.default,
@@ -37,10 +29,7 @@ export function fitRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftTimeouts
   // A derived timeout stays within its bounds, so that an error names the setting that was given.
   const highestMinMs = Math.min(Math.max(maxMs ?? Infinity, min.min), min.max);
   const electionTimeoutMsMin = minMs ?? Math.min(Math.max(preferredMinMs, lowestMinMs), highestMinMs);
-  const longestHeartbeatMs = Math.max(
-    heartbeat.min,
-    Math.floor(electionTimeoutMsMin / heartbeatsPerElection),
-  );
+  const longestHeartbeatMs = Math.max(heartbeat.min, Math.floor(electionTimeoutMsMin / heartbeatsPerElection));
   return {
     heartbeatIntervalMs: heartbeatMs ?? Math.min(heartbeat.default, longestHeartbeatMs),
     electionTimeoutMsMin,
@@ -60,7 +49,6 @@ export function fitChangedRaftTimeouts(given: Partial<RaftTimeouts> = {}): RaftT
 function areConsistent(timeouts: RaftTimeouts): boolean {
   const { heartbeatIntervalMs, electionTimeoutMsMin, electionTimeoutMsMax } = timeouts;
   return (
-    heartbeatsPerElection * heartbeatIntervalMs <= electionTimeoutMsMin &&
-    electionTimeoutMsMin <= electionTimeoutMsMax
+    heartbeatsPerElection * heartbeatIntervalMs <= electionTimeoutMsMin && electionTimeoutMsMin <= electionTimeoutMsMax
   );
 }

@@ -147,8 +147,7 @@ export function openDataDirLog(
 ): OpenedLog | undefined {
   const hasLog = walExists(options.env.disk, current.log);
   if (record === undefined) {
-    if (hasLog || stateMachine.appliedIndex > 0)
-      throw missingError('cluster.json', 'the log or the store', undefined);
+    if (hasLog || stateMachine.appliedIndex > 0) throw missingError('cluster.json', 'the log or the store', undefined);
     return undefined;
   }
   if (record.state === 'forming') {

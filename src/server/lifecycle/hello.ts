@@ -12,12 +12,7 @@ import type { LocalPeerIdentity } from '../peers/local-identity.js';
 import { formatLevelOf, type Running } from './state.js';
 
 /** The handshake identity of a node that belongs to no cluster yet. */
-export function emptyIdentity({
-  nodeId,
-  instanceId,
-  memberIds,
-  formatLevelMax,
-}: LocalIdentity): LocalPeerIdentity {
+export function emptyIdentity({ nodeId, instanceId, memberIds, formatLevelMax }: LocalIdentity): LocalPeerIdentity {
   return { kind: 'empty', nodeId, formatLevelMax, instanceId, memberIds };
 }
 

@@ -108,8 +108,7 @@ export class Installer {
     };
     const { timers } = this.options.env;
     installSnapshot(this.options, replaced, staged, (error, outcome) => {
-      if (outcome === undefined)
-        throw error ?? new KvorumError('INTERNAL', 'the snapshot install returned no result');
+      if (outcome === undefined) throw error ?? new KvorumError('INTERNAL', 'the snapshot install returned no result');
       switch (outcome.kind) {
         case 'installed':
           this.report('snapshotInstalled', staged);

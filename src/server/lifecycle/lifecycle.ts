@@ -20,13 +20,7 @@ import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { ServerHello } from '../../wire/clients/responses.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import type { PeerBootstrap, PeerHello, PeerRejection } from '../../wire/peers/frames.js';
-import {
-  bootstrapOnDisk,
-  openDataDir,
-  reportDifferences,
-  type DataDirMetadata,
-  type OpenedLog,
-} from './data-dir.js';
+import { bootstrapOnDisk, openDataDir, reportDifferences, type DataDirMetadata, type OpenedLog } from './data-dir.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { ErrorBoundary } from '../error-boundary.js';
 import type { ServerEnv } from '../events.js';
@@ -156,8 +150,7 @@ export class Lifecycle {
     const own = { nodeId, instanceId: directory.instanceId, incarnation, formatLevelMax, memberIds };
     removeUnusedStores(this.env, this.disk.stores, directory.current, () => {
       openStorage(this.disk, directory, (error, found, current) => {
-        if (found === undefined)
-          throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
+        if (found === undefined) throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
         if (this.storageSwaps.isEnding) return;
         this.currentState = { kind: 'opening', current };
         this.begin(own, { ...directory, current }, found);
@@ -294,11 +287,7 @@ export class Lifecycle {
    * The membership frame for an empty peer that is a founding member or has been added since. A peer that may
    * join but has not been added yet is queued for that, and gets `undefined`.
    */
-  bootstrapFrameFor(
-    peer: NodeId,
-    instanceId: string,
-    echoes: readonly Uint8Array[],
-  ): PeerBootstrap | undefined {
+  bootstrapFrameFor(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined {
     const state = this.memberState();
     const { view } = this.options;
     const level = formatLevelOf(state);
@@ -422,23 +411,18 @@ export class Lifecycle {
     const rebuild = (termFloor: number): void => {
       if (this.storageSwaps.isEnding) return;
       this.storageSwaps.begin();
-      repairStorage(
-        this.disk,
-        { bootstrap, current, corruption, opened, termFloor },
-        (error, storage) => {
-          if (storage === undefined) {
-            if (!isNoSpace(error))
-              throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
-            report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
-            timers.set(noSpacePauseMs, () => rebuild(termFloor));
-            this.storageSwaps.end(() => undefined);
-            return;
-          }
-          this.replaceStorage(own, bootstrap, storage, () => undefined);
-          // The earlier handshakes carried no term.
-          this.options.peers.reconnectAll('the corrupt data is being replaced');
-        },
-      );
+      repairStorage(this.disk, { bootstrap, current, corruption, opened, termFloor }, (error, storage) => {
+        if (storage === undefined) {
+          if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
+          report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
+          timers.set(noSpacePauseMs, () => rebuild(termFloor));
+          this.storageSwaps.end(() => undefined);
+          return;
+        }
+        this.replaceStorage(own, bootstrap, storage, () => undefined);
+        // The earlier handshakes carried no term.
+        this.options.peers.reconnectAll('the corrupt data is being replaced');
+      });
     };
     const hasStore = opened !== undefined;
     const wait = new RecoveryWait({
@@ -449,8 +433,7 @@ export class Lifecycle {
       report,
       timers,
       rebuild,
-      repeatHandshakes: () =>
-        this.options.peers.closeInbound('this node is waiting for the current membership'),
+      repeatHandshakes: () => this.options.peers.closeInbound('this node is waiting for the current membership'),
     });
     this.currentState = { kind: 'recovering', own, bootstrap, current, opened, wait };
   }
@@ -571,12 +554,7 @@ export class Lifecycle {
   }
 
   /** Continues with a new store and log, removes the old ones, then calls `done`. */
-  private replaceStorage(
-    own: LocalIdentity,
-    bootstrap: BootstrapRecord,
-    storage: NewStorage,
-    done: () => void,
-  ): void {
+  private replaceStorage(own: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage, done: () => void): void {
     this.generationCount++;
     this.run(own, bootstrap, storage);
     // The new store and log may hold configuration changes that this node never applied.

@@ -4,12 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Term } from '../../raft/types.js';
-import {
-  commitCurrent,
-  prepareCurrent,
-  stagingStoreName,
-  type Current,
-} from '../../storage/data-dir/current.js';
+import { commitCurrent, prepareCurrent, stagingStoreName, type Current } from '../../storage/data-dir/current.js';
 import { clearCorruptionMarker, type Corruption } from '../../storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { LogBase } from '../../storage/wal/wal.js';
@@ -95,12 +90,7 @@ function prepare(
 }
 
 /** Switches to the prepared storage. */
-function commit(
-  options: StorageOptions,
-  { bootstrap }: RepairRequest,
-  next: Current,
-  opened: OpenedStore,
-): NewStorage {
+function commit(options: StorageOptions, { bootstrap }: RepairRequest, next: Current, opened: OpenedStore): NewStorage {
   const { disk } = options.env;
   commitCurrent(disk);
   clearCorruptionMarker(disk);

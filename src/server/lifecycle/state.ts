@@ -70,10 +70,7 @@ export function storeOf(state: LifecycleState): OpenedStore | undefined {
 }
 
 /** The format level of this node's state, as far as it is known. */
-export function formatLevelOf({
-  bootstrap,
-  opened,
-}: Pick<Recovering, 'bootstrap' | 'opened'>): number {
+export function formatLevelOf({ bootstrap, opened }: Pick<Recovering, 'bootstrap' | 'opened'>): number {
   return stateFormatLevel(bootstrap, opened?.stateMachine);
 }
 

@@ -57,10 +57,7 @@ function describeHashDifference(state: LifecycleState): string | undefined {
   const difference = state.kind === 'running' ? state.replica.hashDifference : undefined;
   if (difference === undefined) return undefined;
   const list = difference.hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
-  return `state hashes differ after entry ${difference.index}: ${list}`.slice(
-    0,
-    fieldLimits.messageLengthMax,
-  );
+  return `state hashes differ after entry ${difference.index}: ${list}`.slice(0, fieldLimits.messageLengthMax);
 }
 
 function statusFormatLevel(state: LifecycleState): number {

@@ -40,8 +40,7 @@ export function openStorage(
   done: (error: Error | undefined, opened: OpenedStorage | undefined, current: Current) => void,
 ): void {
   const { current, corruption } = directory;
-  const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void =>
-    done(error, opened, current);
+  const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void => done(error, opened, current);
   if (corruption?.what === 'store') {
     finish(undefined, { kind: 'corrupt', corruption, opened: undefined });
     return;
@@ -55,8 +54,7 @@ export function openStorage(
     if (store === undefined) return loaded(openError ?? notOpenedError(current.store), undefined);
     // A node that is not a member yet skips the rebuild: it serves no reads, and it has no `current.json`
     // through which to switch to a rebuilt store.
-    if (directory.record?.state !== 'formed' || !isUnverified(store))
-      return loadStore(options, store, loaded);
+    if (directory.record?.state !== 'formed' || !isUnverified(store)) return loadStore(options, store, loaded);
     rebuildStore(options, current, store, (error, rebuilt) => {
       if (rebuilt === undefined) loaded(error, undefined);
       else openStorage(options, { ...directory, current: rebuilt }, done);

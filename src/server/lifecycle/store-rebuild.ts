@@ -51,8 +51,7 @@ export function rebuildStore(
       tookMs: Math.round(env.clock.nowMs() - startedMs),
     });
     stores.remove(current.store, (removeError) => {
-      if (removeError !== undefined)
-        env.report({ kind: 'unusedStoreNotRemoved', error: removeError.message });
+      if (removeError !== undefined) env.report({ kind: 'unusedStoreNotRemoved', error: removeError.message });
       done(undefined, next);
     });
   });

@@ -5,12 +5,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import {
-  appendRemoved,
-  type ClusterMember,
-  type ClusterMembers,
-  type UsedToken,
-} from '../../wire/commands/members.js';
+import { appendRemoved, type ClusterMember, type ClusterMembers, type UsedToken } from '../../wire/commands/members.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { suffixedId, hasNodeName } from '../../wire/node-id.js';
 import { addressProblem } from '../config/address.js';
@@ -103,9 +98,7 @@ export function displacedVoters(
   const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
   // A sole voter commits without being dialed.
   if (voters.length === 1) return [];
-  const placed = next.members.filter(
-    ({ nodeId, address, isMoved }) => isMoved && address !== addressOf(nodeId),
-  );
+  const placed = next.members.filter(({ nodeId, address, isMoved }) => isMoved && address !== addressOf(nodeId));
   return voters.filter((voter) =>
     placed.some(({ nodeId, address }) => nodeId === voter || address === addressOf(voter)),
   );
@@ -164,9 +157,7 @@ function join(now: ClusterMembers, change: Join, leaderView: LeaderView): Cluste
 function resolveReplaced(now: ClusterMembers, name: string): NodeId {
   const instances = now.members.filter(({ nodeId }) => hasNodeName(nodeId, name));
   const intended =
-    instances.find(({ nodeId }) => nodeId === name) ??
-    instances.find(({ role }) => role === 'voter') ??
-    instances[0];
+    instances.find(({ nodeId }) => nodeId === name) ?? instances.find(({ role }) => role === 'voter') ?? instances[0];
   return (intended ?? requireMember(now, name)).nodeId;
 }
 
@@ -224,18 +215,12 @@ function idFor(name: string, instanceId: string, { members, removed }: ClusterMe
   );
 }
 
-function promote(
-  now: ClusterMembers,
-  nodeIds: readonly NodeId[],
-  leaderView: LeaderView,
-): ClusterMembers | undefined {
+function promote(now: ClusterMembers, nodeIds: readonly NodeId[], leaderView: LeaderView): ClusterMembers | undefined {
   const joining = nodeIds.map((nodeId) => requireMember(now, nodeId)).filter(({ role }) => role !== 'voter');
   if (joining.length === 0) return undefined;
   const replacedIds = joining.map(({ replaces }) => replaces);
   // Another node may already have replaced the same member.
-  const leaving = new Set(
-    now.members.map(({ nodeId }) => nodeId).filter((nodeId) => replacedIds.includes(nodeId)),
-  );
+  const leaving = new Set(now.members.map(({ nodeId }) => nodeId).filter((nodeId) => replacedIds.includes(nodeId)));
   const members: ClusterMember[] = [];
   for (const member of now.members) {
     if (joining.includes(member)) members.push({ ...member, role: 'joining', replaces: undefined });
@@ -264,9 +249,7 @@ function replace(
       `node ${by} is already a voter: the replacement must be a non-voting member; to shrink the cluster instead, remove node ${nodeId} (kvorum member remove)`,
     );
   }
-  const members = now.members.map((member) =>
-    member.nodeId === by ? { ...member, replaces: old.nodeId } : member,
-  );
+  const members = now.members.map((member) => (member.nodeId === by ? { ...member, replaces: old.nodeId } : member));
   return promote({ ...now, members }, [by], leaderView);
 }
 
@@ -283,9 +266,7 @@ function remove(now: ClusterMembers, nodeId: NodeId, leaderView: LeaderView): Cl
       `node ${nodeId} is the only voter: add another one first (kvorum start --join)`,
     );
   }
-  const members = now.members.map((member) =>
-    member === gone ? { ...member, role: 'leaving' as const } : member,
-  );
+  const members = now.members.map((member) => (member === gone ? { ...member, role: 'leaving' as const } : member));
   return requireBothMajorities({ ...now, members }, leaderView);
 }
 
@@ -305,9 +286,7 @@ function move(
   if (addressOwner !== undefined) {
     throw new KvorumError('CONFLICT', `${address} is the address of node ${addressOwner.nodeId}`);
   }
-  const members = now.members.map((other) =>
-    other === member ? { ...member, address, isMoved: true } : other,
-  );
+  const members = now.members.map((other) => (other === member ? { ...member, address, isMoved: true } : other));
   return requireReachableMajority(now, { ...now, members }, leaderView);
 }
 
@@ -315,19 +294,14 @@ function move(
  * Throws unless a majority is left if the new addresses are wrong. An address takes effect when its entry is
  * appended, and without a majority no later entry could correct it.
  */
-function requireReachableMajority(
-  now: ClusterMembers,
-  next: ClusterMembers,
-  leaderView: LeaderView,
-): ClusterMembers {
+function requireReachableMajority(now: ClusterMembers, next: ClusterMembers, leaderView: LeaderView): ClusterMembers {
   const displaced = displacedVoters(now, next, leaderView).filter((nodeId) => leaderView.isReachable(nodeId));
   if (displaced.length === 0) return next;
   const voters = now.members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);
   const down = voters.filter((nodeId) => !leaderView.isReachable(nodeId) || leaderView.isCatchingUp(nodeId));
   const left = voters.filter((nodeId) => !down.includes(nodeId) && !displaced.includes(nodeId));
   if (2 * left.length > voters.length) return next;
-  const advice =
-    down.length === 0 ? 'add a third voter first' : `bring back or replace ${down.join(', ')} first`;
+  const advice = down.length === 0 ? 'add a third voter first' : `bring back or replace ${down.join(', ')} first`;
   throw new KvorumError(
     'CONFLICT',
     `node ${displaced.join(', ')} would lose its current address, and the remaining voters are not a majority (${left.length} of ${voters.length} voters): ${advice}`,

@@ -61,10 +61,7 @@ export class LeadershipTransfers {
       );
     }
     if (this.pending.size >= pendingMax) {
-      throw new KvorumError(
-        'OVERLOADED',
-        `${pendingMax} leadership transfers are already pending: try again later`,
-      );
+      throw new KvorumError('OVERLOADED', `${pendingMax} leadership transfers are already pending: try again later`);
     }
     const waitMs = Math.min(timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
     const deadlineMs = env.clock.nowMs() + waitMs;
@@ -95,9 +92,7 @@ export class LeadershipTransfers {
     for (const { caller, requestId, to } of this.waiting.splice(0)) {
       const message = `node ${to} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
       const isDone = leaderId === to;
-      caller.respond(
-        isDone ? { kind: 'memberChanged', requestId } : errorResponse(requestId, 'TIMEOUT', message),
-      );
+      caller.respond(isDone ? { kind: 'memberChanged', requestId } : errorResponse(requestId, 'TIMEOUT', message));
     }
   }
 
@@ -106,9 +101,7 @@ export class LeadershipTransfers {
     const { env, raft } = this.context;
     if (raft.role !== 'leader') {
       this.pending.delete(transfer);
-      caller.respond(
-        errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'),
-      );
+      caller.respond(errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'));
       return;
     }
     const isReachable = recentlyActive(this.context)(to);

@@ -193,10 +193,7 @@ export class MemberChanges {
   private submit(change: MemberChange, requester: ChangeRequester): void {
     // Checked before proposing, so that a rejected change never takes effect.
     if (this.pending.length >= pendingMax) {
-      throw new KvorumError(
-        'OVERLOADED',
-        `${pendingMax} membership changes are already pending: try again later`,
-      );
+      throw new KvorumError('OVERLOADED', `${pendingMax} membership changes are already pending: try again later`);
     }
     const index = this.propose(change) ?? this.context.raft.configurationIndex;
     this.pending.push({ ...requester, index });
@@ -224,9 +221,7 @@ export class MemberChanges {
     if (result?.reason === 'notLeader' || result === undefined) this.checkIsLeader();
     throw new KvorumError(
       'OVERLOADED',
-      result?.reason === 'changeInProgress'
-        ? inProgressMessage
-        : 'the log cannot accept more entries right now; retry',
+      result?.reason === 'changeInProgress' ? inProgressMessage : 'the log cannot accept more entries right now; retry',
     );
   }
 
@@ -251,10 +246,7 @@ export class MemberChanges {
     for (const half of [voters, outgoingVoters ?? voters]) {
       const missing = half.filter((voter) => !responsive.has(voter));
       if (2 * missing.length < half.length) continue;
-      throw new KvorumError(
-        'OVERLOADED',
-        `the change needs a recent response from ${missing.join(', ')}; retry`,
-      );
+      throw new KvorumError('OVERLOADED', `the change needs a recent response from ${missing.join(', ')}; retry`);
     }
   }
 

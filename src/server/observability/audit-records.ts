@@ -46,9 +46,7 @@ export function toAuditRecords(decision: AccessDecision): Json[] {
     code: result?.code,
     revision: result?.revision,
     reason: denial?.reason,
-    msg:
-      denial?.message.slice(0, textLengthMax) ??
-      `audit: ${rights.operation.slice(0, textLengthMax)} ${outcome}`,
+    msg: denial?.message.slice(0, textLengthMax) ?? `audit: ${rights.operation.slice(0, textLengthMax)} ${outcome}`,
   };
   const records: Json[] = [];
   for (let at = 0; at < changes.length; at += changesMax)

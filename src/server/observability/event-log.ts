@@ -95,7 +95,8 @@ export class EventLog {
         if (window !== undefined) return window;
       }
     }
-    const limit = line.isUnauthenticated === true ? untrustedLimit : source === undefined ? limitPerKind : limitPerSource;
+    const limit =
+      line.isUnauthenticated === true ? untrustedLimit : source === undefined ? limitPerKind : limitPerSource;
     window = { name, limit, startedMs: nowMs, written: 0, omitted: 0, last: undefined, timer: undefined };
     this.windows.set(name, window);
     return window;

@@ -51,9 +51,7 @@ function spareVoters(voters: readonly NodeId[], isAvailable: (nodeId: NodeId) =>
 /** Whether a member could acknowledge a write and vote now. */
 function availabilityTest({ nodeId, env, config, raft, peers }: HealthContext): (member: NodeId) => boolean {
   const sinceMs = env.clock.nowMs() - config.raft.electionTimeoutMsMin;
-  const failing = raft
-    .progress()
-    .filter(({ lastContactMs, mode }) => lastContactMs < sinceMs || mode === 'snapshot');
+  const failing = raft.progress().filter(({ lastContactMs, mode }) => lastContactMs < sinceMs || mode === 'snapshot');
   return (member) => {
     if (member === nodeId) return !raft.isCatchingUp;
     return peers.isUp(member) && !peers.isCatchingUp(member) && failing.every(({ peer }) => peer !== member);

@@ -43,9 +43,7 @@ async function denyMetrics(
   const error =
     principal instanceof KvorumError
       ? principal
-      : await new Promise<KvorumError | undefined>((done) =>
-          access.authorize({ principal, address }, rights, done),
-        );
+      : await new Promise<KvorumError | undefined>((done) => access.authorize({ principal, address }, rights, done));
   if (error === undefined) return undefined;
   if (error.code !== 'DENIED') return text(503, error.message);
   if (token === undefined && principal !== anonymous) return text(403, error.message);

@@ -61,8 +61,7 @@ const logMessages = {
   },
   logLinesLost: {
     level: 'warn',
-    text: ({ lines }) =>
-      `${lines.toLocaleString('en')} log lines were dropped because the output could not keep up`,
+    text: ({ lines }) => `${lines.toLocaleString('en')} log lines were dropped because the output could not keep up`,
   },
   folderNotClosed: { level: 'warn', text: () => 'failed to close the data directory' },
   // Bootstrap and configuration.
@@ -87,14 +86,12 @@ const logMessages = {
   memberMoved: { level: 'info', text: () => 'member address changed' },
   accessRecovered: {
     level: 'warn',
-    text: () =>
-      'wrote a root token that is valid for one hour; remove --recover-access before the next start',
+    text: () => 'wrote a root token that is valid for one hour; remove --recover-access before the next start',
   },
   accessNotRecovered: { level: 'warn', text: () => '--recover-access wrote no token' },
   passwordWorkerFailed: {
     level: 'warn',
-    text: () =>
-      'the password hashing thread failed; until this node restarts, bursts of logins can delay requests',
+    text: () => 'the password hashing thread failed; until this node restarts, bursts of logins can delay requests',
   },
   settingsNeedRestart: {
     level: 'warn',
@@ -102,8 +99,7 @@ const logMessages = {
   },
   certificatesRead: {
     level: 'info',
-    text: ({ daysLeft }) =>
-      `reloaded the certificates; the certificate of this node expires in ${daysLeft} days`,
+    text: ({ daysLeft }) => `reloaded the certificates; the certificate of this node expires in ${daysLeft} days`,
   },
   certificatesRefused: {
     level: 'error',
@@ -263,8 +259,7 @@ const logMessages = {
   // Slowness.
   diskSlow: {
     level: 'warn',
-    text: ({ syncMs }) =>
-      `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
+    text: ({ syncMs }) => `a sync took ${syncMs} ms: the disk is slow or the CPU is overloaded, which delays writes`,
     source: diskSource,
   },
   diskHung: {
@@ -333,8 +328,7 @@ const logMessages = {
   },
   storeQuotaExceeded: {
     level: 'error',
-    text: () =>
-      'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
+    text: () => 'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
     source: diskSource,
   },
   storeQuotaCleared: {

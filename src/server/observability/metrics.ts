@@ -113,8 +113,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'raft',
     labelName: 'peer',
-    read: ({ node: { raft } }) =>
-      perFollower(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
+    read: ({ node: { raft } }) => perFollower(raft, ({ matchIndex }, { lastIndex }) => lastIndex - matchIndex),
   },
   kvorum_raft_follower_lag_seconds: {
     type: 'gauge',
@@ -141,9 +140,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     from: 'raft',
     labelName: 'peer',
     read: ({ node: { raft } }) =>
-      perFollower(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(
-        ({ value }) => !Number.isNaN(value),
-      ),
+      perFollower(raft, ({ roundTripMs = NaN }) => roundTripMs / 1_000).filter(({ value }) => !Number.isNaN(value)),
   },
   kvorum_raft_commit_index: {
     type: 'gauge',
@@ -347,8 +344,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'gateway/http',
     labelName: 'status',
-    read: ({ httpResponses = [] }) =>
-      [...httpResponses].map(([status, value]) => ({ label: String(status), value })),
+    read: ({ httpResponses = [] }) => [...httpResponses].map(([status, value]) => ({ label: String(status), value })),
   },
   kvorum_open_to_anyone: {
     type: 'gauge',
@@ -366,9 +362,10 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     read: ({ listeners: { certificates } }) =>
       certificates === undefined
         ? []
-        : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.caExpiries].map(
-            ({ label, leftMs }) => ({ label, value: leftMs / 1_000 }),
-          ),
+        : [{ label: 'node', leftMs: certificates.leftMs }, ...certificates.caExpiries].map(({ label, leftMs }) => ({
+            label,
+            value: leftMs / 1_000,
+          })),
   },
   kvorum_certificates_refused_total: {
     type: 'counter',
@@ -593,19 +590,14 @@ type Raft = NonNullable<ServerNode['raft']>;
 type Follower = ReturnType<Raft['progress']>[number];
 
 /** Empty unless this node is the leader. */
-function perFollower(
-  raft: Raft | undefined,
-  valueOf: (follower: Follower, raft: Raft) => number,
-): LabelledValue[] {
+function perFollower(raft: Raft | undefined, valueOf: (follower: Follower, raft: Raft) => number): LabelledValue[] {
   if (raft === undefined) return [];
   return raft.progress().map((follower) => ({ label: follower.peer, value: valueOf(follower, raft) }));
 }
 
 /** The members that vote, or those that do not; none before the node is a running member. */
 function selectMembers({ health }: ServerNode, areVoters: boolean): NodeHealth['members'] {
-  return (health?.members ?? []).filter(
-    ({ role }) => areVoters === (role !== 'learner' && role !== 'newcomer'),
-  );
+  return (health?.members ?? []).filter(({ role }) => areVoters === (role !== 'learner' && role !== 'newcomer'));
 }
 
 function toLabelledValues(values: Readonly<Record<string, number>>): LabelledValue[] {

@@ -33,12 +33,7 @@ export class Dialing {
   private readonly removed = new Set<NodeId>();
   private isOver = false;
 
-  constructor(
-    network: Pick<Network, 'dial' | 'stopDialing'>,
-    timers: Timers,
-    view: OtherMembers,
-    peers: DialedPeers,
-  ) {
+  constructor(network: Pick<Network, 'dial' | 'stopDialing'>, timers: Timers, view: OtherMembers, peers: DialedPeers) {
     this.network = network;
     this.timers = timers;
     this.view = view;

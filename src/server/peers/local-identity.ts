@@ -102,10 +102,7 @@ export function checkProof(
 }
 
 /** Combines a peer's hello and its authenticated claim. */
-export function authenticatedPeer(
-  { nodeId, formatLevelMax }: PeerHello,
-  claim: PeerProof,
-): AuthenticatedPeer {
+export function authenticatedPeer({ nodeId, formatLevelMax }: PeerHello, claim: PeerProof): AuthenticatedPeer {
   const { incarnation, formatLevel, currentTerm, catchingUp } = claim;
   const { members, membersIndex, areMembersDecided } = claim;
   const always = { nodeId, formatLevelMax, incarnation, formatLevel, currentTerm, catchingUp };

@@ -19,12 +19,7 @@ import type { LinkId, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
-import {
-  decodeHandshake,
-  decodePeerFrames,
-  encodePeerFrames,
-  encodePeerMessages,
-} from '../../wire/peers/codec.js';
+import { decodeHandshake, decodePeerFrames, encodePeerFrames, encodePeerMessages } from '../../wire/peers/codec.js';
 import {
   proofBytes,
   type HandshakeFrame,
@@ -263,8 +258,7 @@ export class Peers implements RelayLinks {
   /** Call after members were added: a connected node that has no cluster yet may be one of them. */
   sendBootstrapToEmptyPeers(): void {
     if (this.options.own().kind !== 'member') return;
-    for (const { peer, stage } of this.outboundByPeer.values())
-      if (stage === 'empty') this.sendBootstrap(peer);
+    for (const { peer, stage } of this.outboundByPeer.values()) if (stage === 'empty') this.sendBootstrap(peer);
   }
 
   /** Closes the outbound link because the peer's address has changed. */
@@ -288,8 +282,7 @@ export class Peers implements RelayLinks {
 
   /** Closes every link to force new handshakes. The network redials automatically. */
   reconnectAll(reason: string): void {
-    for (const link of [...this.outboundByLink.keys(), ...this.inboundByLink.keys()])
-      this.close(link, reason);
+    for (const link of [...this.outboundByLink.keys(), ...this.inboundByLink.keys()]) this.close(link, reason);
   }
 
   private checkCertificate(link: LinkId, nodeId: NodeId): KvorumError | undefined {
@@ -458,12 +451,7 @@ export class Peers implements RelayLinks {
   }
 
   /** Starts accepting messages on an inbound link whose dialer has authenticated. */
-  private admit(
-    inbound: Inbound,
-    own: MemberIdentity,
-    peer: AuthenticatedPeer,
-    handshake: HandshakeContext,
-  ): void {
+  private admit(inbound: Inbound, own: MemberIdentity, peer: AuthenticatedPeer, handshake: HandshakeContext): void {
     const { link } = inbound;
     const rejection = this.options.checkPeer(peer);
     if (rejection !== undefined) {
@@ -507,11 +495,7 @@ export class Peers implements RelayLinks {
   }
 
   /** Returns whether the process at the other end is the peer's current one. If not, the link is closed. */
-  private isCurrentProcess(
-    at: PeerLink,
-    { nodeId, incarnation }: AuthenticatedPeer,
-    isDialed: boolean,
-  ): boolean {
+  private isCurrentProcess(at: PeerLink, { nodeId, incarnation }: AuthenticatedPeer, isDialed: boolean): boolean {
     const step = this.incarnations.onAuthenticated(nodeId, incarnation, at.challengedAt, isDialed);
     switch (step) {
       case 'late':

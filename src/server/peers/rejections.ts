@@ -17,12 +17,8 @@ export function checkPeerIdentity(
 ): KvorumError | undefined {
   const isNode = identity?.kind === 'node' && identity.cluster === cluster;
   if (isNode && matchesMemberId(identity.name, nodeId)) return undefined;
-  const shown =
-    identity === undefined ? 'no certificate' : `the certificate of ${identity.kind} ${identity.name}`;
-  return new KvorumError(
-    'IDENTITY',
-    `expected node ${nodeId} of ${cluster}, but the peer presented ${shown}`,
-  );
+  const shown = identity === undefined ? 'no certificate' : `the certificate of ${identity.kind} ${identity.name}`;
+  return new KvorumError('IDENTITY', `expected node ${nodeId} of ${cluster}, but the peer presented ${shown}`);
 }
 
 export function checkAddressee({ nodeId }: LocalPeerIdentity, hello: PeerHello): PeerRejection | undefined {

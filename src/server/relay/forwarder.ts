@@ -94,8 +94,7 @@ export class Forwarder {
   flush(): void {
     if (this.batches.size === 0) return;
     for (const [peer, byCaller] of this.batches) {
-      const outbox =
-        this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
+      const outbox = this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
       this.outboxes.set(peer, outbox);
       for (const [caller, frames] of byCaller) {
         const { principal, address, supportsSlots, supportsHealth = false } = caller;

@@ -7,13 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { decodeClientFrames } from '../../wire/clients/request-codec.js';
 import { encodeServerMessages } from '../../wire/clients/response-codec.js';
 import { relayedBytesMax, type RelayRequests } from '../../wire/peers/relay-frames.js';
-import {
-  canonicalPrincipal,
-  errorResponse,
-  type Caller,
-  type CallerLimits,
-  type Principal,
-} from '../api/caller.js';
+import { canonicalPrincipal, errorResponse, type Caller, type CallerLimits, type Principal } from '../api/caller.js';
 import { isRequestFrame } from '../api/dispatcher.js';
 import type { LocalCallers } from '../api/local-callers.js';
 import type { RelayLinks } from '../peers/links.js';

@@ -61,10 +61,7 @@ export class Applier {
   /** Entries must be contiguous. The Raft core bounds how many are handed out at once. */
   enqueue(entries: readonly LogEntry[]): void {
     for (const entry of entries) {
-      assert(
-        entry.index === this.nextIndex,
-        () => `entry ${entry.index} is handed out in place of ${this.nextIndex}`,
-      );
+      assert(entry.index === this.nextIndex, () => `entry ${entry.index} is handed out in place of ${this.nextIndex}`);
       this.nextIndex++;
       this.queue.push(entry);
     }

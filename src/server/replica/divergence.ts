@@ -19,9 +19,7 @@ export function historyError(contradiction: LogDivergence): KvorumError {
   const { memberId, leaderId, index, memberTerm, leaderTerm, term } = contradiction;
   const own = memberTerm === undefined ? '' : ` in term ${memberTerm}`;
   const other =
-    leaderTerm === undefined
-      ? 'has a log that ends before it'
-      : `has a different entry there, from term ${leaderTerm}`;
+    leaderTerm === undefined ? 'has a log that ends before it' : `has a different entry there, from term ${leaderTerm}`;
   return new KvorumError(
     'DIVERGED',
     `node ${memberId} holds entry ${index} as committed${own}, but node ${leaderId}, the leader of term ${term}, ${other}: a member's disk was rolled back, and the other members have lost acknowledged writes; keep a copy of this data directory, the only one that has them, and find out which disk was rolled back`,

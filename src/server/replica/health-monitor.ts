@@ -89,11 +89,9 @@ export class HealthMonitor {
   noLeaderReason(): string {
     const { raft, peers, view, nodeId } = this.context;
     const reasons: string[] = [];
-    if (raft.isCatchingUp)
-      reasons.push('this node is recovering from disk corruption and cannot be a candidate');
+    if (raft.isCatchingUp) reasons.push('this node is recovering from disk corruption and cannot be a candidate');
     const { busyMs } = this;
-    if (busyMs > this.slowMs)
-      reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
+    if (busyMs > this.slowMs) reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
     for (const { nodeId: peer } of view.members) {
       if (peer === nodeId) continue;
       const response = raft.lastVoteResponse(peer);
@@ -145,8 +143,7 @@ export class HealthMonitor {
   }
 
   private diskWarning(): string {
-    if (this.disk === 'hung')
-      return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
+    if (this.disk === 'hung') return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
     const longestMs = Math.max(this.busyMs, this.context.raft.slowestSyncMs);
     return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the CPU is busy`;
   }
@@ -165,8 +162,7 @@ export class HealthMonitor {
   private checkRoundTrips(): void {
     const { env, config } = this.context;
     const now = this.highLatencyPeers();
-    for (const peer of this.slowPeers)
-      if (now.every((other) => other.peer !== peer)) this.slowPeers.delete(peer);
+    for (const peer of this.slowPeers) if (now.every((other) => other.peer !== peer)) this.slowPeers.delete(peer);
     for (const { peer, roundTripMs } of now) {
       if (this.slowPeers.has(peer)) continue;
       this.slowPeers.add(peer);

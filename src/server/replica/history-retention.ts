@@ -35,8 +35,7 @@ export function revisionToCompact(
   const { revision, compactedRevision, supersededBytes } = state;
   const newestMax = revision - revisionsMin;
   const isOver =
-    (state.revisionTimeThrough(clusterTimeMs - keepMs - stepMs, newestMax)?.revision ?? 0) >
-    compactedRevision;
+    (state.revisionTimeThrough(clusterTimeMs - keepMs - stepMs, newestMax)?.revision ?? 0) > compactedRevision;
   const old = isOver ? state.revisionTimeThrough(clusterTimeMs - keepMs, newestMax) : undefined;
   if (old !== undefined) return old.revision;
   const keptFrom = state.revisionTimeThrough(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;

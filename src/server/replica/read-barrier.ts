@@ -76,8 +76,7 @@ export class ReadBarrier {
   confirm(reads: readonly ConfirmedRead[]): void {
     const { round } = this;
     if (round === undefined) return;
-    for (const { requestId, readIndex } of reads)
-      if (requestId === round.requestId) round.readIndex = readIndex;
+    for (const { requestId, readIndex } of reads) if (requestId === round.requestId) round.readIndex = readIndex;
     this.reached(this.context.stateMachine.appliedIndex);
   }
 

@@ -64,9 +64,7 @@ function reportedLimit(): unknown {
 function parseLimit(value: unknown): number | undefined {
   if (value === 'unlimited') return unlimited;
   const limit = Number(value);
-  return value !== undefined && Number.isSafeInteger(limit) && limit > 0
-    ? Math.min(limit, unlimited)
-    : undefined;
+  return value !== undefined && Number.isSafeInteger(limit) && limit > 0 ? Math.min(limit, unlimited) : undefined;
 }
 
 function countOpen(): number | undefined {

@@ -104,8 +104,7 @@ export class StoreQuota {
    */
   checkWrite({ operation }: ClientCommand, pendingBytes: number): KvorumError | undefined {
     const { config, stateMachine } = this.context;
-    if (config.store.quotaBytes === 0 || !operationRules[operation.kind].growsStore(operation))
-      return undefined;
+    if (config.store.quotaBytes === 0 || !operationRules[operation.kind].growsStore(operation)) return undefined;
     const { usage } = this;
     if (operation.kind === 'put' || operation.kind === 'transaction') {
       return usage === undefined
@@ -115,9 +114,7 @@ export class StoreQuota {
     if (usage === undefined) return undefined;
     this.updateBase(usage);
     const hasLeases = stateMachine.tableSize('leases') < this.baseLeases + reservedLeases;
-    return hasLeases
-      ? undefined
-      : this.noSpace(`, and the ${reservedLeases} leases of its reserve are in use`);
+    return hasLeases ? undefined : this.noSpace(`, and the ${reservedLeases} leases of its reserve are in use`);
   }
 
   halt(): void {
@@ -145,10 +142,7 @@ export class StoreQuota {
     }
     // The estimate counts the keys that the write replaces, and a pending write may count the same keys.
     if (pendingBytes === 0) return undefined;
-    return new KvorumError(
-      'OVERLOADED',
-      'the pending writes may exceed store.quotaBytes; send fewer at a time',
-    );
+    return new KvorumError('OVERLOADED', 'the pending writes may exceed store.quotaBytes; send fewer at a time');
   }
 
   /** Until the scan has ended, the data may grow by an ordinary write's share of the reserve. */

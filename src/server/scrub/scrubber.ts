@@ -182,10 +182,7 @@ export class Scrubber implements StreamTopic {
     if (generation === undefined) throw new KvorumError('UNAVAILABLE', 'the node is not a running member');
     const checkCurrent = (): void => {
       if (!this.isStopped && this.options.generation() === generation) return;
-      throw new KvorumError(
-        'UNAVAILABLE',
-        'the node stopped or installed a snapshot during the scrub; run it again',
-      );
+      throw new KvorumError('UNAVAILABLE', 'the node stopped or installed a snapshot during the scrub; run it again');
     };
     this.options.report({ kind: 'scrubStarted', isRequested });
     const corruption = await this.options.verify(async (bytes, busyMs) => {
@@ -201,10 +198,7 @@ export class Scrubber implements StreamTopic {
     const { timers, config } = this.options;
     this.runBytes += bytes;
     this.totalBytes += bytes;
-    const delayMs = Math.max(
-      (1_000 * bytes) / config.rateBytesMax,
-      Math.min(pauseFactor * busyMs, pauseMsMax),
-    );
+    const delayMs = Math.max((1_000 * bytes) / config.rateBytesMax, Math.min(pauseFactor * busyMs, pauseMsMax));
     return new Promise((resolve) => {
       this.endPause = resolve;
       this.pauseTimer = timers.set(delayMs, resolve);

@@ -14,12 +14,7 @@ import { parseHistoryKey, type HistoryPosition } from '../../kv/records/schema.j
 import { SnapshotReader, type ViewState } from '../../kv/snapshot/reader.js';
 import { recordsBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
-import type {
-  SnapshotCursor,
-  SnapshotPart,
-  SnapshotResult,
-  SnapshotFrame,
-} from '../../wire/snapshots/frames.js';
+import type { SnapshotCursor, SnapshotPart, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
 
 /**
@@ -237,8 +232,7 @@ export class OutgoingSnapshot {
     if (taken !== 'end') {
       this.ready = taken;
       const last = taken.at(-1);
-      if (this.part === 'history' && last !== undefined)
-        this.position = parseHistoryKey(last.key) ?? this.position;
+      if (this.part === 'history' && last !== undefined) this.position = parseHistoryKey(last.key) ?? this.position;
       return true;
     }
     if (this.part === 'history') {
@@ -337,7 +331,10 @@ export class OutgoingSnapshot {
       const before = this.applied?.gcProgress ?? found.gcProgress;
       // Compacted history was removed between the two views, so the receiver may lack records that only the
       // first view had. The next offer informs the receiver that history was removed.
-      if (found.gcProgress.startedThrough !== before.startedThrough || found.gcProgress.doneThrough !== before.doneThrough) {
+      if (
+        found.gcProgress.startedThrough !== before.startedThrough ||
+        found.gcProgress.doneThrough !== before.doneThrough
+      ) {
         reader.close();
         return compacted();
       }

@@ -10,12 +10,7 @@ import type { Software } from '../../kv/format-level.js';
 import type { SnapshotEnd, SnapshotWriter } from '../../kv/snapshot/writer.js';
 import { recordsBytes, type StoreOperation, type Stores } from '../../kv/store.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
-import type {
-  SnapshotChunk,
-  SnapshotOffer,
-  SnapshotResult,
-  SnapshotFrame,
-} from '../../wire/snapshots/frames.js';
+import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { EventOf, NodeEvent } from '../events.js';
 import { removalReasons } from './stats.js';
@@ -251,8 +246,7 @@ export class SnapshotReceiver {
       if (!KvorumError.is(error)) throw error;
       // `PROTOCOL`: this chunk is invalid, but earlier data is fine. `FORMAT`: the snapshot has reached a
       // format level that this software does not support.
-      if (error.code === 'PROTOCOL' || error.code === 'FORMAT')
-        this.reject(incoming, incoming.next - 1, error.message);
+      if (error.code === 'PROTOCOL' || error.code === 'FORMAT') this.reject(incoming, incoming.next - 1, error.message);
       else this.onStoreFailure(error);
       this.advance();
       return;

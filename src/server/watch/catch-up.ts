@@ -222,8 +222,7 @@ export class WatchCatchUp {
     const last = records.at(-1);
     const isLast = !more && next === undefined;
     // A page holds every key from its first to its last, so these and the revision identify it.
-    const name = (): string =>
-      JSON.stringify([revision, watcher.group.keysOnly, isLast, records[0]?.key, last?.key]);
+    const name = (): string => JSON.stringify([revision, watcher.group.keysOnly, isLast, records[0]?.key, last?.key]);
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
     const payload = this.options.share(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
     watcher.put(payload, progress);

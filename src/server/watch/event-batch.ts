@@ -29,9 +29,7 @@ export function encodePayload(frames: readonly WatchFrame[]): Payload {
 
 function hasLargeValue(frame: WatchFrame): boolean {
   if (frame.kind === 'entries') return frame.records.some(isLargeRecord);
-  return (
-    frame.kind === 'changes' && frame.changes.some((one) => isLargeRecord(one) || isLargeRecord(one.previous))
-  );
+  return frame.kind === 'changes' && frame.changes.some((one) => isLargeRecord(one) || isLargeRecord(one.previous));
 }
 
 /** What batches need of the hub. */
@@ -72,12 +70,7 @@ export class EventBatch {
    * `versions` holds all matching changes up to `through`, in whole revisions. Only the first revision may
    * have been partly delivered.
    */
-  constructor(
-    versions: readonly Version[],
-    through: Revision,
-    delivery: DeliveryOptions,
-    source: BatchSource,
-  ) {
+  constructor(versions: readonly Version[], through: Revision, delivery: DeliveryOptions, source: BatchSource) {
     this.versions = versions;
     this.through = through;
     this.delivery = delivery;

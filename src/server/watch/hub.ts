@@ -18,14 +18,7 @@ import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
 import { WatcherGroups } from './watcher-groups.js';
 import { encodePayload, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
 import { WatchCatchUp } from './catch-up.js';
-import {
-  live,
-  Watcher,
-  type WatcherGroup,
-  type Unsynced,
-  type Progress,
-  type WatcherOwner,
-} from './watcher.js';
+import { live, Watcher, type WatcherGroup, type Unsynced, type Progress, type WatcherOwner } from './watcher.js';
 
 export interface WatchHubOptions {
   readonly stateMachine: Pick<
@@ -92,8 +85,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private isDeliveryScheduled = false;
   private nextProgressIndex = 0;
   private progressTimer: TimerHandle | undefined;
-  private lastProgress:
-    { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
+  private lastProgress: { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
   /** When the newest confirmed read barrier was requested. */
   private confirmedFromMs: Millis;
   private isConfirming = false;
@@ -213,8 +205,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
   private unsyncAll(last: Unsynced): void {
     if (this.liveCount === 0) return;
-    for (const watcher of this.watchers)
-      if (watcher.progress.kind === 'live') this.markUnsynced(watcher, last);
+    for (const watcher of this.watchers) if (watcher.progress.kind === 'live') this.markUnsynced(watcher, last);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
@@ -302,8 +293,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private reserve(bytes: number): boolean {
     if (this.options.reserve(bytes)) return true;
-    if (!this.isHalted)
-      this.reserveTimer ??= this.options.timers.set(reserveRetryMs, () => this.retryReservations());
+    if (!this.isHalted) this.reserveTimer ??= this.options.timers.set(reserveRetryMs, () => this.retryReservations());
     return false;
   }
 

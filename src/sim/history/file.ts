@@ -123,10 +123,7 @@ export function parseHistory(text: string): HistoryOperation[] {
     start = end + 1;
     if (line === '') continue;
     if (operations.length === historyOperationsMax) {
-      reader.fail(
-        'operation',
-        `exceeds the limit of ${historyOperationsMax} operations; split the file by key`,
-      );
+      reader.fail('operation', `exceeds the limit of ${historyOperationsMax} operations; split the file by key`);
     }
     operations.push(reader.operation(line));
     lines.push(reader.line);
@@ -204,10 +201,7 @@ class LineReader {
     const out = this.outcome(this.object(fields['out'], 'out'), op);
     const keyCount = keys.keys?.length ?? 1;
     if (op === 'delete' && (out.n ?? 0) > keyCount) {
-      this.fail(
-        'out.n',
-        `is ${out.n}, but the number of deleted keys cannot exceed the ${keyCount} keys in field k`,
-      );
+      this.fail('out.n', `is ${out.n}, but the number of deleted keys cannot exceed the ${keyCount} keys in field k`);
     }
     const call = this.integer(fields['call'], 'call');
     const ret = fields['ret'] === null ? null : this.integer(fields['ret'], 'ret');
@@ -217,8 +211,7 @@ class LineReader {
         `is null, but out.st is ${quote(out.st)}: only an operation with an unknown outcome may lack a return time`,
       );
     }
-    if (ret !== null && ret < call)
-      this.fail('ret', `is ${ret}, which is earlier than the call time ${call}`);
+    if (ret !== null && ret < call) this.fail('ret', `is ${ret}, which is earlier than the call time ${call}`);
     return {
       c,
       op,
@@ -364,9 +357,7 @@ function describe(value: unknown): string {
 
 /** Checks that a client's operations do not overlap, and that none follows one that never returned. */
 function checkOverlaps(operations: readonly HistoryOperation[], lines: readonly number[]): void {
-  const order = operations
-    .map((_, i) => i)
-    .sort((a, b) => compareTimes(operations[a], operations[b]) || a - b);
+  const order = operations.map((_, i) => i).sort((a, b) => compareTimes(operations[a], operations[b]) || a - b);
   const lastOf = new Map<string, number>();
   for (const i of order) {
     const operation = operations[i] as HistoryOperation;

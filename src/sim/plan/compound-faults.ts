@@ -46,14 +46,7 @@ export function successiveLeaderIsolation(random: Prng, scope: FaultScope, atMs:
 /** Cuts power to every machine during bootstrap and during its next starts, to test what was durable. */
 export function bootstrapCrashes(random: Prng, scope: FaultScope): Fault[] {
   return scope.nodes.map((_, node) => ({
-    ...crash(
-      random,
-      scope,
-      random.integer(0, Math.min(600, scope.safetyMs - 1)),
-      0,
-      'power',
-      random.integer(1, 40),
-    ),
+    ...crash(random, scope, random.integer(0, Math.min(600, scope.safetyMs - 1)), 0, 'power', random.integer(1, 40)),
     node,
     downMs: random.integer(50, 300),
     nextStarts: Array.from({ length: random.integer(1, 4) }, () => random.integer(1, 40)),

@@ -42,11 +42,7 @@ function generateWatcher(random: Prng, { clients, safetyMs }: Plan, atMs: number
 }
 
 /** Enlarges some values, because a slow watcher falls behind only under enough data. */
-function withLargeValues(
-  random: Prng,
-  operations: readonly PlannedOperation[],
-  share: number,
-): PlannedOperation[] {
+function withLargeValues(random: Prng, operations: readonly PlannedOperation[], share: number): PlannedOperation[] {
   let leftBytes = largeBytesMax;
   return operations.map((operation) => {
     if (operation.kind !== 'put' || leftBytes <= 0 || !random.chance(share)) return operation;
@@ -79,8 +75,7 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
   // In a mixed-version run, not every version supports leases.
   const isMixed = machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
   // A run that limits elections must not be slowed by extra load.
-  if (!random.chance(leasedShare) || clients.length === 0 || isMixed || plan.steady !== undefined)
-    return plan;
+  if (!random.chance(leasedShare) || clients.length === 0 || isMixed || plan.steady !== undefined) return plan;
   const ttlMs = random.pick([1_000, 2_000, 5_000]);
   const leaseholders = Array.from({ length: random.integer(2, 4) }, (): LeaseholderPlan => {
     return {

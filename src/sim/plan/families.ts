@@ -51,9 +51,7 @@ const networkFamilies: Readonly<Record<string, Family>> = {
   ],
   succession: successiveLeaderIsolation,
   oneWay: (random, { nodes }, atMs, untilMs) => [{ kind: 'cut', atMs, untilMs, ways: oneWay(random, nodes) }],
-  patchwork: (random, { nodes }, atMs, untilMs) => [
-    { kind: 'cut', atMs, untilMs, ways: randomCuts(random, nodes) },
-  ],
+  patchwork: (random, { nodes }, atMs, untilMs) => [{ kind: 'cut', atMs, untilMs, ways: randomCuts(random, nodes) }],
   shape: (random, { nodes }, atMs, untilMs) => {
     const ways = topologyRoutes(random, random.pick(topologies), nodes);
     return [{ kind: 'cut', atMs, untilMs, refuses: random.chance(0.3), ways }];
@@ -74,16 +72,12 @@ const networkFamilies: Readonly<Record<string, Family>> = {
   clog: (random, scope, atMs, untilMs) => [
     { kind: 'clog', atMs, untilMs: Math.min(untilMs, atMs + 5_000), ways: someRoutes(random, scope) },
   ],
-  halfOpen: (random, scope, atMs, untilMs) => [
-    { kind: 'halfOpen', atMs, untilMs, ways: someRoutes(random, scope) },
-  ],
+  halfOpen: (random, scope, atMs, untilMs) => [{ kind: 'halfOpen', atMs, untilMs, ways: someRoutes(random, scope) }],
   resets: (random, scope, atMs) => [{ kind: 'reset', atMs, ways: someRoutes(random, scope) }],
   throttle: (random, scope, atMs, untilMs) => {
     const bytesPerSecond = random.pick([3_000, 20_000, 200_000]);
     const bufferBytesMax = bytesPerSecond * random.pick([0.5, 2]);
-    return [
-      { kind: 'throttle', atMs, untilMs, ways: someRoutes(random, scope), bytesPerSecond, bufferBytesMax },
-    ];
+    return [{ kind: 'throttle', atMs, untilMs, ways: someRoutes(random, scope), bytesPerSecond, bufferBytesMax }];
   },
   storm: (random, { peerMode }, atMs, untilMs) => [packetStorm(random, peerMode, atMs, untilMs)],
   lossyWays: (random, scope, atMs, untilMs) => [
@@ -253,8 +247,7 @@ function pickFamilies(random: Prng): string[] {
   const remaining = [...familyNames];
   // A run without any family tests the healthy cluster. A run with all families tests interactions between
   // many faults.
-  const count =
-    sample < 0.04 ? 0 : sample < 0.15 ? 1 : sample < 0.22 ? remaining.length : random.integer(2, 5);
+  const count = sample < 0.04 ? 0 : sample < 0.15 ? 1 : sample < 0.22 ? remaining.length : random.integer(2, 5);
   const drawn: string[] = [];
   while (drawn.length < count) drawn.push(...remaining.splice(random.integer(0, remaining.length - 1), 1));
   return drawn;
@@ -274,8 +267,7 @@ function corruptionFaults(random: Prng, scope: FaultScope, chosen: readonly stri
   const name = names[0];
   const [first] = victims;
   if (name === undefined || first === undefined || safetyMs <= corruptionFromMs) return [];
-  const randomTime = (): number =>
-    random.integer(corruptionFromMs, Math.max(corruptionFromMs, safetyMs - 3_000));
+  const randomTime = (): number => random.integer(corruptionFromMs, Math.max(corruptionFromMs, safetyMs - 3_000));
   if (name === 'rollback') {
     const atMs = randomTime();
     const backAtMs = Math.min(safetyMs, atMs + random.integer(500, 8_000));

@@ -23,15 +23,7 @@ import type { ResumeOrder } from '../world/machine/process.js';
 import type { SurvivingWrites } from '../world/disk/file.js';
 import type { SurvivingEntries } from '../world/disk/directories.js';
 import type { Forgery } from '../world/attacker/forgeries.js';
-import type {
-  CrashFault,
-  CrashPhase,
-  CorruptionKind,
-  DiskOperation,
-  Fault,
-  FaultOf,
-  MemberRequest,
-} from './faults.js';
+import type { CrashFault, CrashPhase, CorruptionKind, DiskOperation, Fault, FaultOf, MemberRequest } from './faults.js';
 
 /** The expected behaviour of a machine after corruption. */
 export type CorruptionOutcome =
@@ -117,7 +109,11 @@ const instantRule = { end: 'none', mayEndEarly: false, diskDamage: noDamage } as
 const lastingRule = { end: 'untilMs', mayEndEarly: true, durationFields: [], diskDamage: noDamage } as const;
 
 export const faultRules = {
-  cut: { description: 'network routes are cut', fields: { ...routeFields, refuses: optional(boolean) }, ...lastingRule },
+  cut: {
+    description: 'network routes are cut',
+    fields: { ...routeFields, refuses: optional(boolean) },
+    ...lastingRule,
+  },
   flap: {
     description: 'routes are repeatedly cut and restored',
     fields: { ...routeFields, periodMs: positive, shutMs: time },
@@ -125,7 +121,12 @@ export const faultRules = {
   },
   clog: { description: 'messages are held, then delivered in one burst', fields: routeFields, ...lastingRule },
   halfOpen: { description: 'connections silently drop messages, then break', fields: routeFields, ...lastingRule },
-  reset: { description: 'connections are reset', fields: { atMs: time, ways: routeList }, ...instantRule, durationFields: [] },
+  reset: {
+    description: 'connections are reset',
+    fields: { atMs: time, ways: routeList },
+    ...instantRule,
+    durationFields: [],
+  },
   wrongTerm: {
     description: 'a bit flips in the term of a message',
     // Flipping one of these bits changes the term by at least `termJumpMax`, and the result is still a safe
@@ -193,7 +194,12 @@ export const faultRules = {
     durationFields: [],
   },
   fullDisk: { description: 'a disk is full', fields: { ...lastingNodeFields, freeBytes: time }, ...lastingRule },
-  wallJump: { description: 'the wall clock jumps', fields: { ...nodeFields, byMs: number }, ...instantRule, durationFields: [] },
+  wallJump: {
+    description: 'the wall clock jumps',
+    fields: { ...nodeFields, byMs: number },
+    ...instantRule,
+    durationFields: [],
+  },
   freezeClock: {
     description: 'the monotonic clock freezes',
     fields: { ...nodeFields, forMs: time },

@@ -16,8 +16,7 @@ export function checkReferences(plan: Plan): void {
   const hosts = [...machines, ...clients].map(({ name }) => name);
   for (const [i, name] of hosts.entries()) {
     const where = i < machines.length ? `machines[${i}]` : `clients[${i - machines.length}]`;
-    if (hosts.indexOf(name) < i)
-      reject(`${where}.name`, `is ${JSON.stringify(name)}, which is already in use`);
+    if (hosts.indexOf(name) < i) reject(`${where}.name`, `is ${JSON.stringify(name)}, which is already in use`);
   }
   checkOrder(operations, 'operations');
   for (const [i, operation] of operations.entries()) {
@@ -96,8 +95,7 @@ function checkCore({ nodes, others }: CorePlan, machines: number): void {
 function checkOrder(timed: readonly { readonly atMs: number }[], where: string): void {
   let previousMs = 0;
   for (const [i, { atMs }] of timed.entries()) {
-    if (atMs < previousMs)
-      reject(`${where}[${i}].atMs`, `is ${atMs}, earlier than the previous item at ${previousMs}`);
+    if (atMs < previousMs) reject(`${where}[${i}].atMs`, `is ${atMs}, earlier than the previous item at ${previousMs}`);
     previousMs = atMs;
   }
 }

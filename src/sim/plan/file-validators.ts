@@ -70,8 +70,7 @@ export function oneOf<Word extends string>(known: Readonly<Record<Word, 1>>): Ch
 }
 
 export const text: Check = (value, where) => {
-  if (typeof value !== 'string' || value === '')
-    reject(where, `is ${formatValue(value)}, not a non-empty string`);
+  if (typeof value !== 'string' || value === '') reject(where, `is ${formatValue(value)}, not a non-empty string`);
 };
 
 /** Like `textUpTo`, but also accepts the empty string. */
@@ -131,8 +130,7 @@ export const routeList: Check = list((value, where) => {
 });
 
 function checkRange(value: unknown, where: string, min: number, max: number): void {
-  if (typeof value !== 'number' || !Number.isFinite(value))
-    reject(where, `is ${formatValue(value)}, not a number`);
+  if (typeof value !== 'number' || !Number.isFinite(value)) reject(where, `is ${formatValue(value)}, not a number`);
   if (value < min || value > max) reject(where, `is ${value}, but must be from ${min} to ${max}`);
 }
 

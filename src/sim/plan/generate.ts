@@ -152,16 +152,7 @@ function planDisk(random: Prng): DiskTimes {
  * Three and five nodes are the usual sizes. One has no redundancy, seven has the most ways to disagree, and
  * even sizes test that half is not a majority.
  */
-const clusterSizes: readonly number[] = [
-  1,
-  2,
-  4,
-  4,
-  7,
-  7,
-  ...Array<number>(10).fill(3),
-  ...Array<number>(7).fill(5),
-];
+const clusterSizes: readonly number[] = [1, 2, 4, 4, 7, 7, ...Array<number>(10).fill(3), ...Array<number>(7).fill(5)];
 
 function planMachines(random: Prng, nodes: number | undefined, nodesMin: number): MachinePlan[] {
   const drawn = Math.max(nodesMin, random.pick(clusterSizes));
@@ -179,8 +170,7 @@ function planMachines(random: Prng, nodes: number | undefined, nodesMin: number)
 
 /** Each setting is varied in only some seeds, so that the default configuration is tested too. */
 function planKnobs(random: Prng): Knobs {
-  const varied = <T>(ordinary: T, rare: readonly T[]): T =>
-    random.chance(0.5) ? ordinary : random.pick(rare);
+  const varied = <T>(ordinary: T, rare: readonly T[]): T => (random.chance(0.5) ? ordinary : random.pick(rare));
   return {
     segmentBytes: varied(262_144, [65_536]),
     quotaBytes: 16 * 1_048_576,

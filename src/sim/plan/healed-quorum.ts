@@ -21,12 +21,7 @@ const permanentFaults: readonly PermanentFault[] = [
 ];
 
 /** Adds faults that make the permanently faulty node likely to be the leader when the others heal. */
-export function forceLeaderBeforeHealing(
-  random: Prng,
-  safetyMs: number,
-  nodes: number,
-  core: CorePlan,
-): Fault[] {
+export function forceLeaderBeforeHealing(random: Prng, safetyMs: number, nodes: number, core: CorePlan): Fault[] {
   const [left, ...more] = core.others;
   if (left === undefined || more.length > 0 || left.state === 'dead' || left.state === 'sick') return [];
   if (nodes < 3 || random.chance(0.4)) return [];

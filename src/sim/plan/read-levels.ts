@@ -36,7 +36,6 @@ function withWeakReads(random: Prng, client: ClientPlan): ClientPlan {
   return {
     ...client,
     readFrom: random.chance(0.8) ? 'nearest' : 'leader',
-    consistency:
-      maxStalenessMs === undefined ? { kind: 'serializable' } : { kind: 'bounded', maxStalenessMs },
+    consistency: maxStalenessMs === undefined ? { kind: 'serializable' } : { kind: 'bounded', maxStalenessMs },
   };
 }

@@ -90,8 +90,7 @@ function crashDuringInstall(random: Prng, plan: Plan): ReturnType<Scenario> {
     if (random.chance(0.7)) {
       faults.push(crash(random, { atMs, node, during: 'install', afterEffects: random.integer(1, 20) }));
     }
-    if (random.chance(0.5))
-      faults.push(crash(random, { atMs: away.untilMs + random.integer(100, 2_000), node }));
+    if (random.chance(0.5)) faults.push(crash(random, { atMs: away.untilMs + random.integer(100, 2_000), node }));
     const anywhere = random.integer(0, machines.length - 1);
     const crashMs = atMs + random.integer(0, 3_000);
     if (random.chance(0.6)) {
@@ -100,9 +99,7 @@ function crashDuringInstall(random: Prng, plan: Plan): ReturnType<Scenario> {
   }
   const isLarge = random.chance(0.5);
   const operations = plan.operations.map((operation) =>
-    isLarge && operation.kind === 'put'
-      ? { ...operation, valueBytes: random.integer(16, 20_000) }
-      : operation,
+    isLarge && operation.kind === 'put' ? { ...operation, valueBytes: random.integer(16, 20_000) } : operation,
   );
   return { faults, operations, knobs: { ...plan.knobs, ...shortLog, segmentBytes: 65_536 } };
 }
@@ -175,9 +172,7 @@ function longTail(random: Prng, plan: Plan): ReturnType<Scenario> {
     { atMs: 8_000, untilMs: 10_500 },
     { atMs: safetyMs - 3_000, untilMs: safetyMs },
   ];
-  const calm = plan.operations.filter(({ atMs }) =>
-    rounds.every((round) => atMs < round.atMs || atMs > round.untilMs),
-  );
+  const calm = plan.operations.filter(({ atMs }) => rounds.every((round) => atMs < round.atMs || atMs > round.untilMs));
   const bursts = rounds.flatMap(({ atMs }) =>
     clients.flatMap((_, client) =>
       Array.from({ length: 16 + (client === 0 ? 8 : 0) }, (_, i): PlannedOperation => {
@@ -424,9 +419,7 @@ function rollingUpgrade(random: Prng, plan: Plan): ReturnType<Scenario> {
 function downgradeDuringUpgrade(random: Prng, nodes: number, upgradeMs: number): Fault[] {
   const leader = random.integer(0, nodes - 1);
   const victim = (leader + random.integer(1, nodes - 1)) % nodes;
-  const others = Array.from({ length: nodes }, (_, node) => node).filter(
-    (node) => node !== leader && node !== victim,
-  );
+  const others = Array.from({ length: nodes }, (_, node) => node).filter((node) => node !== leader && node !== victim);
   const older = newerLevel - 1;
   return [
     ...forceLeader(nodes, leader, upgradeMs - 1_500, 600),

@@ -104,11 +104,7 @@ const ordinaryKnobs: Partial<Knobs> = {
   groupIntervalMs: 100,
 };
 
-const electionKnobs: readonly string[] = [
-  'heartbeatIntervalMs',
-  'electionTimeoutMsMin',
-  'electionTimeoutMsMax',
-];
+const electionKnobs: readonly string[] = ['heartbeatIntervalMs', 'electionTimeoutMsMin', 'electionTimeoutMsMax'];
 
 /** Optional settings, present only when a plan varies them. */
 const rareKnobs = [

@@ -56,12 +56,8 @@ export function isolateLeader(random: Prng, hosts: Hosts): Route[] {
     ...nodes.flatMap((name): Route[] =>
       outward ? [[leaderPlaceholder.name, name]] : bothDirections(leaderPlaceholder.name, name),
     ),
-    ...sides.flatMap(({ name, side }) =>
-      side === 'followers' ? bothDirections(leaderPlaceholder.name, name) : [],
-    ),
-    ...sides.flatMap(({ name, side }) =>
-      side === 'leader' ? bothDirections(followersPlaceholder, name) : [],
-    ),
+    ...sides.flatMap(({ name, side }) => (side === 'followers' ? bothDirections(leaderPlaceholder.name, name) : [])),
+    ...sides.flatMap(({ name, side }) => (side === 'leader' ? bothDirections(followersPlaceholder, name) : [])),
   ];
 }
 
@@ -113,9 +109,7 @@ export function topologyRoutes(random: Prng, topology: Topology, nodes: readonly
         return assertNever(topology);
     }
   };
-  return order.flatMap((from, a) =>
-    order.flatMap((to, b): Route[] => (a === b || isOpen(a, b) ? [] : [[from, to]])),
-  );
+  return order.flatMap((from, a) => order.flatMap((to, b): Route[] => (a === b || isOpen(a, b) ? [] : [[from, to]])));
 }
 
 /** All routes between two lists of hosts, in both directions. */

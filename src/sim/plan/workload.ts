@@ -133,27 +133,16 @@ export function withTransactions(random: Prng, plan: Plan): Plan {
   const { operations, clients } = plan;
   if (!random.chance(transactionsShare)) return plan;
   const readsFirstShare = random.pick([0, 0.5, 1]);
-  const every = Math.max(
-    2 * clients.length,
-    Math.ceil((operations.length * clients.length) / transactionsMax),
-  );
+  const every = Math.max(2 * clients.length, Math.ceil((operations.length * clients.length) / transactionsMax));
   const more = operations.flatMap((operation, i) => {
     if (i % every !== 0) return [operation];
     const { atMs } = operation;
-    return [
-      operation,
-      ...clients.map((_, client) => generateTransaction(random, atMs, client, readsFirstShare)),
-    ];
+    return [operation, ...clients.map((_, client) => generateTransaction(random, atMs, client, readsFirstShare))];
   });
   return { ...plan, operations: more };
 }
 
-function generateTransaction(
-  random: Prng,
-  atMs: number,
-  client: number,
-  readsFirstShare: number,
-): PlannedOperation {
+function generateTransaction(random: Prng, atMs: number, client: number, readsFirstShare: number): PlannedOperation {
   const read = random.pick(['list', 'list', 'list', 'set', 'number', 'number'] as const);
   const { keys, write, stepsMax } = topics[read];
   const first = random.integer(0, keys.length - 1);

@@ -57,8 +57,7 @@ export class AvailabilityChecker {
     let longest = { fromUs: steady.fromMs * 1_000, lengthMs: 0 };
     let lastUs = steady.fromMs * 1_000;
     for (const us of [...timesUs, untilMs * 1_000]) {
-      if ((us - lastUs) / 1_000 > longest.lengthMs)
-        longest = { fromUs: lastUs, lengthMs: (us - lastUs) / 1_000 };
+      if ((us - lastUs) / 1_000 > longest.lengthMs) longest = { fromUs: lastUs, lengthMs: (us - lastUs) / 1_000 };
       lastUs = us;
     }
     return longest;

@@ -115,8 +115,7 @@ export class ConvergenceChecker {
       client.run(client.uniquePut(key), (put) => {
         if (put.result?.kind !== 'written') return this.probe(client, key);
         client.run({ kind: 'get', key }, (late) => {
-          if (late.result?.kind !== 'read' || late.result.records.length !== 1)
-            return this.probe(client, key);
+          if (late.result?.kind !== 'read' || late.result.records.length !== 1) return this.probe(client, key);
           this.probesDone++;
         });
       });
@@ -153,21 +152,17 @@ export class ConvergenceChecker {
     if (changing !== undefined) return changing;
     const { raft: first, stateMachine: firstState } = leader.node ?? {};
     const expected =
-      `${first?.currentTerm}/${first?.lastIndex}/${first?.lastIndex}/${first?.lastIndex}/` +
-      `${firstState?.stateHash}`;
+      `${first?.currentTerm}/${first?.lastIndex}/${first?.lastIndex}/${first?.lastIndex}/` + `${firstState?.stateHash}`;
     for (const { name, node } of core) {
       const { raft, stateMachine: state } = node ?? {};
       if (raft === undefined || state === undefined) return `${name} is not up`;
       const log =
-        `${raft.currentTerm}/${raft.lastIndex}/${raft.commitIndex}/` +
-        `${state.appliedIndex}/${state.stateHash}`;
+        `${raft.currentTerm}/${raft.lastIndex}/${raft.commitIndex}/` + `${state.appliedIndex}/${state.stateHash}`;
       if (log !== expected) {
         return `${name} has term/lastIndex/commitIndex/appliedIndex/stateHash ${log}, but the leader ${leader.name} has ${expected}`;
       }
-      if (state.durableAppliedIndex !== state.appliedIndex)
-        return `${name} has not flushed its state to the store`;
-      if (state.contentHash !== firstState?.contentHash)
-        return `${name} has different contents from the leader`;
+      if (state.durableAppliedIndex !== state.appliedIndex) return `${name} has not flushed its state to the store`;
+      if (state.contentHash !== firstState?.contentHash) return `${name} has different contents from the leader`;
     }
     return undefined;
   }

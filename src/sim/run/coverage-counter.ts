@@ -85,12 +85,7 @@ export class CoverageCounter {
   }
 
   /** Handles a Raft step. `before` has the role and commit index before it. */
-  onRaftStep(
-    raft: Raft,
-    before: { role: Raft['role']; commitIndex: number },
-    input: Input,
-    output: Output,
-  ): void {
+  onRaftStep(raft: Raft, before: { role: Raft['role']; commitIndex: number }, input: Input, output: Output): void {
     switch (input.kind) {
       case 'timeout':
         if (before.role === 'leader' && raft.role !== 'leader') this.count('leader steps down by itself');

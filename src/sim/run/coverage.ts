@@ -84,7 +84,10 @@ const coverageGroups = {
     'member rebuilt': { floor: commonFloor, description: 'corrupt data was replaced from the other members' },
     'member votes again': { floor: commonFloor, description: 'a rebuilt member caught up and resumed voting' },
     'stopped by its disk': { floor: commonFloor, description: 'a disk operation failed, or the disk was full' },
-    'stopped without its identity': { floor: commonFloor, description: 'a node with a wiped disk refused to take part' },
+    'stopped without its identity': {
+      floor: commonFloor,
+      description: 'a node with a wiped disk refused to take part',
+    },
     // Needs a disk rollback with the same leader before and after.
     'stopped by another log': { floor: rareFloor, description: 'a node had lost entries that it had acknowledged' },
     // About two seeds in a thousand reach this, too few for a minimum. Tests with fixed plans require it.

@@ -16,16 +16,12 @@ export function memberMachines(machines: readonly Machine[], members: ClusterMem
 }
 
 /** Describes a change that will happen without an operator; `undefined` if there is none. */
-export function pendingChange(
-  machines: readonly Machine[],
-  now: ClusterMembers | undefined,
-): string | undefined {
+export function pendingChange(machines: readonly Machine[], now: ClusterMembers | undefined): string | undefined {
   const joining = machines.find(({ isJoining }) => isJoining);
   if (joining !== undefined) return `${joining.name} has not joined yet`;
   if (now === undefined) return undefined;
   const { members } = now;
-  if (members.some(({ role }) => role === 'joining' || role === 'leaving'))
-    return 'a membership change is in progress';
+  if (members.some(({ role }) => role === 'joining' || role === 'leaving')) return 'a membership change is in progress';
   const present = memberMachines(machines, now).map(({ nodeId }) => nodeId);
   const learners = members.filter(({ role, nodeId }) => role === 'newcomer' && present.includes(nodeId));
   const voters = members.filter(({ role }) => role === 'voter').map(({ nodeId }) => nodeId);

@@ -44,11 +44,7 @@ export class Checkpoints implements SimulationObserver {
  * Runs the plan again and compares with the result `before`. Returns `undefined` if they match; otherwise
  * locates the divergence with up to four more runs. `run` is the simulator.
  */
-export function findDivergence(
-  plan: Plan,
-  before: SimulationResult,
-  run: Run = runSimulation,
-): Divergence | undefined {
+export function findDivergence(plan: Plan, before: SimulationResult, run: Run = runSimulation): Divergence | undefined {
   const again = run(plan, {});
   if (again.hash === before.hash && again.events === before.events) return undefined;
   const hashes = [before.hash, again.hash] as const;

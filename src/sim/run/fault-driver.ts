@@ -292,12 +292,9 @@ export class FaultDriver {
    * holds every forgotten entry.
    */
   private isSafeToRollBack(victim: Machine): boolean {
-    const rafts = this.machines.map(({ node, process }) =>
-      process?.state === 'running' ? node?.raft : undefined,
-    );
+    const rafts = this.machines.map(({ node, process }) => (process?.state === 'running' ? node?.raft : undefined));
     const leader = rafts.find((raft) => raft?.role === 'leader');
-    if (leader === undefined || leader.nodeId === victim.name || leader.commitIndex < leader.lastIndex)
-      return false;
+    if (leader === undefined || leader.nodeId === victim.name || leader.commitIndex < leader.lastIndex) return false;
     const isWithLeader = (raft: Raft | undefined): boolean =>
       raft?.currentTerm === leader.currentTerm && raft.leaderId === leader.nodeId && !raft.isCatchingUp;
     const others = rafts.filter((raft) => raft?.nodeId !== victim.name);
@@ -331,9 +328,7 @@ export class FaultDriver {
       if (state === undefined) machine.heal();
       else this.applyPermanentFault(machine, state);
     }
-    this.world.log(
-      others.length === 0 ? 'all nodes are healed' : 'the faults on a majority of the nodes are healed',
-    );
+    this.world.log(others.length === 0 ? 'all nodes are healed' : 'the faults on a majority of the nodes are healed');
   }
 
   /** Applies the permanent fault of a node outside the core. */

@@ -91,9 +91,7 @@ export class MemberFaults {
   private requestChange(fault: MemberRequest, machine: Machine): void {
     const { machines, scheduler, log } = this.world;
     if (scheduler.nowUs < this.undetectedUntilUs) {
-      scheduler.scheduleAt(this.undetectedUntilUs, 'fault', undefined, () =>
-        this.requestChange(fault, machine),
-      );
+      scheduler.scheduleAt(this.undetectedUntilUs, 'fault', undefined, () => this.requestChange(fault, machine));
       return;
     }
     const { change, by } = fault;
@@ -151,9 +149,7 @@ export class MemberFaults {
     if (machines.some(hasNewer)) return false;
     const isStable = rafts.every(({ configuration, configurationIndex, commitIndex }) => {
       const isSettled = configuration.outgoingVoters === undefined && configuration.learners.length === 0;
-      return (
-        isSettled && configurationIndex === first.configurationIndex && configurationIndex <= commitIndex
-      );
+      return isSettled && configurationIndex === first.configurationIndex && configurationIndex <= commitIndex;
     });
     const left = machines.filter(({ nodeId, isGone }) => voters.includes(nodeId) && !isGone);
     return isStable && 2 * left.filter((machine) => machine !== lost).length > voters.length;

@@ -51,11 +51,7 @@ export class Operator {
   }
 
   /** Requests a membership change. `done` receives the error, if any. */
-  requestChange(
-    change: MemberChange,
-    timeoutMs: number,
-    done: (error: KvorumError | undefined) => void,
-  ): void {
+  requestChange(change: MemberChange, timeoutMs: number, done: (error: KvorumError | undefined) => void): void {
     this.client.engine.submit({ kind: 'changeMember', ...change }, timeoutMs, (response) => {
       done(KvorumError.is(response) ? response : undefined);
     });

@@ -86,12 +86,7 @@ class Shrinker {
   private runs = 1;
   private phase = '';
 
-  constructor(
-    plan: Plan,
-    violation: Violation,
-    check: (plan: Plan) => Violation | undefined,
-    options: ShrinkOptions,
-  ) {
+  constructor(plan: Plan, violation: Violation, check: (plan: Plan) => Violation | undefined, options: ShrinkOptions) {
     this.best = plan;
     this.violation = violation;
     this.check = check;

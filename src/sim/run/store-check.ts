@@ -65,10 +65,7 @@ function removedRecords(machines: readonly Machine[]): readonly StoreRecord[] {
 }
 
 /** Adds back the history records that compaction has removed. */
-function withRemoved(
-  records: readonly StoreRecord[],
-  removed: readonly StoreRecord[],
-): readonly StoreRecord[] {
+function withRemoved(records: readonly StoreRecord[], removed: readonly StoreRecord[]): readonly StoreRecord[] {
   const applied = records.find(({ key }) => key === appliedKey);
   const compacted = applied === undefined ? 0 : decodeApplied(applied.value).compactedRevision;
   if (compacted === 0) return records;

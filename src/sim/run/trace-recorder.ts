@@ -46,17 +46,7 @@ export interface TraceEvent {
  * - `violation`: an invariant was violated.
  */
 export type TraceKind =
-  | 'message'
-  | 'role'
-  | 'append'
-  | 'truncate'
-  | 'commit'
-  | 'apply'
-  | 'fault'
-  | 'log'
-  | 'call'
-  | 'answer'
-  | 'violation';
+  'message' | 'role' | 'append' | 'truncate' | 'commit' | 'apply' | 'fault' | 'log' | 'call' | 'answer' | 'violation';
 
 /** Converts observer calls to trace events, and passes each to `write` immediately. */
 export class TraceRecorder implements SimulationObserver {

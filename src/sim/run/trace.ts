@@ -44,10 +44,7 @@ export class Trace {
     if (level === 'world') this.observer?.done?.(this.nowUs(), who, message, fields);
     else this.observer?.logged?.(this.nowUs(), who, level, message, fields);
     const details = JSON.stringify(fields);
-    this.line(
-      who,
-      `${level === 'world' ? '' : `${level}: `}${message}${details === '{}' ? '' : ` ${details}`}`,
-    );
+    this.line(who, `${level === 'world' ? '' : `${level}: `}${message}${details === '{}' ? '' : ` ${details}`}`);
   }
 
   sent(message: Message): void {
@@ -55,9 +52,7 @@ export class Trace {
     if (!this.keepsMessages) return;
     const { kind, from, to, ...rest } = message;
     const shown =
-      'entries' in rest
-        ? { ...rest, entries: rest.entries.map(({ index, term }) => `${index}/${term}`) }
-        : rest;
+      'entries' in rest ? { ...rest, entries: rest.entries.map(({ index, term }) => `${index}/${term}`) } : rest;
     this.line(from, `sends ${kind} to ${to} ${JSON.stringify(shown)}`);
   }
 

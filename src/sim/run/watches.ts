@@ -64,9 +64,7 @@ export class Watches {
     const newest = Math.max(...machines.map(({ node }) => node?.stateMachine?.revision ?? 0));
     const late = this.watchers.filter((watcher) => !watcher.hasRead(newest));
     if (late.length === 0) return true;
-    return (
-      scheduler.nowUs > this.convergedUs + graceUs && !late.every((watcher) => this.isProgressing(watcher))
-    );
+    return scheduler.nowUs > this.convergedUs + graceUs && !late.every((watcher) => this.isProgressing(watcher));
   }
 
   /**

@@ -68,12 +68,7 @@ export class World {
   private sentInEvent: Message[] = [];
 
   /** Builds the plan's network and machines, and starts the nodes. The owner adds clients and faults. */
-  constructor(
-    plan: Plan,
-    traceDetail: 'words' | 'full',
-    observer?: SimulationObserver,
-    topics: StreamTopics = {},
-  ) {
+  constructor(plan: Plan, traceDetail: 'words' | 'full', observer?: SimulationObserver, topics: StreamTopics = {}) {
     const { scheduler, violations } = this;
     this.plan = plan;
     this.trace = new Trace(() => scheduler.nowUs, traceDetail, observer);
@@ -99,8 +94,7 @@ export class World {
       members: this.members,
       network: this.network,
       log: (who, level, message, fields) => this.trace.log(who, level, message, fields),
-      processStarts: ({ nodeId }, formatLevelMax) =>
-        this.checkers.formatLevels.starts(nodeId, formatLevelMax),
+      processStarts: ({ nodeId }, formatLevelMax) => this.checkers.formatLevels.starts(nodeId, formatLevelMax),
       highestLevel: () => this.checkers.formatLevels.highestLevel,
       stateChanged: ({ nodeId }) => this.checkers.committed.markStateAltered(nodeId),
       isHistoryLost: () => this.isHistoryLost,
@@ -256,8 +250,7 @@ export class World {
     this.attackerChecker.sentToAttacker(from, frame);
     if (frame.kind === 'refusal') this.count('stranger refused');
     // Only the dialing side sends a hello without a proof.
-    if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from))
-      this.count('stranger dialed');
+    if (frame.kind === 'hello' && frame.proof === undefined && this.isMember(from)) this.count('stranger dialed');
   }
 
   private isMember(nodeId: string): boolean {

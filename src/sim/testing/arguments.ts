@@ -80,8 +80,7 @@ export function checkGroups(groups: readonly (readonly string[])[], hosts: reado
 export function checkRoute(from: unknown, to: unknown, hosts: readonly string[]): void {
   checkHost(from, hosts);
   checkHost(to, hosts);
-  if (from === to)
-    throw invalid(`cannot cut ${describeArgument(from)} off from itself; name two different hosts`);
+  if (from === to) throw invalid(`cannot cut ${describeArgument(from)} off from itself; name two different hosts`);
 }
 
 /** Requires an array of backup chunks. */

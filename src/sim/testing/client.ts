@@ -39,10 +39,7 @@ export class AwaitedEngine extends ClientEngine {
     return (result) => {
       time.end();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
-      trace(
-        this.name,
-        `  ${description}: ${KvorumError.is(result) ? result.code : describe(responseTexts, result)}`,
-      );
+      trace(this.name, `  ${description}: ${KvorumError.is(result) ? result.code : describe(responseTexts, result)}`);
       done(isGone ? closedError(result) : result);
     };
   }

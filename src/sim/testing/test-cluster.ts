@@ -145,14 +145,7 @@ export class TestCluster implements AsyncDisposable {
     const limits = resolveLimits(options.limits);
     const ordinal = firstClientOrdinal + this.#clients.size;
     if (options.token !== undefined) network.tokens.set(name, options.token);
-    const { env, process } = clientProcess(
-      scheduler,
-      network,
-      this.seed,
-      name,
-      ordinal,
-      () => engine.handler,
-    );
+    const { env, process } = clientProcess(scheduler, network, this.seed, name, ordinal, () => engine.handler);
     const endpoints = this.#members.machines.map(({ address }) => address);
     const engine = new AwaitedEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
@@ -241,8 +234,7 @@ export class TestCluster implements AsyncDisposable {
   /** Resumes a paused node or client, which then handles its pending messages and timers. */
   resume(host: string | undefined): void {
     const { name, state, resume } = this.#pausable(host, 'resume');
-    if (state !== 'paused')
-      throw check.wrongState(name, state, 'resume', 'only a paused host can be resumed');
+    if (state !== 'paused') throw check.wrongState(name, state, 'resume', 'only a paused host can be resumed');
     this.#record(`resume ${name}`);
     resume();
   }

@@ -111,11 +111,7 @@ export class VirtualTime {
 
   private slice(): void {
     const completionsBefore = this.completions;
-    for (
-      let events = 0;
-      events < sliceEvents && this.completions === completionsBefore && !this.isStopped;
-      events++
-    ) {
+    for (let events = 0; events < sliceEvents && this.completions === completionsBefore && !this.isStopped; events++) {
       if (this.awaited === 0) {
         this.isRunning = false;
         return;

@@ -110,9 +110,7 @@ export function toOperationResult(call: OperationCall, response: EngineResult | 
       outcome: 'unknown',
     };
   }
-  const found = response.results.map(({ records: [record] }) =>
-    record === undefined ? null : recordSeen(record),
-  );
+  const found = response.results.map(({ records: [record] }) => (record === undefined ? null : recordSeen(record)));
   const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
   const written = { kind: 'written', code, revision: response.revision, count: 0 } as const;
   // The step results are missing if history was compacted in the meantime.

@@ -38,9 +38,7 @@ export function stepsToRequest(steps: readonly HistoryStep[], read: ReadOptions)
     const key = textToKey(memberKey(first.k, first.v));
     return { kind: 'write', operation: { kind: 'put', key, value: toBytes(first.v), condition } };
   }
-  const compare = steps.flatMap((step) =>
-    step.op === 'add' ? [unchangedSince(0, memberKey(step.k, step.v))] : [],
-  );
+  const compare = steps.flatMap((step) => (step.op === 'add' ? [unchangedSince(0, memberKey(step.k, step.v))] : []));
   const operation = { kind: 'transaction', compare, success: steps.map(toKvStep), failure: [] } as const;
   if (steps.some(({ op }) => isWriting(op))) return { kind: 'transaction', operation };
   return { kind: 'readTransaction', operation, ...read };

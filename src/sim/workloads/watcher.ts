@@ -89,16 +89,20 @@ export class Watcher {
     this.progressRevision = 0;
     const { prefix, previous, from, readsEveryMs, restartsEveryMs } = plan;
     const start = position === undefined ? { current: from === 'current' } : { startAfter: position };
-    this.subscription = new Subscription(this.withPlannedWindow(client), parseWatchQuery({ prefix, previous, ...start }), {
-      arrived: (arrived) => this.arrive(arrived),
-      began: (revision) => {
-        this.note({ kind: 'began', revision });
-        if (from === 'now') this.position ??= { revision };
+    this.subscription = new Subscription(
+      this.withPlannedWindow(client),
+      parseWatchQuery({ prefix, previous, ...start }),
+      {
+        arrived: (arrived) => this.arrive(arrived),
+        began: (revision) => {
+          this.note({ kind: 'began', revision });
+          if (from === 'now') this.position ??= { revision };
+        },
+        ended: ({ code }) => this.note({ kind: 'ended', code }),
+        reached: () => undefined,
+        hasUnread: () => this.unread.length > 0,
       },
-      ended: ({ code }) => this.note({ kind: 'ended', code }),
-      reached: () => undefined,
-      hasUnread: () => this.unread.length > 0,
-    });
+    );
     if (readsEveryMs > 0) this.readEvery(readsEveryMs, session);
     if (restartsEveryMs === 0 || scheduler.nowUs / 1000 + restartsEveryMs > healedMs) return;
     scheduler.schedule(restartsEveryMs * 1000, 'workload', client.process, () => this.restart());
@@ -109,8 +113,7 @@ export class Watcher {
     const { subscription, client, context } = this;
     // With nothing unread, the watch may resume from the revision in its status.
     const reached = subscription?.status.revision ?? 0;
-    if (this.unread.length === 0 && reached > (this.position?.revision ?? 0))
-      this.position = { revision: reached };
+    if (this.unread.length === 0 && reached > (this.position?.revision ?? 0)) this.position = { revision: reached };
     subscription?.close();
     this.unread = [];
     // The first process is shared, so it must keep running.

@@ -40,8 +40,7 @@ export class ClientWorkload {
   private readFrom: ReadFrom;
 
   constructor(context: WorkloadContext, plan: ClientPlan, operations: readonly PlannedOperation[]) {
-    this.context =
-      plan.usesEtcdOptions === true ? { ...context, engine: usingEtcdOptions(context.engine) } : context;
+    this.context = plan.usesEtcdOptions === true ? { ...context, engine: usingEtcdOptions(context.engine) } : context;
     this.plan = plan;
     this.readFrom = plan.readFrom ?? 'leaderOrFaster';
     this.planned = operations.length;
@@ -197,8 +196,7 @@ export class ClientWorkload {
   }
 
   private recordResult({ call, result }: OperationRecord): void {
-    if (result !== undefined && result.kind !== 'failed')
-      this.newest = Math.max(this.newest, result.revision);
+    if (result !== undefined && result.kind !== 'failed') this.newest = Math.max(this.newest, result.revision);
     if (result?.kind === 'read') {
       if (call.kind === 'get') this.known.set(call.key, result.records[0]?.modRevision ?? 0);
       for (const { key, modRevision } of result.records) this.known.set(key, modRevision);

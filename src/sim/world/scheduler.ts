@@ -88,12 +88,7 @@ export class Scheduler {
   }
 
   /** As `schedule`, at an absolute time that has not passed. */
-  scheduleAt(
-    timeUs: number,
-    kind: EventKind,
-    process: EventOwner | undefined,
-    run: () => void,
-  ): ScheduledEvent {
+  scheduleAt(timeUs: number, kind: EventKind, process: EventOwner | undefined, run: () => void): ScheduledEvent {
     return this.schedule(timeUs - this.nowUs, kind, process, run);
   }
 

@@ -26,14 +26,10 @@ export function syncAncestors(directory: string, sync = syncDirectory): void {
     } catch (cause) {
       const { code = '', message } = cause as NodeJS.ErrnoException;
       if (!fatalCodes.has(code)) continue;
-      throw new KvorumError(
-        'DISK',
-        `cannot sync ${ancestor}, which contains the data directory: ${message}`,
-        {
-          details: { path: ancestor, errno: code },
-          cause,
-        },
-      );
+      throw new KvorumError('DISK', `cannot sync ${ancestor}, which contains the data directory: ${message}`, {
+        details: { path: ancestor, errno: code },
+        cause,
+      });
     }
   }
 }

@@ -33,12 +33,7 @@ const formatVersion = 2;
  * lock (lock.ts). Throws `IDENTITY` for another node's directory, `FORMAT` for an older format,
  * `CORRUPT` for a corrupt or newer file, or `DISK`.
  */
-export function openDataDirectory({
-  disk,
-  entropy,
-  nodeId,
-  isUnassigned,
-}: DataDirectoryOptions): DirectoryIdentity {
+export function openDataDirectory({ disk, entropy, nodeId, isUnassigned }: DataDirectoryOptions): DirectoryIdentity {
   const found = readIdentity(disk);
   if (found === undefined) {
     const identity = { nodeId, instanceId: toHex(entropy.bytes(16)) };

@@ -12,11 +12,7 @@ const bytesMax = 262_144;
  * The file's fields without `formatVersion` and the checksum, or `undefined` if it does not exist. Throws
  * `CORRUPT` if it is corrupt or has a newer format.
  */
-export function readJsonFile(
-  disk: Disk,
-  path: string,
-  formatVersion: number,
-): Record<string, unknown> | undefined {
+export function readJsonFile(disk: Disk, path: string, formatVersion: number): Record<string, unknown> | undefined {
   if (!disk.existsSync(path)) return undefined;
   const file = disk.openSync(path, { create: false });
   let text: string;
@@ -41,12 +37,7 @@ export function readJsonFile(
 }
 
 /** Atomically and durably replaces the file. Throws `DISK`. */
-export function writeJsonFile(
-  disk: Disk,
-  path: string,
-  formatVersion: number,
-  fields: Record<string, unknown>,
-): void {
+export function writeJsonFile(disk: Disk, path: string, formatVersion: number, fields: Record<string, unknown>): void {
   prepareJsonFile(disk, path, formatVersion, fields);
   commitJsonFile(disk, path);
 }

@@ -3,15 +3,7 @@
 // process ends, so it is never stale. Unlike a socket or a PID file, it also works across containers that
 // share the directory. The holder's PID is stored only for error messages.
 
-import {
-  existsSync,
-  fstatSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-  symlinkSync,
-} from 'node:fs';
+import { existsSync, fstatSync, readdirSync, readFileSync, realpathSync, statSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Level } from 'level';
 import { KvorumError } from '../../base/errors.js';
@@ -68,10 +60,7 @@ export async function lockDataDirectory(
  * if the lock file is missing or cannot be opened for writing, which fcntl requires. Rejects with `IDENTITY`
  * if the directory is in use.
  */
-export async function lockForReading(
-  dataDirectory: string,
-  scratch: string,
-): Promise<DirectoryLock | undefined> {
+export async function lockForReading(dataDirectory: string, scratch: string): Promise<DirectoryLock | undefined> {
   const directory = join(dataDirectory, lockName);
   const file = join(directory, 'LOCK');
   if (!existsSync(file)) return undefined;
@@ -136,8 +125,7 @@ async function openLock(directory: string): Promise<Level> {
 /** The `IDENTITY` error for a locked subdirectory of the data directory. */
 export function directoryInUse(directory: string, cause: unknown): KvorumError {
   const pid = readHolderPid(join(dirname(directory), lockName)) ?? readHolderPid(directory);
-  const holder =
-    pid === undefined ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
+  const holder = pid === undefined ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
   const dataDirectory = dirname(directory);
   const message = `the data directory ${dataDirectory} is in use by ${holder}: stop it, or use another directory`;
   return new KvorumError('IDENTITY', message, { details: { path: directory, pid }, cause });

@@ -109,12 +109,7 @@ export class Descriptors {
     let pauseMs = pauseMsMin;
     let futileRetries = 0;
     const ended = (error: Error | undefined, value: T): void => {
-      if (
-        error === undefined ||
-        !isOutOfDescriptors(error) ||
-        this.isClosed ||
-        futileRetries === futileRetriesMax
-      ) {
+      if (error === undefined || !isOutOfDescriptors(error) || this.isClosed || futileRetries === futileRetriesMax) {
         if (error === undefined) this.refill();
         done(error, value);
         return;

@@ -70,9 +70,7 @@ export class NodeDisk implements Disk {
   listSync(directory: string): string[] {
     return withDiskError('list', directory, undefined, () => {
       try {
-        return this.descriptors.retrySync(`list ${directory}`, () =>
-          fs.readdirSync(this.fullPath(directory)).sort(),
-        );
+        return this.descriptors.retrySync(`list ${directory}`, () => fs.readdirSync(this.fullPath(directory)).sort());
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
         throw error;

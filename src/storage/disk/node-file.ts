@@ -75,11 +75,7 @@ export class NodeFile implements DiskFile {
     });
   }
 
-  read(
-    offset: number,
-    length: number,
-    whenDone: (error: Error | undefined, bytes: Uint8Array) => void,
-  ): void {
+  read(offset: number, length: number, whenDone: (error: Error | undefined, bytes: Uint8Array) => void): void {
     const done = this.usage.begin(whenDone);
     const closedError = this.closedError('read', offset);
     if (closedError !== undefined) {
@@ -197,13 +193,9 @@ export class NodeFile implements DiskFile {
       else this.writeInPool(offset + bytes, rest, done);
     };
     if (only !== undefined) {
-      this.calls.write(this.descriptor, only, 0, only.length, offset, (error, bytes) =>
-        wrote(error, bytes, [only]),
-      );
+      this.calls.write(this.descriptor, only, 0, only.length, offset, (error, bytes) => wrote(error, bytes, [only]));
     } else {
-      this.calls.writev(this.descriptor, parts as Uint8Array[], offset, (error, bytes) =>
-        wrote(error, bytes, parts),
-      );
+      this.calls.writev(this.descriptor, parts as Uint8Array[], offset, (error, bytes) => wrote(error, bytes, parts));
     }
   }
 }
@@ -235,12 +227,7 @@ export function withDiskError<T>(action: string, path: string, offset: number | 
   }
 }
 
-export function diskError(
-  action: string,
-  path: string,
-  offset: number | undefined,
-  cause: Error,
-): KvorumError {
+export function diskError(action: string, path: string, offset: number | undefined, cause: Error): KvorumError {
   const errno = 'code' in cause && typeof cause.code === 'string' ? cause.code : cause.message;
   const location = offset === undefined ? path : `${path} at offset ${offset}`;
   return new KvorumError('DISK', `cannot ${action} ${location}: ${errno}`, {

@@ -9,8 +9,7 @@ export function readOnlyDisk(disk: Disk): Disk {
   const refuse = (): never => assert(false, 'cannot create a file on a read-only disk') as never;
   const nothing = (): void => undefined;
   return {
-    openSync: (path, { create }) =>
-      create ? refuse() : readOnlyFile(disk.openSync(path, { create, readOnly: true })),
+    openSync: (path, { create }) => (create ? refuse() : readOnlyFile(disk.openSync(path, { create, readOnly: true }))),
     createZeroed: refuse,
     existsSync: (path) => disk.existsSync(path),
     listSync: (directory) => disk.listSync(directory),

@@ -72,9 +72,7 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
     syncDirectorySync: (directory) => disk.syncDirectorySync(directory),
     syncDirectory: (directory, done) => disk.syncDirectory(directory, done),
     freeBytes: (done) => {
-      disk.freeBytes((error, bytes) =>
-        done(error, fullError('use', offsetsDirectory) === undefined ? bytes : 0),
-      );
+      disk.freeBytes((error, bytes) => done(error, fullError('use', offsetsDirectory) === undefined ? bytes : 0));
     },
   };
 }

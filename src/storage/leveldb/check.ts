@@ -30,10 +30,7 @@ export const historyCheckBytesMax = 64 * 1024 * 1024;
  * Describes the first corruption in the database, or returns `undefined`. Data blocks are verified in the
  * newest tables, up to `dataBytesMax`; all other blocks are verified in every table.
  */
-export async function findStoreCorruption(
-  directory: string,
-  dataBytesMax = Infinity,
-): Promise<string | undefined> {
+export async function findStoreCorruption(directory: string, dataBytesMax = Infinity): Promise<string | undefined> {
   const names = await listFiles(directory);
   if (!names.some((name) => /^(CURRENT|\d+\.(log|ldb|sst))$/.test(name))) return undefined;
   const manifest = await readManifest(directory);
@@ -43,11 +40,7 @@ export async function findStoreCorruption(
 }
 
 /** Describes the first corrupt table. */
-async function checkTables(
-  directory: string,
-  manifest: Manifest,
-  dataBytesMax: number,
-): Promise<string | undefined> {
+async function checkTables(directory: string, manifest: Manifest, dataBytesMax: number): Promise<string | undefined> {
   const tables = [...manifest.tables].sort(([a], [b]) => b - a);
   let bytesLeft = dataBytesMax;
   for (let first = 0; first < tables.length; first += tablesAtOnce) {

@@ -14,10 +14,7 @@ import { decodeLogBatch, splitRecords } from './log-records.js';
 import { readManifest } from './manifest.js';
 
 /** A database without the methods that iterate. Ranges are read through pages.ts, which checks them. */
-export type Database = Omit<
-  ClassicLevel<Buffer, Uint8Array>,
-  'iterator' | 'keys' | 'values' | 'clear' | 'sublevel'
->;
+export type Database = Omit<ClassicLevel<Buffer, Uint8Array>, 'iterator' | 'keys' | 'values' | 'clear' | 'sublevel'>;
 
 interface Log {
   readonly number: number;

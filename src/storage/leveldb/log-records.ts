@@ -69,8 +69,7 @@ function hasChecksum(block: Buffer, at: number, length: number): boolean {
  */
 function isBitRot(block: Buffer, at: number, length: number): boolean {
   const next = at + headerBytes + length;
-  if (next + headerBytes <= block.length && hasChecksum(block, next, block.readUInt16LE(next + 4)))
-    return true;
+  if (next + headerBytes <= block.length && hasChecksum(block, next, block.readUInt16LE(next + 4))) return true;
   for (let bit = 0; bit < 16; bit++) if (hasChecksum(block, at, length ^ (1 << bit))) return true;
   return false;
 }

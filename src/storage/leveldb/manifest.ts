@@ -47,8 +47,7 @@ export async function readManifest(directory: string): Promise<Manifest | string
     if (record.kind === 'bad') badOffset ??= record.offset;
     // Each record is synced before the next one is begun, so only the last one may be torn.
     if (record.kind === 'bad' && record.isBitRot !== true) continue;
-    if (record.kind === 'bad' || badOffset !== undefined)
-      return `its file ${name} is damaged at offset ${badOffset}`;
+    if (record.kind === 'bad' || badOffset !== undefined) return `its file ${name} is damaged at offset ${badOffset}`;
     const fields = new FieldReader(record.bytes);
     while (!fields.atEnd) if (!takeField(fields, manifest)) return `its file ${name} cannot be parsed`;
   }

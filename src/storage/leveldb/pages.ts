@@ -77,11 +77,7 @@ export async function* readPages(
   }
 }
 
-async function iterate(
-  database: Database,
-  range: StoreRange,
-  keyEncoding: 'utf8' | 'buffer',
-): Promise<StoreRecord[]> {
+async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8' | 'buffer'): Promise<StoreRecord[]> {
   const { limit, bytesMax = Infinity } = range;
   const signal = new IteratorSignal();
   const iterator = openIterator(database, range, keyEncoding, signal);
@@ -115,8 +111,7 @@ function openIterator(
   keyEncoding: 'utf8' | 'buffer',
   signal: IteratorSignal,
 ): LevelIterator {
-  const encode = (key: string): string | Buffer =>
-    keyEncoding === 'utf8' ? key : Buffer.from(key, 'latin1');
+  const encode = (key: string): string | Buffer => (keyEncoding === 'utf8' ? key : Buffer.from(key, 'latin1'));
   const iterator = (database as ClassicLevel<Buffer, Uint8Array>).iterator({
     gte: encode(start),
     lt: encode(end),

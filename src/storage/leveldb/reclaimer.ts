@@ -91,7 +91,12 @@ export class Reclaimer {
     if (isExact || records % sampleInterval === 0) {
       this.sampleBytes = key.length + (this.history.getSync(borrowKey(key))?.length ?? 0);
     }
-    this.pendingGarbage = mergeGarbage(this.pendingGarbage, { records: 1, bytes: this.sampleBytes, first: key, last: key });
+    this.pendingGarbage = mergeGarbage(this.pendingGarbage, {
+      records: 1,
+      bytes: this.sampleBytes,
+      first: key,
+      last: key,
+    });
   }
 
   /**

@@ -45,9 +45,7 @@ export class SalvagedRecords {
       const number = Number(digits);
       // Skip obsolete files: one may hold a record whose deletion has been compacted away. A table that is
       // newer than all listed ones is not obsolete, because the end of the manifest may be lost.
-      const isInUse = isLog
-        ? !isListed || number >= manifest.firstLog
-        : unread.delete(number) || number > newest;
+      const isInUse = isLog ? !isListed || number >= manifest.firstLog : unread.delete(number) || number > newest;
       if (!isInUse) continue;
       const path = join(directory, name);
       const found = await this.addFile(isLog ? readLog(path) : readTable(path));
@@ -112,9 +110,7 @@ export class SalvagedRecords {
   }
 
   private async flush(): Promise<void> {
-    await this.database.batch(
-      [...this.pending].map(([key, value]) => ({ type: 'put', key: keyToBuffer(key), value })),
-    );
+    await this.database.batch([...this.pending].map(([key, value]) => ({ type: 'put', key: keyToBuffer(key), value })));
     this.pending.clear();
     this.pendingBytes = 0;
   }

@@ -36,9 +36,7 @@ async function scrubDatabase(directory: string, options: TableCheckOptions): Pro
     for (const [table, bytes] of manifest.tables) {
       if (verified.has(table)) continue;
       verified.add(table);
-      const problem = manifest.tables.has(table)
-        ? await checkTable(directory, table, bytes, options)
-        : undefined;
+      const problem = manifest.tables.has(table) ? await checkTable(directory, table, bytes, options) : undefined;
       if (problem !== undefined) manifest = await readManifest(directory);
       if (typeof manifest === 'string') return manifest;
       if (!manifest.tables.has(table)) hasMoved = true;

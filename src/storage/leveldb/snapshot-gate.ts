@@ -73,10 +73,7 @@ export class SnapshotRule {
   }
 
   writeStarted(): void {
-    assert(
-      this.openSnapshots === 0,
-      'a write started while a LevelDB snapshot was open (google/leveldb#320)',
-    );
+    assert(this.openSnapshots === 0, 'a write started while a LevelDB snapshot was open (google/leveldb#320)');
     this.isWriting = true;
   }
 

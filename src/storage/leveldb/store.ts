@@ -110,10 +110,7 @@ const measureIntervalMs = 5_000;
  * Opens the store in `directory` exclusively, creating it if needed. Rejects with `IDENTITY` if another
  * process has it open, `CORRUPT` for corruption, and `DISK` otherwise.
  */
-export async function openLevelStore(
-  directory: string,
-  options: LevelStoreOptions = {},
-): Promise<LevelStore> {
+export async function openLevelStore(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
   const { descriptors = new Descriptors(), filesMax = storeFilesMax } = options;
   let databases: Opened;
   try {
@@ -163,10 +160,7 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
   }
 }
 
-async function findHistoryCorruption(
-  directory: string,
-  historyDirectory: string,
-): Promise<string | undefined> {
+async function findHistoryCorruption(directory: string, historyDirectory: string): Promise<string | undefined> {
   const hasMain = existsSync(join(directory, 'CURRENT'));
   if (hasMain && !existsSync(historyDirectory)) return `its directory ${historySubdirectory} is missing`;
   const corruption = await findStoreCorruption(historyDirectory, historyCheckBytesMax);
@@ -212,10 +206,7 @@ export class LevelStore implements OpenStore {
     }
   }
 
-  fetchRange(
-    range: StoreRange,
-    done: (error: Error | undefined, records: readonly StoreRecord[]) => void,
-  ): void {
+  fetchRange(range: StoreRange, done: (error: Error | undefined, records: readonly StoreRecord[]) => void): void {
     settle(
       this.retryOnDescriptorLimit('read from the store', () => this.readRange(range)),
       (records) => done(undefined, records),
@@ -348,8 +339,7 @@ export class LevelStore implements OpenStore {
     for (const each of [batch, piece, removals]) each.clear();
     let hasHistory = false;
     let overwritesHistory = false;
-    const writePiece = (): Promise<void> =>
-      overwritesHistory ? this.gated.history.write(piece) : piece.write();
+    const writePiece = (): Promise<void> => (overwritesHistory ? this.gated.history.write(piece) : piece.write());
     let count = 0;
     const beganMs = performance.now();
     let sliceBeganMs = beganMs;
@@ -475,11 +465,7 @@ function nextTick(): Promise<void> {
  * Passes a promise's outcome to one of two callbacks. An exception in a callback is not caught and ends the
  * process.
  */
-function settle<T>(
-  promise: Promise<T>,
-  resolved: (value: T) => void,
-  rejected: (error: Error) => void,
-): void {
+function settle<T>(promise: Promise<T>, resolved: (value: T) => void, rejected: (error: Error) => void): void {
   promise.then(
     (value) => setImmediate(resolved, value),
     (error: unknown) => setImmediate(rejected, error instanceof Error ? error : new Error(String(error))),

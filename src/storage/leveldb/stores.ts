@@ -108,10 +108,7 @@ export class LevelStores implements Stores {
     return opened.closed;
   }
 
-  private async openDurably(
-    name: string,
-    closing: readonly (Promise<void> | undefined)[],
-  ): Promise<LevelStore> {
+  private async openDurably(name: string, closing: readonly (Promise<void> | undefined)[]): Promise<LevelStore> {
     // Ignore close errors. LevelDB reports it if the directory is still locked.
     await Promise.allSettled(closing);
     const directory = join(this.dataDirectory, name);

@@ -129,9 +129,7 @@ async function visitBlock(
   visit: (key: ByteString, value: Buffer) => void,
 ): Promise<string | undefined> {
   if (!fitsInFile(handle, table.bytes)) return badChecksum(handle);
-  const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(
-    () => undefined,
-  );
+  const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(() => undefined);
   if (block === undefined) return `its block at offset ${handle.offset} cannot be read`;
   if (!hasValidChecksum(block)) return badChecksum(handle);
   if (block[handle.bytes] !== uncompressed) return `its block at offset ${handle.offset} is compressed`;
@@ -230,10 +228,7 @@ async function checkRun(
 }
 
 /** Visits the entries of a block (with its trailer) until `visit` returns a problem. */
-function findInBlock(
-  block: Buffer,
-  visit: (key: ByteString, value: Buffer) => string | undefined,
-): string | undefined {
+function findInBlock(block: Buffer, visit: (key: ByteString, value: Buffer) => string | undefined): string | undefined {
   const bytes = block.length - trailerBytes;
   // kvorum writes stores without compression. If another tool compressed this block, only its checksum is
   // verified.

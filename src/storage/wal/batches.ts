@@ -96,8 +96,7 @@ export class SegmentBatches {
   private checkCommit(frame: Frame, frames: readonly Frame[], at: number): DecodedCommit | undefined {
     const commit = decodeCommit(frame);
     if (commit === undefined || this.previous === undefined) return undefined;
-    if (commit.sequence !== this.previous.sequence + 1 || commit.batchBytes !== at - this.offset)
-      return undefined;
+    if (commit.sequence !== this.previous.sequence + 1 || commit.batchBytes !== at - this.offset) return undefined;
     const crcs = Buffer.alloc(frames.length * 4);
     frames.forEach((member, i) => crcs.writeUInt32LE(member.crc, i * 4));
     return nextChain(this.previous.chain, crcs) === commit.chain ? commit : undefined;

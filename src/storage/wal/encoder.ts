@@ -77,13 +77,7 @@ export class BatchEncoder {
   hardState(hardState: HardState, commitIndex: LogIndex): void {
     const votedFor = hardState.votedFor;
     const body = toBytes(votedFor ?? '');
-    this.frame(
-      frameKinds.hardState,
-      votedFor === undefined ? 0 : 1,
-      commitIndex,
-      hardState.currentTerm,
-      body,
-    );
+    this.frame(frameKinds.hardState, votedFor === undefined ? 0 : 1, commitIndex, hardState.currentTerm, body);
   }
 
   truncateSuffix(index: LogIndex): void {
@@ -152,8 +146,7 @@ export class BatchEncoder {
 
   private reserve(bytes: number): void {
     const needed = this.used + bytes;
-    if (needed > this.buffer.length)
-      this.buffer = growBuffer(this.buffer, Math.max(needed, this.buffer.length * 2));
+    if (needed > this.buffer.length) this.buffer = growBuffer(this.buffer, Math.max(needed, this.buffer.length * 2));
   }
 }
 

@@ -61,8 +61,7 @@ export class WalIndex {
   }
 
   checkEntry(index: LogIndex, term: Term): string | undefined {
-    if (index !== this.lastIndex + 1)
-      return `entry ${index} is not contiguous with the last entry, ${this.lastIndex}`;
+    if (index !== this.lastIndex + 1) return `entry ${index} is not contiguous with the last entry, ${this.lastIndex}`;
     if (term < this.lastTerm)
       return `entry ${index} of term ${term} follows an entry of the higher term ${this.lastTerm}`;
     return undefined;
@@ -83,12 +82,9 @@ export class WalIndex {
   }
 
   checkTruncateSuffix(index: LogIndex, commitIndex: LogIndex): string | undefined {
-    if (index <= commitIndex)
-      return `cannot truncate from entry ${index}: entries up to ${commitIndex} are committed`;
-    if (index <= this.baseIndex)
-      return `cannot truncate from entry ${index}: the log begins after ${this.baseIndex}`;
-    if (index > this.lastIndex + 1)
-      return `cannot truncate from entry ${index}: the last entry is ${this.lastIndex}`;
+    if (index <= commitIndex) return `cannot truncate from entry ${index}: entries up to ${commitIndex} are committed`;
+    if (index <= this.baseIndex) return `cannot truncate from entry ${index}: the log begins after ${this.baseIndex}`;
+    if (index > this.lastIndex + 1) return `cannot truncate from entry ${index}: the last entry is ${this.lastIndex}`;
     return undefined;
   }
 
@@ -106,8 +102,7 @@ export class WalIndex {
 
   checkBase(index: LogIndex, term: Term): string | undefined {
     if (index < this.baseIndex) return `the log's base index decreases from ${this.baseIndex} to ${index}`;
-    if (index > this.lastIndex)
-      return `the log's base index ${index} is above its last entry ${this.lastIndex}`;
+    if (index > this.lastIndex) return `the log's base index ${index} is above its last entry ${this.lastIndex}`;
     const known = this.termAt(index);
     if (known !== undefined && known !== term)
       return `the log's base index ${index} is recorded with term ${term}, but that entry has term ${known}`;
@@ -135,8 +130,7 @@ export class WalIndex {
     const run = lastAtOrBelow(this.runs, base + 1, (candidate) => candidate.firstIndex);
     const first = this.runs[run];
     if (run > 0) this.runs.splice(0, run);
-    if (first !== undefined && first.firstIndex <= base)
-      this.runs[0] = { firstIndex: base + 1, term: first.term };
+    if (first !== undefined && first.firstIndex <= base) this.runs[0] = { firstIndex: base + 1, term: first.term };
     if (this.lastIndex === base) this.runs = [];
     const mark = lastAtOrBelow(this.points, base + 1, (candidate) => candidate.index);
     if (mark > 0) this.points.splice(0, mark);

@@ -89,10 +89,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   let offset = 36;
   for (const id of [header.clusterId, header.nodeId]) {
     const text = toBytes(id);
-    assert(
-      offset + 2 + text.length <= segmentHeaderBytes,
-      'cluster and node id do not fit into a WAL header',
-    );
+    assert(offset + 2 + text.length <= segmentHeaderBytes, 'cluster and node id do not fit into a WAL header');
     bytes.writeUInt16LE(text.length, offset);
     bytes.set(text, offset + 2);
     offset += 2 + text.length;
@@ -103,8 +100,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
 
 /** Returns the header, or a description of what is wrong with it. */
 export function decodeSegmentHeader(given: Uint8Array): SegmentHeader | string {
-  if (given.length < segmentHeaderBytes)
-    return `the file ends after ${given.length} bytes, inside its header`;
+  if (given.length < segmentHeaderBytes) return `the file ends after ${given.length} bytes, inside its header`;
   const bytes = Buffer.from(given.subarray(0, segmentHeaderBytes));
   if (!bytes.subarray(0, 8).equals(magic)) return 'it does not start with a kvorum log segment header';
   const version = bytes.readUInt32LE(8);

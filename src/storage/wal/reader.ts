@@ -72,8 +72,7 @@ class EntryWalk {
   advance(): NeededRange | undefined {
     while (this.bytesLeft > 0) {
       const wanted = this.firstIndex + this.entries.length;
-      if (wanted > this.lastIndex || wanted <= this.index.baseIndex || !this.findPoint(wanted))
-        return undefined;
+      if (wanted > this.lastIndex || wanted <= this.index.baseIndex || !this.findPoint(wanted)) return undefined;
       const segment = this.segment;
       if (segment === undefined) return undefined;
       const at = this.offset - this.windowStart;

@@ -33,13 +33,7 @@ import {
 } from './format.js';
 import { WalIndex } from './entry-index.js';
 import type { SealedSegment } from './sealed.js';
-import {
-  listSegments,
-  removeUnfinished,
-  segmentPath,
-  type Segment,
-  type SegmentOptions,
-} from './segments.js';
+import { listSegments, removeUnfinished, segmentPath, type Segment, type SegmentOptions } from './segments.js';
 import { removeSpares } from './spares.js';
 
 /** A torn last write that recovery truncated. */
@@ -134,8 +128,7 @@ class Recovery {
     if (first === undefined) throw corruptLog(directory, 0, 'there is no log segment');
     numbers.forEach((segmentNumber, i) => {
       const expected = first + i;
-      if (segmentNumber !== expected)
-        throw corruptLog(segmentPath(directory, expected), 0, 'the file is missing');
+      if (segmentNumber !== expected) throw corruptLog(segmentPath(directory, expected), 0, 'the file is missing');
     });
     for (const segmentNumber of numbers) this.readSegment(segmentNumber);
     if (this.active === undefined) {
@@ -235,17 +228,9 @@ class Recovery {
     }
     const { lastIndex, lastTerm, commitIndex } = batch.commit;
     const index = this.index;
-    if (
-      index === undefined ||
-      lastIndex !== index.lastIndex ||
-      (index.lastTerm !== 0 && lastTerm !== index.lastTerm)
-    ) {
+    if (index === undefined || lastIndex !== index.lastIndex || (index.lastTerm !== 0 && lastTerm !== index.lastTerm)) {
       const found = `${index?.lastIndex} of term ${index?.lastTerm}`;
-      throw corruptLog(
-        segment.path,
-        offset,
-        `a batch declares last index ${lastIndex}, but ends with ${found}`,
-      );
+      throw corruptLog(segment.path, offset, `a batch declares last index ${lastIndex}, but ends with ${found}`);
     }
     if (commitIndex > lastIndex || commitIndex < this.commitIndex) {
       const problem = `the commit index goes from ${this.commitIndex} to ${commitIndex} in a log that ends at ${lastIndex}`;
@@ -380,11 +365,7 @@ const zeroChunk = Buffer.alloc(tailChunkBytes + commitFrameBytes);
  * Scans a segment from `from` to its end. Returns the end of its last non-zero byte (`from` if there is none)
  * and the offset of any valid commit frame of a batch after `sequence`.
  */
-function readTail(
-  segment: Segment,
-  from: number,
-  sequence: number,
-): { laterCommit: number | undefined; end: number } {
+function readTail(segment: Segment, from: number, sequence: number): { laterCommit: number | undefined; end: number } {
   const size = segment.file.sizeSync();
   let end = from;
   for (let start = from; start < size; start += tailChunkBytes) {

@@ -7,17 +7,7 @@
 // same steps instead of creating a file. The log never waits while a ready segment exists.
 
 import { defined } from '../../base/assert.js';
-import type {
-  Clock,
-  Disk,
-  DiskFile,
-  Done,
-  Entropy,
-  NodeId,
-  Report,
-  TimerHandle,
-  Timers,
-} from '../../base/env.js';
+import type { Clock, Disk, DiskFile, Done, Entropy, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { errnoOf } from '../disk/errno.js';
 import { overwriteWithZeros, zeroFill } from '../disk/zeros.js';
@@ -331,11 +321,7 @@ function runSteps(steps: readonly Step[], done: Done): void {
  * Synchronously creates the first segment with its first batch. The file is renamed only once it is complete
  * and synced, so a crash leaves either no log or a complete one. Throws `DISK`.
  */
-export function createFirstSegment(
-  options: SegmentOptions,
-  header: SegmentHeader,
-  batch: readonly Uint8Array[],
-): void {
+export function createFirstSegment(options: SegmentOptions, header: SegmentHeader, batch: readonly Uint8Array[]): void {
   const { disk, directory } = options;
   const temporary = unfinishedPath(directory);
   const path = segmentPath(directory, header.segmentNumber);

@@ -15,21 +15,8 @@ import { segmentHeaderBytes, segmentSeed } from './format.js';
 import { WalIndex } from './entry-index.js';
 import { EntryReader, readEntriesSync, type EntriesRequest, type ReadableSegment } from './reader.js';
 import { recoverLog, type ScannedLog, type TornTail } from './recovery.js';
-import {
-  createFirstSegment,
-  diskFailure,
-  listSegments,
-  newSegmentHeader,
-  type SegmentOptions,
-} from './segments.js';
-import {
-  encodeEntries,
-  walWriteBytes,
-  WalWriter,
-  type QueuedWrite,
-  type WalStats,
-  type WalWrite,
-} from './writer.js';
+import { createFirstSegment, diskFailure, listSegments, newSegmentHeader, type SegmentOptions } from './segments.js';
+import { encodeEntries, walWriteBytes, WalWriter, type QueuedWrite, type WalStats, type WalWrite } from './writer.js';
 
 export type { WalStats, WalWrite as WalUnit };
 
@@ -96,11 +83,7 @@ export function createWal(options: SegmentOptions, write: WalWrite, base: LogBas
   encodeEntries(encoder, write.entries, index, 1, segmentHeaderBytes);
   const { lastIndex, lastTerm } = index;
   const commitIndex = Math.max(base.index, Math.min(hardState.commitIndex, lastIndex));
-  createFirstSegment(
-    options,
-    header,
-    encoder.finish({ lastIndex, lastTerm, commitIndex, sealed: false }).parts,
-  );
+  createFirstSegment(options, header, encoder.finish({ lastIndex, lastTerm, commitIndex, sealed: false }).parts);
 }
 
 /**
@@ -223,10 +206,7 @@ export class Wal {
    * Reads durable entries, omitting any that are no longer in the log. `done` gets `CORRUPT` or `DISK` if
    * they cannot be read back intact.
    */
-  readEntries(
-    request: EntriesRequest,
-    done: (error: Error | undefined, entries: readonly LogEntry[]) => void,
-  ): void {
+  readEntries(request: EntriesRequest, done: (error: Error | undefined, entries: readonly LogEntry[]) => void): void {
     const findSegment = (number: number): ReadableSegment | undefined => this.writer.findSegment(number);
     const limited = { ...request, lastIndex: Math.min(request.lastIndex, this.readableIndex) };
     const reader = new EntryReader(this.options.disk, this.index, findSegment, limited, (error, entries) => {
@@ -332,8 +312,7 @@ export class Wal {
   /** A batch is durable. */
   private onSynced(batch: readonly QueuedWrite[]): void {
     let readable = this.index.lastIndex;
-    for (const { write } of this.waiting)
-      readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
+    for (const { write } of this.waiting) readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
     this.readableIndex = readable;
     this.isEmptyBatchDue = false;
     if (this.idleTimer === undefined) this.armIdleTimer(idleMs);

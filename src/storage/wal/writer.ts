@@ -128,11 +128,7 @@ export class WalWriter {
    * for the next segment; `onSealed` or `onChange` then signals when to call again. Must not be called while
    * busy.
    */
-  start(
-    waiting: QueuedWrite[],
-    commitIndex: LogIndex,
-    synced: (batch: readonly QueuedWrite[]) => void,
-  ): boolean {
+  start(waiting: QueuedWrite[], commitIndex: LogIndex, synced: (batch: readonly QueuedWrite[]) => void): boolean {
     assert(!this.busy, 'a batch is being written already');
     if (this.stopped) return false;
     this.active ??= this.takeSegment();
@@ -313,13 +309,7 @@ export function encodeEntries(
   for (const entry of entries) {
     const problem = index.checkEntry(entry.index, entry.term);
     assert(problem === undefined, problem ?? '');
-    index.appendEntry(
-      entry.index,
-      entry.term,
-      entry.payload.length,
-      segmentNumber,
-      batchOffset + encoder.bytes,
-    );
+    index.appendEntry(entry.index, entry.term, entry.payload.length, segmentNumber, batchOffset + encoder.bytes);
     encoder.entry(entry);
   }
 }
@@ -332,11 +322,7 @@ function hardStateBytes(hardState: HardState): number {
  * How many writes fit in the next batch, or `undefined` if the segment must be sealed first. An empty segment
  * accepts a write of any size.
  */
-function countFitting(
-  waiting: readonly QueuedWrite[],
-  freeBytes: number,
-  isFresh: boolean,
-): number | undefined {
+function countFitting(waiting: readonly QueuedWrite[], freeBytes: number, isFresh: boolean): number | undefined {
   let bytes = 0;
   let count = 0;
   for (const write of waiting) {

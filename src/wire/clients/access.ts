@@ -1,13 +1,7 @@
 // The fields of the frames that read the access table (users, roles and tokens). No field carries a password
 // hash or a token hash.
 
-import {
-  accessLimits,
-  userLimitNames,
-  type Grant,
-  type Role,
-  type UserLimits,
-} from '../../kv/access/model.js';
+import { accessLimits, userLimitNames, type Grant, type Role, type UserLimits } from '../../kv/access/model.js';
 import { kvLimits } from '../../kv/commands.js';
 import {
   arrayField,

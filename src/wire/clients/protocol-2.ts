@@ -52,8 +52,7 @@ export function rejectProtocol2(message: Uint8Array): Uint8Array[] {
   const responses = unpackArray(message)
     .slice(0, requestsMax)
     .flatMap((frame) => {
-      if (!Array.isArray(frame) || typeof frame[1] !== 'number')
-        throw new KvorumError('PROTOCOL', protocol2Rejection);
+      if (!Array.isArray(frame) || typeof frame[1] !== 'number') throw new KvorumError('PROTOCOL', protocol2Rejection);
       return frame[0] === requestFrames.cancel ? [] : [responseTo(frame, frame[1])];
     });
   return responses.length === 0 ? [] : packMessages(responses);

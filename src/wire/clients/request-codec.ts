@@ -1,12 +1,7 @@
 // Encodes and decodes the messages from a client to a node.
 
 import { clientCommand } from '../../kv/commands.js';
-import {
-  clientCommandBytes,
-  encodeCommand,
-  writeClientCommand,
-  type CommandParts,
-} from '../commands/command-codec.js';
+import { clientCommandBytes, encodeCommand, writeClientCommand, type CommandParts } from '../commands/command-codec.js';
 import { frameCodec, type FrameEncoder } from '../frame.js';
 import { decodeMessage, encodeMessage, encodeMessages, openMessage, type OpenMessage } from '../messages.js';
 import { clientFrames, type ClientFrame, type WriteRequest } from './requests.js';

@@ -116,8 +116,7 @@ function writeChange(into: MessageWriter, change: WatchedChange): void {
 function readChanges(from: MessageReader): WatchedChange[] {
   const positions = from.array();
   const found: WatchedChange[] = [];
-  if (positions % changeRow.width !== 0 || positions > kvLimits.commandKeysMax * changeRow.width)
-    from.fallBack();
+  if (positions % changeRow.width !== 0 || positions > kvLimits.commandKeysMax * changeRow.width) from.fallBack();
   for (let left = positions; left > 0 && !from.needsFallback; left -= changeRow.width) {
     found.push({
       key: from.byteString(kvLimits.keyBytesMax, 1),

@@ -174,11 +174,7 @@ function operationOffset(guard: Guard | undefined): number {
  * or value; `INVALID_ARGUMENT` for an empty key or an unknown condition; and `PROTOCOL` for anything
  * malformed. For bytes from a client, only a command of kind `client` may be used.
  */
-export function decodeCommand(
-  bytes: Uint8Array,
-  principal?: PrincipalName,
-  authorization?: Authorization,
-): Command {
+export function decodeCommand(bytes: Uint8Array, principal?: PrincipalName, authorization?: Authorization): Command {
   if (bytes.length > commandBytesMax) throw tooLarge('command', bytes.length, commandBytesMax);
   return readCommand(asBuffer(bytes), 0, bytes.length, principal, authorization);
 }
@@ -201,11 +197,7 @@ export function readCommand(
   }
   const numberAt = isGuarded ? guardEnd(bytes, at + operationFieldOffset) : at + operationFieldOffset;
   const flags = bytes[numberAt + 1] as number;
-  const operation = codecFor(kind as ClientOperation['kind']).read(
-    bytes,
-    numberAt + operationHeaderBytes,
-    flags,
-  );
+  const operation = codecFor(kind as ClientOperation['kind']).read(bytes, numberAt + operationHeaderBytes, flags);
   const session = hasSlot(bytes, at) ? readSlotHeader(bytes, at) : readIdHeader(bytes, at);
   const guard = isGuarded ? readGuard(bytes, at + operationFieldOffset) : undefined;
   return clientCommand(session, operation, guard, principal, authorization);
@@ -277,8 +269,7 @@ function checkLeaderCommand(bytes: Buffer, at: number, end: number, number: numb
   const kind = leaderKinds[number];
   if (kind === undefined) malformed(`unknown command code ${number}`);
   const { size, check } = leaderCodecs[kind];
-  if (typeof size === 'number' && at + 1 + size !== end)
-    malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
+  if (typeof size === 'number' && at + 1 + size !== end) malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
   check(bytes, at + 1, end);
   return kind;
 }

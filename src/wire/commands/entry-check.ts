@@ -41,13 +41,7 @@ export function checkEntryPayload(payload: Uint8Array, software: Software): void
   if (offset !== length) malformed(`it has ${length - offset} unexpected trailing bytes`, offset);
 }
 
-function checkCommandLevel(
-  payload: Buffer,
-  start: number,
-  end: number,
-  entryLevel: number,
-  software: Software,
-): void {
+function checkCommandLevel(payload: Buffer, start: number, end: number, entryLevel: number, software: Software): void {
   const found = newCommandFeatures();
   const kind = kindAt(payload, start, end, found);
   const { commandLevels } = software;
@@ -67,12 +61,7 @@ function checkCommandLevel(
   }
 }
 
-function kindAt(
-  payload: Buffer,
-  start: number,
-  end: number,
-  found: CommandFeatures,
-): ReturnType<typeof checkCommand> {
+function kindAt(payload: Buffer, start: number, end: number, found: CommandFeatures): ReturnType<typeof checkCommand> {
   try {
     return checkCommand(payload, start, end, found);
   } catch (error) {
@@ -80,13 +69,7 @@ function kindAt(
   }
 }
 
-function checkPrincipalTagAt(
-  payload: Buffer,
-  at: number,
-  end: number,
-  entryLevel: number,
-  software: Software,
-): void {
+function checkPrincipalTagAt(payload: Buffer, at: number, end: number, entryLevel: number, software: Software): void {
   try {
     checkPrincipalTag(payload, at, end, entryLevel, software);
   } catch (error) {

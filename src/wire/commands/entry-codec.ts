@@ -79,8 +79,7 @@ export function encodeEntryPayload(
   );
   assert(
     isTime(times.clusterTimeMs) && isTime(times.wallTimeMs),
-    () =>
-      `the timestamps of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
+    () => `the timestamps of an entry must be integers 0 .. 2^53-1, not ${times.clusterTimeMs} and ${times.wallTimeMs}`,
   );
   assert(isLevel(level), () => `the format level of an entry must be 1 .. 255, not ${level}`);
   // Avoid Buffer's shared pool: entries stay cached for a long time and would pin it.
@@ -139,8 +138,7 @@ export function decodeEntryPayload(
   const tags = new PrincipalTagReader(buffer);
   let offset = entryHeaderBytes;
   for (let i = 0; i < count; i++) {
-    if (offset + commandHeaderBytes > buffer.length)
-      throw corrupt(`it is truncated before command ${i}`, offset);
+    if (offset + commandHeaderBytes > buffer.length) throw corrupt(`it is truncated before command ${i}`, offset);
     const start = offset + commandHeaderBytes + (buffer[offset + 4] as number);
     const end = start + buffer.readUInt32LE(offset);
     if (end > buffer.length) throw corrupt(`it is truncated inside command ${i}`, offset);
@@ -153,16 +151,14 @@ export function decodeEntryPayload(
     }
     offset = end;
   }
-  if (offset !== buffer.length)
-    throw corrupt(`it has ${buffer.length - offset} unexpected trailing bytes`, offset);
+  if (offset !== buffer.length) throw corrupt(`it has ${buffer.length - offset} unexpected trailing bytes`, offset);
   return { level, times, commands };
 }
 
 /** Decodes only the times of a payload, at any format level. Throws `CORRUPT` for an invalid header. */
 export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
   const buffer = asBuffer(payload);
-  if (buffer.length < entryHeaderBytes)
-    throw corrupt(`it has ${buffer.length} bytes, less than the header size`, 0);
+  if (buffer.length < entryHeaderBytes) throw corrupt(`it has ${buffer.length} bytes, less than the header size`, 0);
   if (buffer[0] === 0) throw corrupt('the format level is 0', 0);
   const clusterTimeMs = buffer.readDoubleLE(1);
   const wallTimeMs = buffer.readDoubleLE(9);

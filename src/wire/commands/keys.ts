@@ -68,12 +68,7 @@ export const keyCodecs: {
       checkValue('value', valueBytes, found);
       if ((flags & keepFlags) !== 0) checkKeepFlags(flags, valueBytes, found);
       checkAvailable(at, 6 + keyBytes + valueBytes, end);
-      const next = checkCondition(
-        bytes,
-        at + 6 + keyBytes + valueBytes,
-        end,
-        flags & ~(hasLease | keepFlags),
-      );
+      const next = checkCondition(bytes, at + 6 + keyBytes + valueBytes, end, flags & ~(hasLease | keepFlags));
       return checkLease(bytes, next, end, flags, found);
     },
     read: readPut,
@@ -97,9 +92,7 @@ export const keyCodecs: {
     read: (bytes, at, flags) => {
       const keyEnd = at + 2 + bytes.readUInt16LE(at);
       const key = readText(bytes, at + 2, keyEnd);
-      return flags === 0
-        ? { kind: 'delete', key }
-        : { kind: 'delete', key, condition: readCondition(bytes, keyEnd) };
+      return flags === 0 ? { kind: 'delete', key } : { kind: 'delete', key, condition: readCondition(bytes, keyEnd) };
     },
   },
   // u16 length of the start, u16 length of the end, start, end
@@ -126,8 +119,7 @@ export const keyCodecs: {
     },
     read: (bytes, at, flags) => {
       const startEnd = at + 4 + bytes.readUInt16LE(at);
-      const end =
-        (flags & hasEnd) === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
+      const end = (flags & hasEnd) === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
       const start = readText(bytes, at + 4, startEnd);
       return (flags & isBulk) === 0
         ? { kind: 'deleteRange', start, end }
@@ -157,8 +149,7 @@ function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
 
 function checkKeepFlags(flags: number, valueBytes: number, found: CommandFeatures): void {
   if ((flags & keepsValue) !== 0 && valueBytes > 0) malformed('a put keeps the value and also has one');
-  if ((flags & keepsLease) !== 0 && (flags & hasLease) !== 0)
-    malformed('a put keeps the lease and also has one');
+  if ((flags & keepsLease) !== 0 && (flags & hasLease) !== 0) malformed('a put keeps the lease and also has one');
   found.usesEtcdOption = true;
 }
 
@@ -178,13 +169,7 @@ export function leaseBytes(leaseId: LeaseId | undefined): number {
 }
 
 /** Validates the optional lease id at `at`. Returns the offset after it. */
-export function checkLease(
-  bytes: Buffer,
-  at: number,
-  end: number,
-  flags: number,
-  found: CommandFeatures,
-): number {
+export function checkLease(bytes: Buffer, at: number, end: number, flags: number, found: CommandFeatures): number {
   if ((flags & hasLease) === 0) return at;
   checkAvailable(at, uintBytes, end);
   checkUint(bytes, at, 'leaseId', 1);
@@ -223,11 +208,7 @@ export function checkLength(what: string, bytes: number, bytesMax: number): void
 }
 
 export function tooLarge(what: string, bytes: number, bytesMax: number): KvorumError {
-  return new KvorumError(
-    'TOO_LARGE',
-    `the ${what} has ${bytes} bytes, over the limit of ${bytesMax}; store less`,
-    {
-      details: { bytes, bytesMax },
-    },
-  );
+  return new KvorumError('TOO_LARGE', `the ${what} has ${bytes} bytes, over the limit of ${bytesMax}; store less`, {
+    details: { bytes, bytesMax },
+  });
 }

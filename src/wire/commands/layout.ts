@@ -65,10 +65,7 @@ export const uintBytes = 8;
 const highWordMax = 0x1f_ffff;
 
 export function writeUint(into: Buffer, at: number, value: number): void {
-  assert(
-    Number.isSafeInteger(value) && value >= 0,
-    'a numeric field of a command is not an integer 0 .. 2^53-1',
-  );
+  assert(Number.isSafeInteger(value) && value >= 0, 'a numeric field of a command is not an integer 0 .. 2^53-1');
   writeUint32Le(into, at, value | 0);
   writeUint32Le(into, at + 4, Math.floor(value / 0x1_0000_0000));
 }
@@ -130,9 +127,7 @@ export function malformed(what: string): never {
 }
 
 /** The codecs' kinds, indexed by their numbers. */
-export function byNumber<K extends string>(
-  codecs: Readonly<Record<K, { readonly number: number }>>,
-): readonly K[] {
+export function byNumber<K extends string>(codecs: Readonly<Record<K, { readonly number: number }>>): readonly K[] {
   const kinds: K[] = [];
   for (const kind in codecs) kinds[codecs[kind].number] = kind;
   return kinds;

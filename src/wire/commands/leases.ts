@@ -11,15 +11,7 @@ import {
   type KeepLeasesOperation,
   type RevokeLeaseOperation,
 } from '../../kv/commands.js';
-import {
-  checkAvailable,
-  checkUint,
-  malformed,
-  readUint,
-  uintBytes,
-  writeUint,
-  type Codec,
-} from './layout.js';
+import { checkAvailable, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
 
 type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
 
@@ -65,17 +57,14 @@ export const leaseCodecs: {
       checkAvailable(at, 2, end);
       const count = bytes.readUInt16LE(at);
       const { keptLeasesMax } = kvLimits;
-      if (count > keptLeasesMax)
-        malformed(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
+      if (count > keptLeasesMax) malformed(`the keep-alive renews ${count} leases, over the limit of ${keptLeasesMax}`);
       checkAvailable(at, 2 + count * uintBytes, end);
       for (let i = 0; i < count; i++) checkUint(bytes, at + 2 + i * uintBytes, 'leaseId', 1);
       return at + 2 + count * uintBytes;
     },
     read: (bytes, at) => ({
       kind: 'keepLeases',
-      leaseIds: Array.from({ length: bytes.readUInt16LE(at) }, (_, i) =>
-        readUint(bytes, at + 2 + i * uintBytes),
-      ),
+      leaseIds: Array.from({ length: bytes.readUInt16LE(at) }, (_, i) => readUint(bytes, at + 2 + i * uintBytes)),
     }),
   },
   revokeLease: {

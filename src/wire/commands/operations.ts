@@ -7,15 +7,7 @@ import { kvLimits, type ClientOperation } from '../../kv/commands.js';
 import { changeAccessCodec } from './access.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
-import {
-  checkAvailable,
-  checkUint,
-  malformed,
-  readUint,
-  uintBytes,
-  writeUint,
-  type Codec,
-} from './layout.js';
+import { checkAvailable, checkUint, malformed, readUint, uintBytes, writeUint, type Codec } from './layout.js';
 import { transactionCodec } from './transactions.js';
 
 type Operation<K extends ClientOperation['kind']> = Extract<ClientOperation, { readonly kind: K }>;
@@ -27,8 +19,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     flags: () => 0,
     size: () => 0,
     write: () => undefined,
-    check: (_bytes, at, _end, flags) =>
-      flags === 0 ? at : malformed(`a closeSession has invalid flags ${flags}`),
+    check: (_bytes, at, _end, flags) => (flags === 0 ? at : malformed(`a closeSession has invalid flags ${flags}`)),
     read: () => ({ kind: 'closeSession' }),
   },
   transaction: transactionCodec,
@@ -56,8 +47,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Codec<O
     flags: () => 0,
     size: () => 0,
     write: () => undefined,
-    check: (_bytes, at, _end, flags) =>
-      flags === 0 ? at : malformed(`a beginRevisions has invalid flags ${flags}`),
+    check: (_bytes, at, _end, flags) => (flags === 0 ? at : malformed(`a beginRevisions has invalid flags ${flags}`)),
     read: () => ({ kind: 'beginRevisions' }),
   },
   // u64 revision

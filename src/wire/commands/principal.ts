@@ -17,10 +17,7 @@ const authorizedKind = 2;
 const readName = repeatedTextReader();
 
 /** The size of the tag. */
-export function principalTagBytes(
-  principal: PrincipalName | undefined,
-  authorization?: Authorization,
-): number {
+export function principalTagBytes(principal: PrincipalName | undefined, authorization?: Authorization): number {
   if (authorization !== undefined) return 1 + authorizationBytes + (principal?.length ?? 0);
   return principal === undefined ? 0 : 1 + principal.length;
 }

@@ -216,8 +216,7 @@ export function encodeTransaction(transaction: TransactionOperation): Uint8Array
 export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   const buffer = asBuffer(bytes);
   const end = transactionCodec.check(buffer, 0, buffer.length, 0, newCommandFeatures());
-  if (end !== buffer.length)
-    malformed(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
+  if (end !== buffer.length) malformed(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
   return readTransaction(buffer, 0).transaction;
 }
 
@@ -393,13 +392,7 @@ function writeKeyValue(into: Buffer, at: number, key: ByteString, value: Uint8Ar
   into.set(value, writeByteString(into, at + 6, key));
 }
 
-function checkKeyValue(
-  bytes: Buffer,
-  at: number,
-  end: number,
-  keyBytesMin: number,
-  keyBytesMax: number,
-): number {
+function checkKeyValue(bytes: Buffer, at: number, end: number, keyBytesMin: number, keyBytesMax: number): number {
   checkAvailable(at, 6, end);
   const keyBytes = bytes.readUInt16LE(at);
   const valueBytes = bytes.readUInt32LE(at + 2);
@@ -452,8 +445,7 @@ function readSpan(bytes: Buffer, at: number, withEnd: boolean): KeySpan {
 function withoutCondition<S extends TransactionStep>(codec: Codec<S>): StepCodec<S>['check'] {
   return (bytes, at, end, flags, found) => {
     if ((flags & hasCondition) === 0) return codec.check(bytes, at, end, flags, found);
-    const message =
-      "a transaction step cannot have its own condition; add the condition to the transaction's compares";
+    const message = "a transaction step cannot have its own condition; add the condition to the transaction's compares";
     throw new KvorumError('INVALID_ARGUMENT', message);
   };
 }

@@ -46,13 +46,6 @@ function claimFields(claim: PeerClaim): WireValue[] {
   return members === undefined ? always : [...always, members, membersIndex, areMembersDecided];
 }
 
-function helloFields({
-  protocolMin,
-  protocolMax,
-  formatLevelMax,
-  nodeId,
-  to,
-  nonce,
-}: PeerHello): WireValue[] {
+function helloFields({ protocolMin, protocolMax, formatLevelMax, nodeId, to, nonce }: PeerHello): WireValue[] {
   return [protocolMin, protocolMax, formatLevelMax, nodeId, to, nonce];
 }

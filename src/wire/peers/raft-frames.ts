@@ -2,12 +2,7 @@
 // receiver must check that `from` is the link's authenticated peer.
 
 import type { AppendEntries, Heartbeat, HeartbeatResult, Message } from '../../raft/messages.js';
-import type {
-  AppendEntriesResult,
-  ReadIndexRequest,
-  ReadIndexResult,
-  VoteRejection,
-} from '../../raft/messages.js';
+import type { AppendEntriesResult, ReadIndexRequest, ReadIndexResult, VoteRejection } from '../../raft/messages.js';
 import type { EntryKind, LogEntry } from '../../raft/types.js';
 import { booleanAt, bytesAt, listAt, nodeIdAt, uintAt } from '../checks.js';
 import { boolean, count, nodeId, optional, uint, enumField, type Field } from '../fields.js';
@@ -20,9 +15,7 @@ const lastLog = { lastLogIndex: count, lastLogTerm: count };
 
 const voteResponse = {
   voteGranted: boolean,
-  refusal: optional(
-    enumField<VoteRejection>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 }),
-  ),
+  refusal: optional(enumField<VoteRejection>({ leaderAlive: 0, logBehind: 1, voted: 2, termOver: 3, catchingUp: 4 })),
 };
 
 const entriesMax = 10_000;

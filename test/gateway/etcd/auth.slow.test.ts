@@ -45,21 +45,12 @@ test('authentication can be enabled only with a root user, and then needs a logi
   expect(await statusOf(login('root', 'secret'))).toBe('9 etcdserver: authentication is not enabled');
   expect(await statusOf(node.call('Auth.AuthEnable', {}))).toBe('9 etcdserver: root user does not exist');
   await node.call('Auth.UserAdd', { name: 'root', password: 'secret' });
-  expect(await statusOf(node.call('Auth.UserAdd', { name: 'root' }))).toBe(
-    '9 etcdserver: user name already exists',
-  );
-  expect(await statusOf(node.call('Auth.AuthEnable', {}))).toBe(
-    '9 etcdserver: root user does not have root role',
-  );
+  expect(await statusOf(node.call('Auth.UserAdd', { name: 'root' }))).toBe('9 etcdserver: user name already exists');
+  expect(await statusOf(node.call('Auth.AuthEnable', {}))).toBe('9 etcdserver: root user does not have root role');
   await node.call('Auth.RoleAdd', { name: 'root' });
   await node.call('Auth.UserGrantRole', { user: 'root', role: 'root' });
   await node.call('Auth.AuthEnable', {});
-  for (const name of [
-    'Maintenance.Status',
-    'Cluster.MemberList',
-    'Auth.AuthEnable',
-    'Auth.UserList',
-  ] as const) {
+  for (const name of ['Maintenance.Status', 'Cluster.MemberList', 'Auth.AuthEnable', 'Auth.UserList'] as const) {
     expect(await statusOf(node.call(name, {}))).toBe('3 etcdserver: user name is empty');
   }
   expect(await statusOf(node.call('KV.Range', { key: 'a' }, { token: 'stale' }))).toBe(
@@ -85,10 +76,7 @@ test('permissions are returned as they were granted, and replaced or revoked by 
   }
   expect((await node.call('Auth.RoleGet', { role: 'app' })).perm).toEqual(perm);
   const revoke = () => statusOf(node.call('Auth.RoleRevokePermission', { role: 'app', ...perm[0] }));
-  expect([await revoke(), await revoke()]).toEqual([
-    'OK',
-    '9 etcdserver: permission is not granted to the role',
-  ]);
+  expect([await revoke(), await revoke()]).toEqual(['OK', '9 etcdserver: permission is not granted to the role']);
   expect((await node.call('Auth.RoleList', {})).roles).toEqual(['app']);
 });
 
@@ -98,9 +86,7 @@ test('a user reads and writes only what its roles allow', async () => {
     /^3 kvorum: hashed/,
   );
   await node.call('KV.Put', { key: 'app/1', value: bytes('v') }, ada);
-  expect(pairs((await node.call('KV.Range', { key: 'app/', range_end: 'app0' }, ada)).kvs)).toEqual([
-    'app/1=v',
-  ]);
+  expect(pairs((await node.call('KV.Range', { key: 'app/', range_end: 'app0' }, ada)).kvs)).toEqual(['app/1=v']);
   expect((await node.call('Auth.UserGet', { name: 'ada' }, ada)).roles).toEqual(['app']);
   expect(await statusOf(node.call('KV.Range', { key: 'app/', range_end: 'b' }, ada))).toBe(denied);
   expect(await statusOf(node.call('Lock.Lock', { name: 'other' }, ada))).toBe(denied);
@@ -116,12 +102,7 @@ test('a write whose response would read without the right is refused before it t
     () => node.call('KV.Put', previous, ada),
     () => node.call('KV.DeleteRange', previous, ada),
     () => node.call('KV.Txn', { success: [{ request_put: previous }] }, ada),
-    () =>
-      node.call(
-        'KV.Txn',
-        { success: [{ request_put: { key: 'drop' } }, { request_range: { key: 'x' } }] },
-        ada,
-      ),
+    () => node.call('KV.Txn', { success: [{ request_put: { key: 'drop' } }, { request_range: { key: 'x' } }] }, ada),
   ];
   for (const write of writes) expect(await statusOf(write())).toBe(denied);
   expect(pairs((await node.call('KV.Range', { key: 'drop' }, root)).kvs)).toEqual(['drop=kept']);
@@ -135,9 +116,7 @@ test('when a token ends, its watch stream ends so that the client logs in again 
   expect((await stream.take(2)).map(({ canceled }) => canceled)).toEqual([false, true]);
   await node.call('Auth.UserChangePassword', { name: 'ada', password: 'new' }, root);
   expect(await stream.ended()).toMatch(/^14 /);
-  expect(await statusOf(node.call('KV.Range', { key: 'app/1' }, ada))).toBe(
-    '16 etcdserver: invalid auth token',
-  );
+  expect(await statusOf(node.call('KV.Range', { key: 'app/1' }, ada))).toBe('16 etcdserver: invalid auth token');
   await node.call('Auth.AuthDisable', {}, root);
   expect(await statusOf(node.call('KV.Range', { key: 'x' }, ada))).toBe('OK');
 });

@@ -5,21 +5,11 @@ import type { EtcdSettings } from '../../../src/gateway/etcd/context.js';
 import type { EtcdDispatcher } from '../../../src/gateway/etcd/dispatcher.js';
 import type { EtcdError } from '../../../src/gateway/etcd/errors.js';
 import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
-import {
-  methods,
-  type MethodName,
-  type RequestOf,
-  type ResponseOf,
-} from '../../../src/gateway/etcd/proto/methods.js';
+import { methods, type MethodName, type RequestOf, type ResponseOf } from '../../../src/gateway/etcd/proto/methods.js';
 import type { Message, MessageInit, MessageName } from '../../../src/gateway/etcd/proto/schema.js';
 import { encodeShared } from '../../../src/gateway/etcd/proto/shared.js';
 import { RequestQueue } from '../../../src/gateway/etcd/request-queue.js';
-import {
-  EtcdCall,
-  ChunkedResponse,
-  type CallOptions,
-  type ResponseStream,
-} from '../../../src/gateway/etcd/service.js';
+import { EtcdCall, ChunkedResponse, type CallOptions, type ResponseStream } from '../../../src/gateway/etcd/service.js';
 import { createEtcdServer } from '../../../src/gateway/etcd/services.js';
 import type { Gateway } from '../../../src/gateway/gateway.js';
 import { anonymous } from '../../../src/server/api/caller.js';
@@ -80,11 +70,7 @@ export class EtcdNode {
   ): Promise<Received<Name>> {
     const call = new EtcdCall({ principal: anonymous, acceptsChunks: true, ...options });
     const { request: requestName, response } = methods[name];
-    const result = await this.server.unary(
-      name,
-      throughProtobuf(requestName, request) as RequestOf<Name>,
-      call,
-    );
+    const result = await this.server.unary(name, throughProtobuf(requestName, request) as RequestOf<Name>, call);
     if (!(result instanceof ChunkedResponse)) return throughProtobuf(response, result) as Received<Name>;
     this.partedCount++;
     const parts: Uint8Array[] = [];
@@ -105,12 +91,7 @@ export class EtcdNode {
   }
 
   open<Name extends MethodName>(name: Name, options: Partial<CallOptions> = {}): TestStream<Name> {
-    return new TestStream(
-      this.cluster,
-      this.server,
-      name,
-      new EtcdCall({ principal: anonymous, ...options }),
-    );
+    return new TestStream(this.cluster, this.server, name, new EtcdCall({ principal: anonymous, ...options }));
   }
 }
 
@@ -142,8 +123,7 @@ export class TestStream<Name extends MethodName> {
         const bytes = Buffer.concat(encodeShared(methods[name].response, response, shared));
         this.responses.push(decodeMessage(methods[name].response, bytes, Infinity) as Received<Name>);
       },
-      drained: () =>
-        this.out.isWritable ? Promise.resolve() : new Promise((resolve) => this.waiters.push(resolve)),
+      drained: () => (this.out.isWritable ? Promise.resolve() : new Promise((resolve) => this.waiters.push(resolve))),
     };
     void statusOf(server.stream(name, this.requests, call, this.out)).then((status) => {
       this.status = status;

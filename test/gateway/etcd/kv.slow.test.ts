@@ -53,11 +53,7 @@ describe('Range', () => {
   test('an empty store reports revision 1, and ids that are not 0', async () => {
     const { header } = await range({ key: 'a' });
     expect(header?.revision).toBe(1);
-    expect([header?.cluster_id, header?.member_id, header?.raft_term].map(Boolean)).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    expect([header?.cluster_id, header?.member_id, header?.raft_term].map(Boolean)).toEqual([true, true, true]);
   });
 
   test('bounds, order, filters, limit and count', async () => {
@@ -126,30 +122,27 @@ describe('Range', () => {
     expect(await keysOf({ key: 'f/a', revision, serializable: true })).toBe('a');
   });
 
-  test.each(['ASCEND', 'DESCEND'] as const)(
-    'paging in order %s counts the range once',
-    async (sort_order) => {
-      const keys = Array.from({ length: 50 }, (_, at) => `${sort_order}/${100 + at}`);
-      const { revision } = (await txn({ success: keys.map((key) => put(key)) })).header ?? {};
-      const query = vi.spyOn(node.backend, 'query');
-      let span = under(sort_order);
-      for (let left = 50; left > 0; left -= 7) {
-        const page = await range({ ...span, sort_order, revision, limit: 7 });
-        expect([page.kvs.length, page.count, page.more]).toEqual([Math.min(left, 7), left, left > 7]);
-        const last = page.kvs.at(-1)?.key ?? '';
-        span = sort_order === 'ASCEND' ? { ...span, key: `${last}\0` } : { ...span, range_end: last };
-        await leader.put(`${sort_order}/125+${left}`);
-      }
-      const counts = () => query.mock.calls.map(([one]) => one).filter(({ kind }) => kind === 'count');
-      expect(counts()).toHaveLength(1);
-      // Another start counts only the keys before it, and another revision counts anew.
-      expect((await range({ ...under(sort_order), key: keys[3], revision, limit: 1 })).count).toBe(47);
-      expect(counts()[1]).toMatchObject({ start: `${sort_order}/`, end: keys[3] });
-      expect((await range({ ...under(sort_order), count_only: true })).count).toBe(58);
-      await compactAll();
-      expect(await statusOf(range({ ...under(sort_order), revision, count_only: true }))).toBe(compacted);
-    },
-  );
+  test.each(['ASCEND', 'DESCEND'] as const)('paging in order %s counts the range once', async (sort_order) => {
+    const keys = Array.from({ length: 50 }, (_, at) => `${sort_order}/${100 + at}`);
+    const { revision } = (await txn({ success: keys.map((key) => put(key)) })).header ?? {};
+    const query = vi.spyOn(node.backend, 'query');
+    let span = under(sort_order);
+    for (let left = 50; left > 0; left -= 7) {
+      const page = await range({ ...span, sort_order, revision, limit: 7 });
+      expect([page.kvs.length, page.count, page.more]).toEqual([Math.min(left, 7), left, left > 7]);
+      const last = page.kvs.at(-1)?.key ?? '';
+      span = sort_order === 'ASCEND' ? { ...span, key: `${last}\0` } : { ...span, range_end: last };
+      await leader.put(`${sort_order}/125+${left}`);
+    }
+    const counts = () => query.mock.calls.map(([one]) => one).filter(({ kind }) => kind === 'count');
+    expect(counts()).toHaveLength(1);
+    // Another start counts only the keys before it, and another revision counts anew.
+    expect((await range({ ...under(sort_order), key: keys[3], revision, limit: 1 })).count).toBe(47);
+    expect(counts()[1]).toMatchObject({ start: `${sort_order}/`, end: keys[3] });
+    expect((await range({ ...under(sort_order), count_only: true })).count).toBe(58);
+    await compactAll();
+    expect(await statusOf(range({ ...under(sort_order), revision, count_only: true }))).toBe(compacted);
+  });
 
   test('a count is remembered only for its revision', async () => {
     const count = async () => (await range({ ...under('q'), limit: 1 })).count;
@@ -173,9 +166,7 @@ describe('Range', () => {
     expect(await statusOf(only.call('KV.Range', under('l'), { acceptsChunks: false }))).toBe(
       '8 etcdserver: too many requests',
     );
-    expect(
-      (await only.call('KV.Range', { ...under('l'), limit: 2 }, { acceptsChunks: false })).kvs,
-    ).toHaveLength(2);
+    expect((await only.call('KV.Range', { ...under('l'), limit: 2 }, { acceptsChunks: false })).kvs).toHaveLength(2);
     await single.close();
   });
 });
@@ -183,9 +174,9 @@ describe('Range', () => {
 describe('Put, DeleteRange and Compact', () => {
   test('previous values, ignore_value and invalid requests', async () => {
     await node.put('p/a', '1');
-    expect(
-      pairs([(await node.call('KV.Put', { key: 'p/a', ignore_value: true, prev_kv: true })).prev_kv]),
-    ).toEqual(['p/a=1']);
+    expect(pairs([(await node.call('KV.Put', { key: 'p/a', ignore_value: true, prev_kv: true })).prev_kv])).toEqual([
+      'p/a=1',
+    ]);
     expect((await range({ key: 'p/a' })).kvs).toMatchObject([{ version: 2, value: { length: 1 } }]);
     for (const [request, status] of [
       [{ key: 'p/none', ignore_lease: true }, '3 etcdserver: key not found'],
@@ -228,9 +219,9 @@ describe('Put, DeleteRange and Compact', () => {
     execute.mockResolvedValueOnce({ revision: revision + 10_000 } as never);
     await lagging.put('lag');
     expect(await statusOf(lagging.put('lag', 'v', { prev_kv: true }))).toBe(timedOut);
-    expect(
-      await statusOf(lagging.call('KV.Txn', { success: [put('lag'), { request_range: { key: 'lag' } }] })),
-    ).toBe(timedOut);
+    expect(await statusOf(lagging.call('KV.Txn', { success: [put('lag'), { request_range: { key: 'lag' } }] }))).toBe(
+      timedOut,
+    );
     expect(execute).toHaveBeenCalledTimes(1);
   });
 
@@ -287,10 +278,7 @@ describe('Txn', () => {
       't/d=old',
     ]);
     expect(pairs(deletion?.response_delete_range?.prev_kvs)).toEqual(['t/b=old']);
-    expect([pairs(after?.response_range?.kvs), after?.response_range?.count]).toEqual([
-      ['t/d=old', 't/c=new'],
-      3,
-    ]);
+    expect([pairs(after?.response_range?.kvs), after?.response_range?.count]).toEqual([['t/d=old', 't/c=new'], 3]);
   });
 
   test('a branch without writes reads the revision at which the compares were evaluated', async () => {
@@ -313,9 +301,7 @@ describe('Txn', () => {
       [1, compacted],
       [2 ** 60, future],
     ] as const) {
-      expect(
-        await statusOf(txn({ success: [put('n/a'), { request_range: { key: 'n/a', revision } }] })),
-      ).toBe(status);
+      expect(await statusOf(txn({ success: [put('n/a'), { request_range: { key: 'n/a', revision } }] }))).toBe(status);
     }
     expect(await keysOf({ key: 'n/a' })).toBe('');
   });
@@ -346,10 +332,7 @@ describe('Txn', () => {
     for (const [success, status] of [
       [puts(129), tooMany],
       [[put('i/a'), { request_txn: { failure: puts(127) } }], tooMany],
-      [
-        [put('i/a'), { request_delete_range: under('i') }],
-        '3 etcdserver: duplicate key given in txn request',
-      ],
+      [[put('i/a'), { request_delete_range: under('i') }], '3 etcdserver: duplicate key given in txn request'],
       [[put('i/a'), {}], '3 etcdserver: key not found'],
       [[put('i/a'), put('i/b', '', { ignore_value: true })], '3 etcdserver: key not found'],
       [[put('i/a'), put('i/b', '', { lease: 2 ** 60 })], '5 etcdserver: requested lease not found'],
@@ -379,9 +362,7 @@ describe('admission', () => {
     await untilVirtual(cluster, () => isolated.backend.cluster()?.leaderId === undefined);
     const execute = vi.spyOn(isolated.backend, 'execute');
     let status: string | undefined;
-    void statusOf(isolated.call('KV.Put', { key: 'a' }, { requiresLeader: true })).then(
-      (found) => (status = found),
-    );
+    void statusOf(isolated.call('KV.Put', { key: 'a' }, { requiresLeader: true })).then((found) => (status = found));
     await untilVirtual(cluster, () => status !== undefined);
     expect([status, execute.mock.calls]).toEqual(['14 etcdserver: no leader', []]);
     expect(await statusOf(isolated.call('KV.Range', { key: 'a' }))).toBe(timedOut);

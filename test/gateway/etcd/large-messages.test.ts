@@ -6,11 +6,7 @@ import { JsonGateway } from '../../../src/gateway/etcd/json/gateway.js';
 import { encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import { toJson } from '../../../src/gateway/etcd/proto/json.js';
 import type { MessageInit } from '../../../src/gateway/etcd/proto/schema.js';
-import {
-  encodeInSlices,
-  largeResponseBytes,
-  stringifyInSlices,
-} from '../../../src/gateway/etcd/proto/slices.js';
+import { encodeInSlices, largeResponseBytes, stringifyInSlices } from '../../../src/gateway/etcd/proto/slices.js';
 import type { EtcdCall, EtcdServer } from '../../../src/gateway/etcd/service.js';
 import { systemClock, systemEntropy, systemTimers } from '../../../src/server/platform.js';
 import { contentToText } from '../http/formats.js';
@@ -38,14 +34,11 @@ const response: MessageInit<'TxnResponse'> = {
 test.each([
   ['protobuf', encodeInSlices, () => encodeMessage('TxnResponse', response)],
   ['JSON', stringifyInSlices, () => Buffer.from(JSON.stringify(toJson('TxnResponse', response)))],
-] as const)(
-  '%s is the same in slices, which end after 1,000 records or 1 MiB',
-  async (_format, inSlices, atOnce) => {
-    let pauses = 0;
-    const pieces = await inSlices('TxnResponse', response, () => Promise.resolve(void pauses++));
-    expect([Buffer.concat(pieces).equals(atOnce()), pauses]).toEqual([true, 3 + 2]);
-  },
-);
+] as const)('%s is the same in slices, which end after 1,000 records or 1 MiB', async (_format, inSlices, atOnce) => {
+  let pauses = 0;
+  const pieces = await inSlices('TxnResponse', response, () => Promise.resolve(void pauses++));
+  expect([Buffer.concat(pieces).equals(atOnce()), pauses]).toEqual([true, 3 + 2]);
+});
 
 function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
   const server = {

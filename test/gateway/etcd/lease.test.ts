@@ -29,9 +29,7 @@ test('ids and TTLs of grants', async () => {
   expect(await statusOf(grant(9_000_000_001))).toBe('11 etcdserver: too large lease TTL');
   for (const ID of [-1n, 2n ** 53n]) {
     expect(await statusOf(grant(10, ID))).toMatch(/^3 kvorum: lease ID/);
-    expect(await statusOf(node.call('Lease.LeaseRevoke', { ID }))).toBe(
-      '5 etcdserver: requested lease not found',
-    );
+    expect(await statusOf(node.call('Lease.LeaseRevoke', { ID }))).toBe('5 etcdserver: requested lease not found');
     expect(await node.call('Lease.LeaseTimeToLive', { ID })).toMatchObject({ ID, TTL: -1 });
   }
 });
@@ -65,9 +63,7 @@ test('the keys of a lease count against the memory for responses', async () => {
 test('keep-alives of one tick become one command, are answered in order, and a half-close ends the stream', async () => {
   const [short, long] = [(await grant(30)).ID, (await grant(60)).ID];
   const execute = vi.spyOn(node.backend, 'execute');
-  const stream = node
-    .open('Lease.LeaseKeepAlive')
-    .send(...[long, -1n, 12_345n, short, long].map((ID) => ({ ID })));
+  const stream = node.open('Lease.LeaseKeepAlive').send(...[long, -1n, 12_345n, short, long].map((ID) => ({ ID })));
   stream.halfClose();
   expect((await stream.take(5)).map(({ ID, TTL }) => [ID, TTL])).toEqual([
     [long, 60],

@@ -6,12 +6,7 @@ import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, test } from 'vitest';
 import { EtcdError, etcdErrors } from '../../../src/gateway/etcd/errors.js';
-import {
-  encodeStatusMessage,
-  framePrefix,
-  FrameReader,
-  parseTimeout,
-} from '../../../src/gateway/etcd/grpc/framing.js';
+import { encodeStatusMessage, framePrefix, FrameReader, parseTimeout } from '../../../src/gateway/etcd/grpc/framing.js';
 import { AuthorityFilter } from '../../../src/gateway/etcd/grpc/authority.js';
 import { parseBody } from '../../../src/gateway/etcd/json/body.js';
 import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
@@ -79,8 +74,7 @@ describe('protobuf', () => {
     for (const service of ['KV', 'Watch', 'Lease', 'Cluster', 'Maintenance', 'Auth']) {
       for (const method of root.lookupService(`etcdserverpb.${service}`).methodsArray) {
         const name = methodNames.find((one) => grpcPath(one) === `/etcdserverpb.${service}/${method.name}`);
-        const kind =
-          method.requestStream === true ? 'bidi' : method.responseStream === true ? 'serverStream' : 'unary';
+        const kind = method.requestStream === true ? 'bidi' : method.responseStream === true ? 'serverStream' : 'unary';
         expect(name && methods[name]).toMatchObject({
           kind,
           request: method.requestType,
@@ -104,9 +98,11 @@ describe('protobuf', () => {
   });
 
   test('unknown fields are skipped, enums may be packed, and the last member of a oneof wins', () => {
-    expect(
-      decodeMessage('WatchCreateRequest', Buffer.from('f80105' + '2a020001' + '2807', 'hex')).filters,
-    ).toEqual(['NOPUT', 'NODELETE', 7]);
+    expect(decodeMessage('WatchCreateRequest', Buffer.from('f80105' + '2a020001' + '2807', 'hex')).filters).toEqual([
+      'NOPUT',
+      'NODELETE',
+      7,
+    ]);
     expect(decodeMessage('Compare', Buffer.from('20052806', 'hex'))).toMatchObject({
       version: undefined,
       create_revision: 6,
@@ -116,13 +112,9 @@ describe('protobuf', () => {
   test('depth and the number of fields are bounded', () => {
     let deep: MessageInit<'TxnRequest'> = {};
     for (let depth = 0; depth < 20; depth++) deep = { success: [{ request_txn: deep }] };
-    expect(() => decodeMessage('TxnRequest', encodeMessage('TxnRequest', deep))).toThrow(
-      etcdErrors.tooManyOperations,
-    );
+    expect(() => decodeMessage('TxnRequest', encodeMessage('TxnRequest', deep))).toThrow(etcdErrors.tooManyOperations);
     expect(() => fromJson('TxnRequest', deep)).toThrow(etcdErrors.tooManyOperations);
-    expect(() => decodeMessage('PutRequest', Buffer.alloc(140_000, '1801', 'hex'))).toThrow(
-      etcdErrors.requestTooLarge,
-    );
+    expect(() => decodeMessage('PutRequest', Buffer.alloc(140_000, '1801', 'hex'))).toThrow(etcdErrors.requestTooLarge);
     expect(() => parseBody(Buffer.alloc(70_000, '['))).toThrow(etcdErrors.requestTooLarge);
   });
 
@@ -159,31 +151,23 @@ describe('gRPC framing', () => {
   }
 
   test('messages arrive whole and unchanged however the stream is cut', () => {
-    const property = fc.property(
-      fc.array(fc.uint8Array({ maxLength: 100, size: 'max' })),
-      cuts,
-      (messages, sizes) => {
-        const reader = new FrameReader(100);
-        const found = readAll(
-          reader,
-          Buffer.concat(messages.flatMap((one) => [framePrefix(one.length), one])),
-          sizes,
-        );
-        return (
-          reader.heldBytes === 0 &&
-          found.length === messages.length &&
-          messages.every((one, at) => found[at]?.equals(one))
-        );
-      },
-    );
+    const property = fc.property(fc.array(fc.uint8Array({ maxLength: 100, size: 'max' })), cuts, (messages, sizes) => {
+      const reader = new FrameReader(100);
+      const found = readAll(reader, Buffer.concat(messages.flatMap((one) => [framePrefix(one.length), one])), sizes);
+      return (
+        reader.heldBytes === 0 &&
+        found.length === messages.length &&
+        messages.every((one, at) => found[at]?.equals(one))
+      );
+    });
     fc.assert(property, runs);
   });
 
   test('noise is rejected with a status, or held in bounded memory', () => {
-    const noise = fc.array(
-      fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.nat(255) }),
-      { maxLength: 300, size: 'max' },
-    );
+    const noise = fc.array(fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.nat(255) }), {
+      maxLength: 300,
+      size: 'max',
+    });
     const property = fc.property(noise, cuts, (input, sizes) => {
       const reader = new FrameReader(100);
       try {
@@ -219,8 +203,7 @@ describe('gRPC framing', () => {
 
   test('timeouts and status messages', () => {
     expect([undefined, '2S', '1500u', '1H'].map(parseTimeout)).toEqual([Infinity, 2_000, 1.5, 3_600_000]);
-    for (const header of ['', 'S', '-1S', '123456789S', '1s'])
-      expect(() => parseTimeout(header)).toThrow(EtcdError);
+    for (const header of ['', 'S', '-1S', '123456789S', '1s']) expect(() => parseTimeout(header)).toThrow(EtcdError);
     expect(encodeStatusMessage('a: 5% é\r\n')).toBe('a: 5%25 %C3%A9%0D%0A');
   });
 });
@@ -276,7 +259,6 @@ describe('JSON', () => {
   test('a body holds any number of objects', () => {
     const parse = (body: string) => parseBody(Buffer.from(body));
     expect([parse(' \n'), parse('{"a":"}\\"{"}\n {"b":[{}]} ')]).toEqual([[], [{ a: '}"{' }, { b: [{}] }]]);
-    for (const body of ['{', '{} x', '}{', '{"a":"'])
-      expect(() => parse(body)).toThrow('invalid JSON request');
+    for (const body of ['{', '{} x', '}{', '{"a":"']) expect(() => parse(body)).toThrow('invalid JSON request');
   });
 });

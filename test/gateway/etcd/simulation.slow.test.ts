@@ -74,53 +74,47 @@ async function factsOf(kv: KvorumClient, ofKeys: readonly string[]): Promise<Ver
   return facts.sort((a, b) => a.revision - b.revision);
 }
 
-test.each(Array.from({ length: seedCount }, (_, i) => i + 1))(
-  'etcd clients under faults, seed %i',
-  async (seed) => {
-    await using cluster = await testCluster({ seed, nodes: seed % 4 === 0 ? 5 : 3 });
-    const recording: Recording = { operations: [], listings: [], staleReads: [] };
-    const watchers = await run(cluster, recording);
-    const { operations, listings, staleReads } = recording;
-    expect(checkLinearizability(operations)).toMatchObject({ result: 'linearizable' });
-    expect([...checkByRevisions(operations), ...checkExactlyOnce(operations), ...staleReads]).toEqual([]);
+test.each(Array.from({ length: seedCount }, (_, i) => i + 1))('etcd clients under faults, seed %i', async (seed) => {
+  await using cluster = await testCluster({ seed, nodes: seed % 4 === 0 ? 5 : 3 });
+  const recording: Recording = { operations: [], listings: [], staleReads: [] };
+  const watchers = await run(cluster, recording);
+  const { operations, listings, staleReads } = recording;
+  expect(checkLinearizability(operations)).toMatchObject({ result: 'linearizable' });
+  expect([...checkByRevisions(operations), ...checkExactlyOnce(operations), ...staleReads]).toEqual([]);
 
-    const kv = cluster.client();
-    const facts = await factsOf(kv, keys);
-    const violations = new Violations(() => 0);
-    checkWatches(
-      watchers.map(({ record }) => record),
-      [],
-      facts,
-      violations,
-    );
-    expect(violations.list).toEqual([]);
+  const kv = cluster.client();
+  const facts = await factsOf(kv, keys);
+  const violations = new Violations(() => 0);
+  checkWatches(
+    watchers.map(({ record }) => record),
+    [],
+    facts,
+    violations,
+  );
+  expect(violations.list).toEqual([]);
 
-    const timeline = new Timeline(facts);
-    for (const { revision, start, limit, kvs, count } of listings) {
-      const stored = timeline
-        .range(start, Infinity, revision)
-        .map(({ key, value, revision: modRevision, createRevision, version }) => ({
-          key,
-          value,
-          modRevision,
-          createRevision,
-          version,
-        }));
-      expect([kvs.map(recordOf), count], `revision ${revision}`).toEqual([
-        stored.slice(0, limit),
-        stored.length,
-      ]);
-    }
-    for (const { v, out } of operations) {
-      if (typeof v !== 'string') continue;
-      const times = facts.filter(({ value }) => value === v).length;
-      expect({ ok: [1], fail: [0], unknown: [0, 1] }[out.st], `${v} (${out.st})`).toContain(times);
-    }
-    const increments = await factsOf(kv, [counterKey]);
-    expect(increments.map(({ value }) => Number(value))).toEqual(increments.map(({ version }) => version));
+  const timeline = new Timeline(facts);
+  for (const { revision, start, limit, kvs, count } of listings) {
+    const stored = timeline
+      .range(start, Infinity, revision)
+      .map(({ key, value, revision: modRevision, createRevision, version }) => ({
+        key,
+        value,
+        modRevision,
+        createRevision,
+        version,
+      }));
+    expect([kvs.map(recordOf), count], `revision ${revision}`).toEqual([stored.slice(0, limit), stored.length]);
+  }
+  for (const { v, out } of operations) {
+    if (typeof v !== 'string') continue;
+    const times = facts.filter(({ value }) => value === v).length;
+    expect({ ok: [1], fail: [0], unknown: [0, 1] }[out.st], `${v} (${out.st})`).toContain(times);
+  }
+  const increments = await factsOf(kv, [counterKey]);
+  expect(increments.map(({ value }) => Number(value))).toEqual(increments.map(({ version }) => version));
 
-    expect(Math.min(facts.length, listings.length)).toBeGreaterThan(20);
-    expect(Math.min(increments.length, ...watchers.map(({ streamCount }) => streamCount))).toBeGreaterThan(1);
-    cluster.check();
-  },
-);
+  expect(Math.min(facts.length, listings.length)).toBeGreaterThan(20);
+  expect(Math.min(increments.length, ...watchers.map(({ streamCount }) => streamCount))).toBeGreaterThan(1);
+  cluster.check();
+});

@@ -58,9 +58,7 @@ describe('creating and cancelling', () => {
       { key: 'a', start_revision: -1 },
       {},
     );
-    expect(
-      (await stream.take(6)).map((one) => [one.watch_id, one.created, one.canceled, one.cancel_reason]),
-    ).toEqual([
+    expect((await stream.take(6)).map((one) => [one.watch_id, one.created, one.canceled, one.cancel_reason])).toEqual([
       [0n, true, false, ''],
       [1n, true, false, ''],
       [-1n, true, true, 'mvcc: watcher range is empty'],
@@ -252,25 +250,16 @@ describe('failures', () => {
     ['TIMEOUT', 'no leader'],
     ['OVERLOADED', 'request timed out'],
     ['DENIED', 'request timed out'],
-  ] as const)(
-    'with hasleader, a ReadIndex that fails with %s ends the stream with "%s"',
-    async (code, text) => {
-      const readIndex = vi
-        .spyOn(node.backend, 'readIndex')
-        .mockRejectedValueOnce(new KvorumError(code, 'failed'));
-      const stream = node
-        .open('Watch.Watch', { requiresLeader: true })
-        .send({ create_request: { key: 'a' } });
-      expect(await stream.ended()).toBe(`14 etcdserver: ${text}`);
-      readIndex.mockRestore();
-    },
-  );
+  ] as const)('with hasleader, a ReadIndex that fails with %s ends the stream with "%s"', async (code, text) => {
+    const readIndex = vi.spyOn(node.backend, 'readIndex').mockRejectedValueOnce(new KvorumError(code, 'failed'));
+    const stream = node.open('Watch.Watch', { requiresLeader: true }).send({ create_request: { key: 'a' } });
+    expect(await stream.ended()).toBe(`14 etcdserver: ${text}`);
+    readIndex.mockRestore();
+  });
 
   test('an isolated node ends its streams, with "no leader" only for hasleader', async () => {
     const request = { create_request: { key: 'a' } };
-    const both = [false, true].map((requiresLeader) =>
-      node.open('Watch.Watch', { requiresLeader }).send(request),
-    );
+    const both = [false, true].map((requiresLeader) => node.open('Watch.Watch', { requiresLeader }).send(request));
     for (const stream of both) await stream.take(1);
     const name = followerOf(cluster);
     cluster.partition(

@@ -6,7 +6,12 @@ import { errorCodes, KvorumError, type ErrorCode } from '../../../src/base/error
 import { parseJsonStrictly } from '../../../src/base/json.js';
 import { toTransactionOperation } from '../../../src/client/transactions/operations.js';
 import { decodeCursor, encodeCursor } from '../../../src/gateway/http/cursor.js';
-import { parseCondition, parseGuard, parseIdempotencyKey, parseLastEventId } from '../../../src/gateway/http/headers.js';
+import {
+  parseCondition,
+  parseGuard,
+  parseIdempotencyKey,
+  parseLastEventId,
+} from '../../../src/gateway/http/headers.js';
 import { parseJsonBody } from '../../../src/gateway/http/json-body.js';
 import { HttpError, toProblem } from '../../../src/gateway/http/problem.js';
 import { Router } from '../../../src/gateway/http/router.js';
@@ -154,14 +159,7 @@ describe('the browser rules', () => {
     (await http.get('/whoami', { headers, isSecure })).status;
 
   test('accept only known names in Host, unless the connection has TLS', async () => {
-    for (const host of [
-      '10.0.0.1',
-      '[::1]:80',
-      'LOCALHOST:1',
-      'kv-1.internal:9',
-      'kv.example.com:443',
-      'proxy:8443',
-    ])
+    for (const host of ['10.0.0.1', '[::1]:80', 'LOCALHOST:1', 'kv-1.internal:9', 'kv.example.com:443', 'proxy:8443'])
       expect([host, await statusWith({ host })]).toEqual([host, 200]);
     for (const host of [
       'other.example',
@@ -179,13 +177,7 @@ describe('the browser rules', () => {
   test.each([false, true])('refuse the pages of other origins, with TLS %s', async (isSecure) => {
     const [own, other] = isSecure ? ['https', 'http'] : ['http', 'https'];
     expect(await statusWith({ origin: `${own}://127.0.0.1:7401` }, isSecure)).toBe(200);
-    for (const origin of [
-      `${other}://127.0.0.1:7401`,
-      `${own}://127.0.0.1:7402`,
-      'null',
-      '',
-      'https://other.example',
-    ])
+    for (const origin of [`${other}://127.0.0.1:7401`, `${own}://127.0.0.1:7402`, 'null', '', 'https://other.example'])
       expect([origin, await statusWith({ origin }, isSecure)]).toEqual([origin, 403]);
     const sites = ['cross-site', 'same-site', 'same-origin', 'none'];
     const statuses = await Promise.all(sites.map((site) => statusWith({ 'sec-fetch-site': site }, isSecure)));
@@ -211,15 +203,13 @@ describe('the browser rules', () => {
     }
   });
 
-  test.each([
-    { origins: ['*'] },
-    { origins: ['https://a.example/'] },
-    { hosts: ['https://a'] },
-    { host: [] },
-  ])('cannot be set to %j', (settings) => {
-    const file = { members: [{ id: 'n1', address: '127.0.0.1:1' }], http: settings };
-    expect(() => parseClusterConfig(file, 'file')).toThrow(/^file: http.* (must be|the fields are enabled)/);
-  });
+  test.each([{ origins: ['*'] }, { origins: ['https://a.example/'] }, { hosts: ['https://a'] }, { host: [] }])(
+    'cannot be set to %j',
+    (settings) => {
+      const file = { members: [{ id: 'n1', address: '127.0.0.1:1' }], http: settings };
+      expect(() => parseClusterConfig(file, 'file')).toThrow(/^file: http.* (must be|the fields are enabled)/);
+    },
+  );
 });
 
 test('an unknown outcome is 504 with every code, and no other outcome is', () => {
@@ -327,19 +317,16 @@ describe('fuzzing', () => {
   test('JSON that is accepted means what it means to JSON.parse', () => {
     check(fc.property(fc.json(), (text) => void expect(parseJsonStrictly(text)).toEqual(JSON.parse(text))));
     check(
-      fc.property(
-        textOf('{', '}', '[', ']', '"a"', ':', ',', '1', '-', '.', 'e', 'null', '"', '\\', ' '),
-        (text) => {
-          const outcome = (parse: (json: string) => unknown): unknown => {
-            try {
-              return parse(text);
-            } catch (error) {
-              return (error as Error).name;
-            }
-          };
-          expect([outcome(JSON.parse), 'SyntaxError']).toContainEqual(outcome(parseJsonStrictly));
-        },
-      ),
+      fc.property(textOf('{', '}', '[', ']', '"a"', ':', ',', '1', '-', '.', 'e', 'null', '"', '\\', ' '), (text) => {
+        const outcome = (parse: (json: string) => unknown): unknown => {
+          try {
+            return parse(text);
+          } catch (error) {
+            return (error as Error).name;
+          }
+        };
+        expect([outcome(JSON.parse), 'SyntaxError']).toContainEqual(outcome(parseJsonStrictly));
+      }),
     );
   });
 

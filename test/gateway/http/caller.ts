@@ -9,9 +9,7 @@ import { testCluster, type TestCluster } from '../../../src/sim/testing/test-clu
 import { backendOf, followerOf } from '../backends.js';
 import { contentToText, parseEvents, type Json, type ServerEvent } from './formats.js';
 
-export interface Options extends Partial<
-  Pick<ApiRequest, 'identity' | 'isSecure' | 'signal' | 'admit' | 'remote'>
-> {
+export interface Options extends Partial<Pick<ApiRequest, 'identity' | 'isSecure' | 'signal' | 'admit' | 'remote'>> {
   /** Default: a follower. */
   readonly node?: string | undefined;
   readonly headers?: Readonly<Record<string, string | undefined>>;

@@ -57,13 +57,7 @@ describe('a request with an Idempotency-Key', () => {
       return found;
     };
     const first = await run();
-    expect(first.map(String)).toEqual([
-      '200,2,true,',
-      '412,3,,',
-      '200,4,false,',
-      '200,5,true,1',
-      '200,6,true,0',
-    ]);
+    expect(first.map(String)).toEqual(['200,2,true,', '412,3,,', '200,4,false,', '200,5,true,1', '200,6,true,0']);
     await http.send('DELETE', '/kv/lock');
     await http.put('/kv/b', 'new');
     expect(await run()).toEqual(first);
@@ -87,9 +81,7 @@ describe('a request with an Idempotency-Key', () => {
     const identity = { cluster: 'c', kind: 'user', name: 'ada' } as const;
     expect((await http.put('/kv/a', '2', { ...once('k'), identity })).json.revision).toBe(2);
     const { entries } = (await http.get('/range?prefix=kvorum/requests/ada/')).json;
-    expect(entries).toMatchObject([
-      { key: expect.stringMatching(/^kvorum\/requests\/ada\/\d+\/[0-9a-f]{64}$/) },
-    ]);
+    expect(entries).toMatchObject([{ key: expect.stringMatching(/^kvorum\/requests\/ada\/\d+\/[0-9a-f]{64}$/) }]);
   });
 
   test('is recognised in the hours before and after', async () => {

@@ -82,9 +82,7 @@ test('the list of locks says who holds each kind of lock, and who waits', async 
     const { locks } = (await http.get(`/locks${query}`)).json as unknown as {
       locks: { name: string; contenders: { isHolder: boolean }[] }[];
     };
-    return Object.fromEntries(
-      locks.map(({ name, contenders }) => [name, contenders.map((one) => one.isHolder)]),
-    );
+    return Object.fromEntries(locks.map(({ name, contenders }) => [name, contenders.map((one) => one.isHolder)]));
   };
   expect(await holders('')).toEqual({
     mutex: [true, false],
@@ -134,9 +132,7 @@ test('a user learns only its own readable ranges', async () => {
     ],
   });
   const { token } = await kv.access.createToken('ada');
-  await http.cluster
-    .client({ name: 'admin', token: (await kv.access.createToken('admin')).token })
-    .access.enable();
+  await http.cluster.client({ name: 'admin', token: (await kv.access.createToken('admin')).token }).access.enable();
   await http.cluster.advance(200);
   expect((await http.get('/access/self', { headers: { authorization: `Bearer ${token}` } })).json).toEqual({
     isEnabled: true,

@@ -42,8 +42,7 @@ describe('a key', () => {
   });
 
   test.each(['', '?ttlMs=60000'])('is written%s only if its condition holds', async (query) => {
-    const put = (headers: Record<string, string>) =>
-      http.put(`/kv/if${query.length}${query}`, 'v', { headers });
+    const put = (headers: Record<string, string>) => http.put(`/kv/if${query.length}${query}`, 'v', { headers });
     const first = await put({ 'if-none-match': '*' });
     const etag = first.headers['etag'] ?? '';
     expect(await put({ 'if-none-match': '*' })).toMatchObject({ status: 412, headers: { etag } });
@@ -62,8 +61,7 @@ describe('a key', () => {
       status: 400,
       code: 'FUTURE_REVISION',
     });
-    const statusWith = async (headers: Record<string, string>) =>
-      (await http.get('/kv/past', { headers })).status;
+    const statusWith = async (headers: Record<string, string>) => (await http.get('/kv/past', { headers })).status;
     expect(await statusWith({ 'if-none-match': `"${revision}", W/"${latest}"` })).toBe(304);
     expect(await statusWith({ 'if-none-match': `"${revision}"` })).toBe(200);
     expect(await statusWith({ 'if-match': `"${revision}"` })).toBe(412);

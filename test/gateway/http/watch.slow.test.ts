@@ -9,8 +9,7 @@ let http: HttpCaller;
 beforeEach(async () => void (http = await HttpCaller.start()));
 afterEach(() => http.close());
 
-const put = async (key: string, value = 'v'): Promise<number> =>
-  (await http.put(`/kv/${key}`, value)).json.revision;
+const put = async (key: string, value = 'v'): Promise<number> => (await http.put(`/kv/${key}`, value)).json.revision;
 const putAll = async (keys: readonly string[], value = 'v'): Promise<number> =>
   (await http.post('/txn', { success: keys.map((key) => ({ put: key, value })) })).json.revision;
 const outline = (events: readonly ServerEvent[]) => events.map(({ event, id }) => `${event} ${id}`);
@@ -53,12 +52,7 @@ describe('server-sent events', () => {
     await putAll(['a/1', 'a/2', 'a/3'], large);
     const current = await http.watch('prefix=a/&current=true');
     await http.until(() => [live, current].every(({ events }) => events.at(-1)?.data['more'] === false));
-    expect(outline(live.events)).toEqual([
-      'progress 0',
-      'changes undefined',
-      'changes undefined',
-      'changes 1',
-    ]);
+    expect(outline(live.events)).toEqual(['progress 0', 'changes undefined', 'changes undefined', 'changes 1']);
     expect(outline(current.events)).toEqual(['resync undefined', 'resync undefined', 'resync 1']);
     expect(current.events.map(({ data }) => data['isFirst'])).toEqual([true, false, false]);
   });
@@ -160,9 +154,7 @@ describe('long polling', () => {
 
   test('returns a large revision that it waited for whole, and encodes it once for all callers', async () => {
     await put('a/0');
-    const pending = [1, 5].map((limit) =>
-      http.begin('GET', `/changes?prefix=a/&waitMs=50000&limit=${limit}`),
-    );
+    const pending = [1, 5].map((limit) => http.begin('GET', `/changes?prefix=a/&waitMs=50000&limit=${limit}`));
     await http.cluster.advance(1_000);
     await putAll(['a/1', 'a/2', 'a/3'], large);
     const buffers = new Set<unknown>();

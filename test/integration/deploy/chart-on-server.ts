@@ -43,11 +43,7 @@ export function describeChartOnServer(server: () => KubeApiserver): void {
         for (const values of [{}, withOptions]) {
           const items = await render(helm, values);
           const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
-          const output = await run(
-            kubectl,
-            ['create', '--dry-run=server', '--validate=strict', '-f', '-'],
-            list,
-          );
+          const output = await run(kubectl, ['create', '--dry-run=server', '--validate=strict', '-f', '-'], list);
           expect(output.match(/created \(server dry run\)/g)).toHaveLength(items.length);
           // The server validates mounts and security only for the pod that the controller would create.
           const { spec } = statefulSetOf(items).template;
@@ -66,14 +62,11 @@ export function describeChartOnServer(server: () => KubeApiserver): void {
           block.includes('member token'),
         );
         // There is no pod to execute a command in.
-        const shim =
-          'kubectl() { if [ "$1" = exec ]; then echo TOKEN; else command kubectl -n chart "$@"; fi; }';
+        const shim = 'kubectl() { if [ "$1" = exec ]; then echo TOKEN; else command kubectl -n chart "$@"; fi; }';
         const variables = { PATH: dirname(kubectl) + delimiter + process.env['PATH'] };
         await run('sh', ['-ec', `${shim}\n${step}`], '', variables);
         await run(helm, ['upgrade', ...release, '--set', 'replicas=5']);
-        expect(
-          (await server().request('GET', '/api/v1/namespaces/chart/secrets/kvorum-join')).body,
-        ).toMatchObject({
+        expect((await server().request('GET', '/api/v1/namespaces/chart/secrets/kvorum-join')).body).toMatchObject({
           data: { 'kvorum-2': Buffer.from('TOKEN').toString('base64') },
         });
       });

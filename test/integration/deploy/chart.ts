@@ -49,8 +49,7 @@ export function runHelm(helm: string, args: readonly string[], input = ''): Prom
   const home = temporaryDirectory();
   const kubeconfig = join(home, 'kubeconfig');
   writeFileSync(kubeconfig, 'apiVersion: v1\nkind: Config\n', { mode: 0o600 });
-  return startProgram(helm, [...args, '--kubeconfig', kubeconfig], { input, environment: { HOME: home } })
-    .result;
+  return startProgram(helm, [...args, '--kubeconfig', kubeconfig], { input, environment: { HOME: home } }).result;
 }
 
 /** Renders the release `kvorum` in the namespace `default`. */

@@ -31,10 +31,7 @@ async function createSecrets(): Promise<string> {
     expect(code, stderr).toBe(0);
   }
   const read = (name: string): string => readFileSync(join(cwd, 'certs', name), 'utf8');
-  const owners = [
-    ...ordinals.map((n) => [`kvorum-${n}`, `node-kvorum-${n}`]),
-    ['kvorum-client', 'user-admin'],
-  ];
+  const owners = [...ordinals.map((n) => [`kvorum-${n}`, `node-kvorum-${n}`]), ['kvorum-client', 'user-admin']];
   for (const [secret, file] of owners) {
     const files = {
       'ca.crt': read('ca.crt'),
@@ -71,9 +68,7 @@ describeWithProgram('helm', 'the pods of the chart', (helm) => {
   beforeAll(async () => {
     pods = new Pods(await render(helm), await freePorts(6));
     const directory = await createSecrets();
-    const [ca, cert, key] = ['ca.crt', 'user-admin.crt', 'user-admin.key'].map((name) =>
-      join(directory, name),
-    );
+    const [ca, cert, key] = ['ca.crt', 'user-admin.crt', 'user-admin.key'].map((name) => join(directory, name));
     client = await connectTo(
       ordinals.map((ordinal) => pods.addressOf(ordinal)),
       { ca, cert, key },
@@ -122,9 +117,7 @@ describeWithProgram('helm', 'the pods of the chart', (helm) => {
   });
 
   test('a removed member exits with 9, also when it is restarted', async () => {
-    const { code, stderr } = await retryWhileUnresponsive(() =>
-      pods.exec(0, ['member', 'remove', 'kvorum-2']),
-    );
+    const { code, stderr } = await retryWhileUnresponsive(() => pods.exec(0, ['member', 'remove', 'kvorum-2']));
     expect(code, stderr).toBe(0);
     expect((await pods.exited(2))?.code).toBe(9);
     expect((await pods.start(2).result).code).toBe(9);

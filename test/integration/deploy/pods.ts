@@ -80,8 +80,7 @@ export class Pods {
   async untilPasses(ordinal: number, probe: keyof Container & `${string}Probe`): Promise<void> {
     const command = this.commands.get(ordinal);
     const passes = (): Promise<boolean> => {
-      if (command?.child.exitCode !== null)
-        throw new AbortWait(`pod ${ordinal} exited: ${command?.stderr()}`);
+      if (command?.child.exitCode !== null) throw new AbortWait(`pod ${ordinal} exited: ${command?.stderr()}`);
       return this.passes(ordinal, probe);
     };
     await until(passes, `the ${probe} of pod ${ordinal}`, () => command?.stderr());
@@ -126,13 +125,9 @@ export class Pods {
 
   private translate(text: string, ordinal: number): string {
     const { ports, volumeMounts } = this.container;
-    const portName = (port: string): string =>
-      ports.find((each) => each.containerPort === Number(port))?.name ?? '';
+    const portName = (port: string): string => ports.find((each) => each.containerPort === Number(port))?.name ?? '';
     const { serviceName } = statefulSetOf(this.manifests);
-    const podAddress = new RegExp(
-      `kvorum-(\\d)\\.${serviceName}\\.default\\.svc\\.cluster\\.local:(\\d+)`,
-      'g',
-    );
+    const podAddress = new RegExp(`kvorum-(\\d)\\.${serviceName}\\.default\\.svc\\.cluster\\.local:(\\d+)`, 'g');
     const mounted = new RegExp(volumeMounts.map(({ mountPath }) => mountPath).join('|'), 'g');
     return text
       .replace(podAddress, (_, pod: string, port: string) => this.addressOf(Number(pod), portName(port)))

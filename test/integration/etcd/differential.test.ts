@@ -29,10 +29,7 @@ const differences: readonly {
   {
     description: 'a read of the past has the revision that was read, not the newest: the next page needs it',
     instead: (operation, etcd) =>
-      'revision' in operation &&
-      operation.revision !== 0 &&
-      operation.kind !== 'compact' &&
-      'revision' in etcd
+      'revision' in operation && operation.revision !== 0 && operation.kind !== 'compact' && 'revision' in etcd
         ? { ...etcd, revision: operation.revision }
         : undefined,
   },
@@ -43,11 +40,7 @@ function expectedOf(operation: Operation, etcd: PlainResponse): PlainResponse {
 }
 
 /** An operation that kvorum rejected must not be applied on etcd alone. */
-async function responseOfEtcd(
-  etcd: Etcd,
-  operation: Operation,
-  kvorum: PlainResponse,
-): Promise<PlainResponse> {
+async function responseOfEtcd(etcd: Etcd, operation: Operation, kvorum: PlainResponse): Promise<PlainResponse> {
   const isRefused = operation.kind === 'txn' && 'refused' in kvorum;
   if (isRefused && (await etcd.refuses(operation.transaction))) return { refused: 'WRITTEN_TWICE' };
   return etcd.respond(operation);

@@ -144,11 +144,7 @@ export class Etcd {
       case 'txn':
         return this.responseOf('txn', txnRequest(operation.transaction), outcomeOf);
       case 'compact': {
-        const response = await this.responseOf(
-          'compaction',
-          { revision: revisionTo(operation.revision) },
-          () => ({}),
-        );
+        const response = await this.responseOf('compaction', { revision: revisionTo(operation.revision) }, () => ({}));
         return 'refused' in response ? response : { revision: 0 };
       }
     }

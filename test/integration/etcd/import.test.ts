@@ -52,9 +52,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
     target.start('n1', root);
     const cwd = temporaryDirectory();
     expect((await runCommand(['cert', 'init', 'source'], { cwd })).code).toBe(0);
-    expect((await runCommand(['cert', 'node', 'n1', '--host', '127.0.0.1'], { cwd })).stderr).not.toContain(
-      'error',
-    );
+    expect((await runCommand(['cert', 'node', 'n1', '--host', '127.0.0.1'], { cwd })).stderr).not.toContain('error');
     const pathOf = (name: string): string => join(cwd, 'certs', name);
     files = { ca: pathOf('ca.crt'), cert: pathOf('node-n1.crt'), key: pathOf('node-n1.key') };
     const peer = `http://127.0.0.1:${peerPort}`;

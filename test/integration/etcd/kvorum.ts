@@ -56,9 +56,7 @@ function plainEvent({ revision, key, entry, previous }: WatchEvent): PlainEvent 
 function codeOf(error: unknown): Code | undefined {
   if (!KvorumError.is(error)) return undefined;
   if (error.code === 'COMPACTED' || error.code === 'FUTURE_REVISION') return error.code;
-  return error.code === 'INVALID_ARGUMENT' && error.message.includes('more than once')
-    ? 'WRITTEN_TWICE'
-    : undefined;
+  return error.code === 'INVALID_ARGUMENT' && error.message.includes('more than once') ? 'WRITTEN_TWICE' : undefined;
 }
 
 async function responseOf(kv: Kvorum, operation: Operation): Promise<PlainResponse> {

@@ -1,12 +1,6 @@
 // Generates random operations in the form of kvorum's client API, over few keys so that they collide.
 
-import type {
-  CompareOptions,
-  RangeSelection,
-  Step,
-  Transaction,
-  WatchOptions,
-} from '../../../src/client/index.js';
+import type { CompareOptions, RangeSelection, Step, Transaction, WatchOptions } from '../../../src/client/index.js';
 import type { HashRng } from '../../../src/sim/world/hash-rng.js';
 
 export type Operation =
@@ -84,8 +78,7 @@ export function randomWatch(prng: HashRng, revision: number, compacted: number):
 }
 
 function transactionOf(prng: HashRng, depth: number, revision: number): Transaction {
-  const some = <T>(countMax: number, make: () => T): T[] =>
-    Array.from({ length: prng.integer(0, countMax) }, make);
+  const some = <T>(countMax: number, make: () => T): T[] => Array.from({ length: prng.integer(0, countMax) }, make);
   return {
     compare: some(2, () => compareOf(prng, revision)),
     success: some(4, () => stepOf(prng, depth, revision)),

@@ -29,6 +29,4 @@ export type PlainEvent = readonly [number, string, PlainEntry | undefined, Plain
 
 /** One output of a watch: an event, all entries at a revision, or a notice that history was compacted. */
 export type WatchOutput =
-  | PlainEvent
-  | { readonly resync: number; readonly entries: readonly PlainEntry[] }
-  | { readonly refused: 'COMPACTED' };
+  PlainEvent | { readonly resync: number; readonly entries: readonly PlainEntry[] } | { readonly refused: 'COMPACTED' };

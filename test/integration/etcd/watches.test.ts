@@ -52,8 +52,7 @@ const differences: readonly {
     description:
       'where history is gone, etcd cancels the watch, as kvorum does with `resync: false`; otherwise ' +
       'kvorum tells what there is, and goes on',
-    instead: ({ options }, etcd, resume) =>
-      isRefused(etcd) && options.resync === true ? resume() : undefined,
+    instead: ({ options }, etcd, resume) => (isRefused(etcd) && options.resync === true ? resume() : undefined),
   },
 ];
 
@@ -92,11 +91,7 @@ class Comparison {
     for (const pair of this.pairs) if (prng.chance(0.2)) this.close(pair);
   }
 
-  private async expectedOf(
-    pair: Pair,
-    ours: readonly WatchOutput[],
-    through: number,
-  ): Promise<readonly WatchOutput[]> {
+  private async expectedOf(pair: Pair, ours: readonly WatchOutput[], through: number): Promise<readonly WatchOutput[]> {
     let expected: readonly WatchOutput[] = await pair.theirs.reported(through);
     const resume = (): Promise<readonly WatchOutput[]> => this.resume(pair, ours, through);
     for (const { instead } of differences) expected = (await instead(pair, expected, resume)) ?? expected;
@@ -107,11 +102,7 @@ class Comparison {
   }
 
   /** Reads etcd's state at the revision of kvorum's resync, and watches from there. */
-  private async resume(
-    pair: Pair,
-    ours: readonly WatchOutput[],
-    through: number,
-  ): Promise<readonly WatchOutput[]> {
+  private async resume(pair: Pair, ours: readonly WatchOutput[], through: number): Promise<readonly WatchOutput[]> {
     const [set] = ours;
     if (set === undefined || !('resync' in set)) return refused;
     const { resync } = set;

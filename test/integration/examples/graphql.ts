@@ -41,8 +41,7 @@ export function graphqlSuite(rig: Rig): void {
       if (errors !== undefined) throw new Error(errors[0]?.message);
       return data;
     }, query);
-  const place = (n: number) =>
-    retried(`mutation { placeOrder(user: "ada", id: "order-${n}-", cents: ${n}) { id } }`);
+  const place = (n: number) => retried(`mutation { placeOrder(user: "ada", id: "order-${n}-", cents: ${n}) { id } }`);
 
   /** Collects the results of a subscription until its connection ends. */
   async function collect(response: Response, results: Result[]): Promise<void> {
@@ -56,15 +55,12 @@ export function graphqlSuite(rig: Rig): void {
 
   test('joins are consistent, and each order is stored and streamed once, across kills', async () => {
     const command = await serverCommand();
-    const placed = (results: Result[]) =>
-      results.flatMap(({ data, errors }) => (errors || !data ? [] : [data.placed]));
+    const placed = (results: Result[]) => results.flatMap(({ data, errors }) => (errors || !data ? [] : [data.placed]));
     const results: Result[] = [];
     async function subscribe(): Promise<Response> {
       const cursor = placed(results).at(-1)?.cursor;
       const selection = '{ cursor orders { cents user { spentCents } } }';
-      const response = await open(
-        `subscription { placed(after: ${JSON.stringify(cursor ?? null)}) ${selection} }`,
-      );
+      const response = await open(`subscription { placed(after: ${JSON.stringify(cursor ?? null)}) ${selection} }`);
       if (!response.ok) throw new Error(await response.text());
       return response;
     }
@@ -82,8 +78,7 @@ export function graphqlSuite(rig: Rig): void {
     let isOrdering = true;
     const seen: User[] = [];
     const reading = (async () => {
-      while (isOrdering)
-        seen.push((await retried('{ user(id: "ada") { spentCents orders { cents } } }')).user);
+      while (isOrdering) seen.push((await retried('{ user(id: "ada") { spentCents orders { cents } } }')).user);
     })();
     const { cluster } = rig.nodes;
     try {
@@ -117,9 +112,7 @@ export function graphqlSuite(rig: Rig): void {
     const cents = orders.map((order) => order.cents);
     expect([...cents].sort((a, b) => a - b)).toEqual(numbers(1, 25));
     // Each order is joined with its user as of that order's commit.
-    expect(orders.map(({ user }) => user.spentCents)).toEqual(
-      cents.map((_, index) => sum(cents.slice(0, index + 1))),
-    );
+    expect(orders.map(({ user }) => user.spentCents)).toEqual(cents.map((_, index) => sum(cents.slice(0, index + 1))));
     expect((await retried('{ user(id: "ada") { spentCents } }')).user.spentCents).toBe(sum(cents));
     await rig.killAll();
     await streaming;
@@ -128,8 +121,7 @@ export function graphqlSuite(rig: Rig): void {
   test('bad requests get an error that names the cause', async () => {
     await untilPrints(rig.start(await serverCommand()), /listening/);
     await retried('mutation { addUserCommand(id: "bo", name: "Bo") { id } }');
-    const order = (id: string, cents: number) =>
-      `placeOrder(user: "bo", id: "${id}", cents: ${cents}) { id }`;
+    const order = (id: string, cents: number) => `placeOrder(user: "bo", id: "${id}", cents: ${cents}) { id }`;
     await retried(`mutation { a: ${order('a', 1)} b: ${order('b', 1)} }`);
     expect(await retried('{ users(first: 1, after: "ada") { id orders(after: "a") { id } } }')).toEqual({
       users: [{ id: 'bo', orders: [{ id: 'b' }] }],
@@ -138,10 +130,7 @@ export function graphqlSuite(rig: Rig): void {
       [`mutation { ${order('a', 2)} }`, 'was used with other input'],
       ['mutation { placeOrder(user: "none", id: "a", cents: 1) { id } }', 'there is no user none'],
       ['{ users(first: 101) { id } }', '100'],
-      [
-        `{ user(id: "bo") ${'{ orders { user '.repeat(10)}{ id }${' } }'.repeat(10)} }`,
-        'more than 1000 reads',
-      ],
+      [`{ user(id: "bo") ${'{ orders { user '.repeat(10)}{ id }${' } }'.repeat(10)} }`, 'more than 1000 reads'],
     ] as const) {
       expect((await send(query)).errors?.[0]?.message).toContain(message);
     }

@@ -36,19 +36,7 @@ export function kafkaSuite(rig: Rig, kcat: string): void {
 
   /** Reads a whole topic with kcat, which shares no code with the bridges. */
   async function read(topic: string, format: string): Promise<string[][]> {
-    const args = [
-      '-C',
-      '-e',
-      '-q',
-      '-b',
-      brokers,
-      '-t',
-      topic,
-      '-X',
-      'fetch.wait.max.ms=20',
-      '-f',
-      `${format}\n`,
-    ];
+    const args = ['-C', '-e', '-q', '-b', brokers, '-t', topic, '-X', 'fetch.wait.max.ms=20', '-f', `${format}\n`];
     const { stdout } = await startProgram(kcat, args).result;
     return stdout.split('\n').flatMap((line) => (line === '' ? [] : [line.split(' ')]));
   }
@@ -130,9 +118,7 @@ export function kafkaSuite(rig: Rig, kcat: string): void {
       .sort((a, b) => a.partition - b.partition)
       .map((event) => `${event.partition} ${event.offset} ${event.parcel}`);
     const sent = (await read(topic, '%p %o %s')).sort(([a], [b]) => Number(a) - Number(b));
-    expect(stored).toEqual(
-      sent.map(([p, offset, value = '']) => `${p} ${offset} ${/parcel-\d+\./.exec(value)?.[0]}`),
-    );
+    expect(stored).toEqual(sent.map(([p, offset, value = '']) => `${p} ${offset} ${/parcel-\d+\./.exec(value)?.[0]}`));
     expect(events.filter(({ reason }) => reason !== undefined)).toHaveLength(2);
 
     // A restore moves the offset back. The bridge reads from there again, instead of skipping to its own position.

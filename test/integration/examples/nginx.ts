@@ -33,9 +33,7 @@ export function nginxSuite(rig: Rig, nginx: string): void {
     const post = (path: string): Promise<string> =>
       new Promise((resolve, reject) => {
         const options = { host: '127.0.0.1', port, method: 'POST', path: `/api/v1/${path}`, agent: false };
-        request(options, (response) =>
-          resolve(response.statusCode === 200 ? text(response) : `${response.statusCode}`),
-        )
+        request(options, (response) => resolve(response.statusCode === 200 ? text(response) : `${response.statusCode}`))
           .on('error', reject)
           .end();
       });

@@ -17,8 +17,7 @@ export function postgresSuite(rig: Rig, path: string): void {
   let server: Awaited<ReturnType<typeof startPostgres>>;
   let pool: pg.Pool;
   let environment: Record<string, string>;
-  const column = async (text: string): Promise<unknown[]> =>
-    (await pool.query({ text, rowMode: 'array' })).rows.flat();
+  const column = async (text: string): Promise<unknown[]> => (await pool.query({ text, rowMode: 'array' })).rows.flat();
   const prepared = () => column('SELECT gid FROM pg_prepared_xacts');
 
   beforeAll(async () => {

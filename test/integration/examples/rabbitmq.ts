@@ -37,8 +37,7 @@ export function rabbitmqSuite(rig: Rig, path: string): void {
     const orders = log(rig.kv, 'orders/', { Placed: z.any() });
     const ids: string[] = [];
     async function publish(first: number, last: number): Promise<void> {
-      for (const n of numbers(first, last))
-        ids.push((await orders.publish({ type: 'Placed', data: payment(n) })).id);
+      for (const n of numbers(first, last)) ids.push((await orders.publish({ type: 'Placed', data: payment(n) })).id);
     }
 
     await publish(1, 5);
@@ -58,9 +57,7 @@ export function rabbitmqSuite(rig: Rig, path: string): void {
       messages.push(...(await drain('shipping')));
       return messages.some(({ properties }) => properties.messageId === ids.at(-1));
     }, 'the last event');
-    const byId = new Map(
-      messages.map(({ properties, content }) => [properties.messageId, JSON.parse(`${content}`)]),
-    );
+    const byId = new Map(messages.map(({ properties, content }) => [properties.messageId, JSON.parse(`${content}`)]));
     expect(byId).toEqual(new Map(ids.map((id, index) => [id, payment(index + 1)])));
     expect(new Set(messages.map(({ properties }) => properties.deliveryMode))).toEqual(new Set([2]));
   });
@@ -93,8 +90,7 @@ export function rabbitmqSuite(rig: Rig, path: string): void {
 
     const dead = new Map<string, string>();
     await until(async () => {
-      for (const { properties, content } of await drain('payments.dead'))
-        dead.set(properties.messageId, `${content}`);
+      for (const { properties, content } of await drain('payments.dead')) dead.set(properties.messageId, `${content}`);
       return dead.size >= 4;
     }, 'the dead letters');
     expect(Object.fromEntries(dead)).toEqual(invalid);

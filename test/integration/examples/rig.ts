@@ -5,13 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { log } from '../../../src/kit/index.js';
-import {
-  startCluster,
-  startProgram,
-  untilPrints,
-  type RunningCommand,
-  type TestCluster,
-} from '../../e2e/processes.js';
+import { startCluster, startProgram, untilPrints, type RunningCommand, type TestCluster } from '../../e2e/processes.js';
 import { aWhile, until } from '../../waiting.js';
 
 export const examples = fileURLToPath(new URL('../../../examples', import.meta.url));

@@ -68,10 +68,7 @@ export async function startPostgres(path: string): Promise<Server & { crash(): P
   const nobody = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefined;
   if (nobody !== undefined) chownSync(directory, nobody.uid, nobody.gid);
   let output = '';
-  function run(
-    program: string,
-    args: readonly string[],
-  ): { stop(): Promise<void>; ended: Promise<unknown[]> } {
+  function run(program: string, args: readonly string[]): { stop(): Promise<void>; ended: Promise<unknown[]> } {
     const options = { cwd: directory, ...nobody };
     const child = spawn(join(dirname(realpathSync(path)), program), ['-D', directory, ...args], options);
     child.stdout.resume();
@@ -82,8 +79,7 @@ export async function startPostgres(path: string): Promise<Server & { crash(): P
     onCleanup(stop);
     return { stop, ended };
   }
-  const [code] = await run('initdb', ['--no-sync', '--no-locale', '-E', 'UTF8', '-A', 'trust', '-U', 'test'])
-    .ended;
+  const [code] = await run('initdb', ['--no-sync', '--no-locale', '-E', 'UTF8', '-A', 'trust', '-U', 'test']).ended;
   if (code !== 0) throw new Error(`initdb failed: ${output}`);
 
   const [port] = await freePorts(1);

@@ -95,11 +95,7 @@ interface Rig {
 }
 
 /** Runs one point, from the fixture's data. */
-async function runPoint(
-  { fixture, nodes, library }: Rig,
-  operation: Operation,
-  point: Point,
-): Promise<Injector> {
+async function runPoint({ fixture, nodes, library }: Rig, operation: Operation, point: Point): Promise<Injector> {
   const { faulty = ['n1'], includesStart = false, pathPart = '' } = operation;
   const model = fixture.model.copy();
   nodes.reset(fixture.nodes);
@@ -119,8 +115,7 @@ async function runPoint(
     await Promise.race([running, ...[...nodes.processes.values()].map(({ result }) => result)]);
     await nodes.stop('SIGTERM');
     await running;
-    const mayStop =
-      injector.failedPath !== undefined && !(wasRunning && ['open', 'shortage'].includes(point.fault));
+    const mayStop = injector.failedPath !== undefined && !(wasRunning && ['open', 'shortage'].includes(point.fault));
     await expectCleanExits(nodes, mayStop);
     if (injector.failedPath === undefined) return injector;
     for (const id of nodes.ids) nodes.start(id);
@@ -184,8 +179,7 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
           // The number of calls varies a little between runs, so the last ones may not happen.
           if ((await runPoint(rig, operation, { fault, nth })).failedPath !== undefined) injected++;
         }
-        if (calls > 0)
-          console.log(`${name}, ${fault}: ${calls} calls, ${points} points, ${injected} injected`);
+        if (calls > 0) console.log(`${name}, ${fault}: ${calls} calls, ${points} points, ${injected} injected`);
       });
     });
   });

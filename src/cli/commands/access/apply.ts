@@ -50,9 +50,7 @@ export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
     if (found.length > 0) checkVersion(table, file, name);
     const { roles, users } = file;
     const after =
-      dryRun || found.length === 0
-        ? table
-        : await access.replace({ roles, users }, { ifVersion: table.version });
+      dryRun || found.length === 0 ? table : await access.replace({ roles, users }, { ifVersion: table.version });
     return { version: after.version, changes: found };
   });
   if (flags.json) return writeJson({ version, dryRun, changes });
@@ -85,14 +83,11 @@ function diffAccessTable(table: AccessTable, { roles, users }: AccessFile): Diff
     user: new Set(table.users.map(({ name }) => name)),
     role: new Set(table.roles.map(({ name }) => name)),
   };
-  return changesBetween(parseDefinitions(table), parseDefinitions({ roles, users })).flatMap(
-    (change): Difference[] => {
-      if (!('name' in change)) return [];
-      const { name } = change;
-      const kind = change.kind === 'putRole' || change.kind === 'removeRole' ? 'role' : 'user';
-      if (change.kind === 'removeRole' || change.kind === 'removeUser')
-        return [{ action: 'remove', kind, name }];
-      return [{ action: existing[kind].has(name) ? 'change' : 'add', kind, name }];
-    },
-  );
+  return changesBetween(parseDefinitions(table), parseDefinitions({ roles, users })).flatMap((change): Difference[] => {
+    if (!('name' in change)) return [];
+    const { name } = change;
+    const kind = change.kind === 'putRole' || change.kind === 'removeRole' ? 'role' : 'user';
+    if (change.kind === 'removeRole' || change.kind === 'removeUser') return [{ action: 'remove', kind, name }];
+    return [{ action: existing[kind].has(name) ? 'change' : 'add', kind, name }];
+  });
 }

@@ -33,9 +33,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
     const unknownCallers = callers.map((caller) => ({ ...caller, user: caller.user ?? null }));
     await writeJson({ isEnabled, rootUsers, unknownCallers, unreachable });
   } else {
-    await writeLine(
-      `access control is ${isEnabled ? 'on' : 'off'}; root users: ${rootUsers.join(', ') || 'none'}`,
-    );
+    await writeLine(`access control is ${isEnabled ? 'on' : 'off'}; root users: ${rootUsers.join(', ') || 'none'}`);
     for (const caller of callers) await writeLine(describeCaller(caller));
     for (const { id, error } of unreachable) await writeLine(`cannot ask ${id}: ${error}`);
   }
@@ -45,10 +43,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
       'clients that match no user are denied while access control is on; create users for them or give them tokens',
     );
   if (rootUsers.length === 0)
-    throw new ResultError(
-      'failure',
-      'there is no root user; create one with kvorum access user put NAME --role root',
-    );
+    throw new ResultError('failure', 'there is no root user; create one with kvorum access user put NAME --role root');
   if (unreachable.length > 0)
     throw new ResultError('unavailable', 'the check is incomplete, because not every member responded');
   if (!flags.json) await writeLine('every recent caller has a user');

@@ -24,12 +24,7 @@ export function addExplainCommands(access: Command): void {
   addRangeFlags(addClientFlags(access.command('explain')))
     .description('print whether a user has a right, and which grants allow it; exits with 7 if it does not')
     .addArgument(
-      new Argument('<right>', 'read, write, backup or operate').choices([
-        'read',
-        'write',
-        'backup',
-        'operate',
-      ]),
+      new Argument('<right>', 'read, write, backup or operate').choices(['read', 'write', 'backup', 'operate']),
     )
     .argument('[key]', keyHelp, parseKey)
     .option('--user <name>', 'the user to check (default: you)')
@@ -62,8 +57,7 @@ async function explain(right: Right, key: Uint8Array | undefined, flags: Explain
     return writeJson({ isAllowed, reason, roles, grants: deciding });
   }
   await writeLine(`${isAllowed ? 'allowed' : 'denied'}: ${escapeControls(reason)}`);
-  if (grants.length > 1)
-    for (const grant of grants) await writeLine(`  ${grant.role}: ${describeGrant(grant)}`);
+  if (grants.length > 1) for (const grant of grants) await writeLine(`  ${grant.role}: ${describeGrant(grant)}`);
 }
 
 function selectKeys(right: Right, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {

@@ -26,9 +26,7 @@ const textFields = new Set<unknown>(['name', ...boundNames]);
 export function tableToJson({ version, roles, users }: AccessTable): Record<string, unknown> {
   return {
     version,
-    roles: roles.map(({ name, grants, verbs }) =>
-      withoutEmpty({ name, grants: grants.map(grantToJson), verbs }),
-    ),
+    roles: roles.map(({ name, grants, verbs }) => withoutEmpty({ name, grants: grants.map(grantToJson), verbs })),
     users: users.map(({ name, roles: own, limits }) => withoutEmpty({ name, roles: own, limits })),
   };
 }
@@ -44,8 +42,7 @@ export function tableToYaml(table: AccessTable): string {
     Pair(_key, { key, value }) {
       if (!isSeq(value)) return;
       if (value.items.every(isScalar)) value.flow = true;
-      if (isScalar(key) && key.value === 'grants')
-        for (const grant of value.items) if (isMap(grant)) grant.flow = true;
+      if (isScalar(key) && key.value === 'grants') for (const grant of value.items) if (isMap(grant)) grant.flow = true;
     },
   });
   return document.toString({ lineWidth: 0 });
@@ -71,12 +68,8 @@ export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
     const message = `the file must have a list of ${section}; to remove them all, write "${section}: []"`;
     file.reject(findOffset(file.document, [section]), message);
   }
-  const roles = checkList(given.roles, 'roles').map((role, index) =>
-    at(['roles', index], () => checkedRole(role)),
-  );
-  const users = checkList(given.users, 'users').map((user, index) =>
-    at(['users', index], () => checkedUser(user)),
-  );
+  const roles = checkList(given.roles, 'roles').map((role, index) => at(['roles', index], () => checkedRole(role)));
+  const users = checkList(given.users, 'users').map((user, index) => at(['users', index], () => checkedUser(user)));
   at([], () => parseDefinitions({ roles, users }));
   const version = at(['version'], () =>
     given.version === undefined ? undefined : checkInteger(given.version, 'version', 0),
@@ -128,8 +121,7 @@ function keepTextAsWritten({ document, reject }: YamlFile): void {
       const [field, offset] = [String(key.value), key.range?.[0] ?? 0];
       if (textFields.has(field.replace(/Base64$/, ''))) keep(value, field, offset);
       if (field !== 'roles' || !isSeq(value) || !ancestors.some(isPair)) return;
-      for (const role of value.items)
-        keep(role, 'a role', isNode(role) ? (role.range?.[0] ?? offset) : offset);
+      for (const role of value.items) keep(role, 'a role', isNode(role) ? (role.range?.[0] ?? offset) : offset);
     },
   });
 }

@@ -9,8 +9,7 @@ import { askSecret } from '../../terminal/prompt.js';
 /** On a terminal, a new password is typed twice. From stdin, it is one line. Throws `UsageError`. */
 export async function readPassword(user: string, kind: 'new' | 'current'): Promise<string> {
   const password = process.stdin.isTTY ? await prompt(user, kind) : decodePasswordLine(await readStdin());
-  if (password === '')
-    throw new UsageError('no password was given; type it at the prompt, or pass it on stdin');
+  if (password === '') throw new UsageError('no password was given; type it at the prompt, or pass it on stdin');
   return password;
 }
 

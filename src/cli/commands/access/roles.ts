@@ -34,9 +34,7 @@ export function addRoleCommands(access: Command): void {
     .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
     .option('--write <prefix>', 'allow plain puts and deletes in this prefix; repeatable', prefixes)
     .option('--read-write <prefix>', 'allow both; repeatable', prefixes)
-    .addOption(
-      new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)),
-    )
+    .addOption(new Option('--all-keys <right>', 'grant read or write access to all keys').choices(Object.keys(rights)))
     .option(
       '--verb <verb>',
       'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',
@@ -44,9 +42,7 @@ export function addRoleCommands(access: Command): void {
     )
     .action((name: string, flags: PutFlags) => {
       const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
-      return applyChange(flags, `stored the role ${name}`, (client, options) =>
-        client.putRole(definition, options),
-      );
+      return applyChange(flags, `stored the role ${name}`, (client, options) => client.putRole(definition, options));
     });
   changeCommand(role, 'remove')
     .description('remove a role, and revoke it from all users that have it')
@@ -58,8 +54,7 @@ export function addRoleCommands(access: Command): void {
 
 /** Rejects an empty prefix, so that an unset shell variable cannot grant every key. */
 function parsePrefix(text: string): Uint8Array[] {
-  if (text === '')
-    throw new InvalidArgumentError('It must not be empty. To grant every key, use --all-keys.');
+  if (text === '') throw new InvalidArgumentError('It must not be empty. To grant every key, use --all-keys.');
   return [parseKey(text)];
 }
 

@@ -36,9 +36,7 @@ export function addUserCommands(access: Command): void {
         roles: [...new Set(flags.role)],
         limits: Object.fromEntries(flags.limit ?? []),
       };
-      return applyChange(flags, `stored the user ${name}`, (client, options) =>
-        client.putUser(definition, options),
-      );
+      return applyChange(flags, `stored the user ${name}`, (client, options) => client.putUser(definition, options));
     });
   changeCommand(user, 'remove')
     .description('remove a user and its tokens')
@@ -64,12 +62,7 @@ async function printUsers(flags: ClientFlags): Promise<void> {
   for (const user of await withAccess(flags, (access) => access.users())) {
     const limits = Object.entries(user.limits).map(([name, value]) => `${name}=${value}`);
     const password = user.hasPassword ? 'password' : undefined;
-    await writeRow(flags, user, [
-      user.name,
-      user.roles.join() || undefined,
-      password,
-      limits.join() || undefined,
-    ]);
+    await writeRow(flags, user, [user.name, user.roles.join() || undefined, password, limits.join() || undefined]);
   }
 }
 

@@ -45,9 +45,7 @@ export function addLogCommands(program: Command): void {
     )
     .argument('<follower>', nameHelp)
     .action(async (prefix: string, follower: string, flags: ClientFlags) => {
-      if (
-        !(await withClient(flags, (client) => forgetFollower(client, new LogKeys(prefix).cursor(follower))))
-      ) {
+      if (!(await withClient(flags, (client) => forgetFollower(client, new LogKeys(prefix).cursor(follower))))) {
         throw new ResultError('keyNotFound', `the log ${prefix} has no follower ${follower}`);
       }
       await writeRow(flags, { forgotten: follower }, [`forgot ${follower}`]);
@@ -90,9 +88,7 @@ function dataToJson(body: Uint8Array): Record<string, unknown> {
 }
 
 async function printFollowers(prefix: string, flags: ClientFlags): Promise<void> {
-  const reports = await withClient(flags, (client) =>
-    listFollowers(client, prefix, { timeoutMs: flags.timeout }),
-  );
+  const reports = await withClient(flags, (client) => listFollowers(client, prefix, { timeoutMs: flags.timeout }));
   for (const report of reports) {
     const { name, kind, isActive, position, lag, blocked } = report;
     const state = blocked !== undefined ? 'blocked' : isActive ? 'active' : 'inactive';

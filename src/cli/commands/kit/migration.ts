@@ -22,12 +22,6 @@ export function addMigrationCommands(program: Command): void {
       const state = isRunning ? 'running' : failure === undefined ? 'interrupted' : 'failed';
       const [entries, timeMs, error] = [progress?.entries ?? 0, failure?.timeMs, failure?.error];
       const time = timeMs === undefined ? undefined : formatTime(timeMs);
-      await writeRow(flags, { id, state, timeMs, entries, error }, [
-        id,
-        state,
-        time,
-        entries,
-        formatError(error),
-      ]);
+      await writeRow(flags, { id, state, timeMs, entries, error }, [id, state, time, entries, formatError(error)]);
     });
 }

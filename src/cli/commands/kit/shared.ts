@@ -26,9 +26,7 @@ function parsePrefix(text: string): string {
 
 /** Prints `json` with `--json`, and otherwise the cells, separated by tabs and with `-` for a missing one. */
 export function writeRow(flags: ClientFlags, json: unknown, cells: readonly Cell[]): Promise<void> {
-  return flags.json
-    ? writeJson(json)
-    : writeLine(cells.map((cell) => escapeControls(String(cell ?? '-'))).join('\t'));
+  return flags.json ? writeJson(json) : writeLine(cells.map((cell) => escapeControls(String(cell ?? '-'))).join('\t'));
 }
 
 export function formatTime(timeMs: number): string {

@@ -40,21 +40,12 @@ const actions = {
 
 export function addTaskCommands(program: Command): void {
   const task = program.command('task').description('inspect and repair the task queues of kvorum/kit');
-  const command = (name: string): Command =>
-    kitCommand(task, name, 'task', 'emails/, or LOG/c/NAME/ for log.on(NAME)');
+  const command = (name: string): Command => kitCommand(task, name, 'task', 'emails/, or LOG/c/NAME/ for log.on(NAME)');
   command('list')
-    .description(
-      'list tasks: ID, state, attempts, ordering key, start time and latest error, separated by tabs',
-    )
-    .addOption(
-      new Option('--state <state>', 'list this state instead of all unfinished tasks').choices(taskStates),
-    )
+    .description('list tasks: ID, state, attempts, ordering key, start time and latest error, separated by tabs')
+    .addOption(new Option('--state <state>', 'list this state instead of all unfinished tasks').choices(taskStates))
     .option('--limit <n>', 'print at most this many tasks', integerParser(1))
-    .option(
-      '--after <id>',
-      'with --state dead: start after this ID, the last of the previous page',
-      parseNonEmpty,
-    )
+    .option('--after <id>', 'with --state dead: start after this ID, the last of the previous page', parseNonEmpty)
     .action(printTasks);
   const idHelp = 'the ID of the task, as printed by list';
   command('show')
@@ -87,8 +78,7 @@ export function addTaskCommands(program: Command): void {
 }
 
 function stepsOption(): Option {
-  const help =
-    'what to do with a finished step that follows an undone one; required only if a saga has such a step';
+  const help = 'what to do with a finished step that follows an undone one; required only if a saga has such a step';
   return new Option('--steps <choice>', help).choices(['keep', 'repeat']);
 }
 
@@ -147,13 +137,10 @@ async function changeTask(
 ): Promise<void> {
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
-    const isChanged = await (action === 'retry'
-      ? admin.retry(id, { steps: flags.steps })
-      : admin[action](id));
+    const isChanged = await (action === 'retry' ? admin.retry(id, { steps: flags.steps }) : admin[action](id));
     const status = await admin.status(id);
     if (status === undefined) throw notFound(prefix, id);
-    if (!isChanged)
-      throw new ResultError('conflict', `the task ${id} is ${status.state}, but ${actions[action].rule}`);
+    if (!isChanged) throw new ResultError('conflict', `the task ${id} is ${status.state}, but ${actions[action].rule}`);
     await printTask(flags, status);
   });
 }
@@ -172,9 +159,7 @@ async function changeDead(action: 'retry' | 'discard', prefix: string, flags: Bu
       return;
     }
     const selection = { after, limit, where };
-    const result = await (action === 'retry'
-      ? admin.retryDead({ ...selection, steps })
-      : admin.discardDead(selection));
+    const result = await (action === 'retry' ? admin.retryDead({ ...selection, steps }) : admin.discardDead(selection));
     const { changed, refused, refusals, next } = result;
     const rest = next === undefined ? '' : `; continue with --after ${next}`;
     await writeRow(flags, result, [`${action === 'retry' ? 'retried' : 'discarded'} ${changed}${rest}`]);

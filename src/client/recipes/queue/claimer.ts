@@ -193,8 +193,7 @@ export class Claimer {
         if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
         if (batch === 'stalled' || batch.kind === 'resync') return 'stale';
         for (const event of batch.events) view.apply(event);
-        if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key))
-          return 'overtaken';
+        if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key)) return 'overtaken';
         if (!batch.more && view.freeCount > view.reserved) return 'ready';
         if (view.waitersAhead.size < ahead) alarm.clear();
       }

@@ -51,8 +51,7 @@ export class OpenJob implements Job {
       { ...options, guard: options.guard ?? this },
     );
     this.#end();
-    if (!succeeded)
-      throw new KvorumError('GUARD_FAILED', 'the claim on the job was lost; nothing was changed');
+    if (!succeeded) throw new KvorumError('GUARD_FAILED', 'the claim on the job was lost; nothing was changed');
   }
 
   async giveBack(options: WriteOptions = {}): Promise<void> {

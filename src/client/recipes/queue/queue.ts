@@ -61,9 +61,6 @@ export class OpenQueue implements Queue {
   }
 
   #closedError(): KvorumError {
-    return new KvorumError(
-      'CLOSED',
-      `queue ${this.name} was disposed; call kv.queue again to take further jobs`,
-    );
+    return new KvorumError('CLOSED', `queue ${this.name} was disposed; call kv.queue again to take further jobs`);
   }
 }

@@ -14,11 +14,7 @@ import type { EtcdCall } from '../service.js';
 const localServicePattern = /^(Cluster|Maintenance|Auth)\./;
 
 /** The user of the call's token, or else the identity of its connection. */
-export function authenticate(
-  context: EtcdContext,
-  name: MethodName,
-  call: EtcdCall,
-): Principal | Promise<Principal> {
+export function authenticate(context: EtcdContext, name: MethodName, call: EtcdCall): Principal | Promise<Principal> {
   const isOpen = call.token === undefined && context.backend.isAccessEnabled() === false;
   // Ignore the token of a login, because a client that logs in again still sends its expired token.
   return isOpen || name === 'Auth.Authenticate' ? call.principal : identify(context, name, call);
@@ -29,10 +25,7 @@ async function identify(context: EtcdContext, name: MethodName, call: EtcdCall):
   const { address } = call;
   try {
     if (principal === anonymous || localServicePattern.test(name))
-      await context.backend.authorize(
-        { principal, address },
-        { operation: name, privilege: 'user', keys: [] },
-      );
+      await context.backend.authorize({ principal, address }, { operation: name, privilege: 'user', keys: [] });
   } catch (error) {
     // Clients log in when they get this error.
     throw principal === anonymous && KvorumError.is(error, 'DENIED') ? etcdErrors.userEmpty : error;

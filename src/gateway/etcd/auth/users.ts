@@ -101,19 +101,14 @@ class PasswordHasher {
   }
 
   /** Resolves with `undefined` for an empty password, with which no login is possible. */
-  async hash(request: {
-    readonly password: string;
-    readonly hashedPassword: string;
-  }): Promise<ByteString | undefined> {
+  async hash(request: { readonly password: string; readonly hashedPassword: string }): Promise<ByteString | undefined> {
     const password = toBytes(request.password);
     if (request.hashedPassword !== '') throw hashedPasswordRefused;
     if (password.length > accessLimits.passwordBytesMax) throw passwordTooLong;
     if (password.length === 0) return undefined;
     if (this.waiting >= hashesWaitingMax) throw etcdErrors.tooManyRequests;
     this.waiting++;
-    const hashing = this.last.then(() =>
-      hashPassword(password, this.context.backend.env.entropy.bytes(saltBytes)),
-    );
+    const hashing = this.last.then(() => hashPassword(password, this.context.backend.env.entropy.bytes(saltBytes)));
     this.last = hashing.catch(() => undefined).then(() => this.waiting--);
     return hashing;
   }

@@ -3,13 +3,7 @@
 
 import { copyBytes } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
-import {
-  kvLimits,
-  type KeyRecord,
-  type KeySpan,
-  type Revision,
-  type TransactionStep,
-} from '../../../kv/commands.js';
+import { kvLimits, type KeyRecord, type KeySpan, type Revision, type TransactionStep } from '../../../kv/commands.js';
 import { SharedReads } from '../../shared-reads.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
@@ -78,10 +72,7 @@ async function applyIfLeader(
   if (!canExist) return { isLeader: false, revision: context.cluster().revision };
   const compare = [{ kind: 'createRevision', of: key, relation: '=', number: rev }] as const;
   const operation = { kind: 'transaction', compare, success: [step], failure: [] } as const;
-  const { path, revision } = await context.backend.execute(
-    { kind: 'transaction', operation },
-    context.step(call),
-  );
+  const { path, revision } = await context.backend.execute({ kind: 'transaction', operation }, context.step(call));
   return { isLeader: path === '\x01', revision };
 }
 
@@ -109,9 +100,7 @@ async function observe(
     const ranges = [leader === undefined ? span : singleKeySpan(leader.key)];
     const changedAt = await nextChange(context, call, { ranges, only: 'all' }, revision);
     const next =
-      changedAt === undefined
-        ? undefined
-        : await readChanged(new ReadView(context, call, changedAt), span, leader);
+      changedAt === undefined ? undefined : await readChanged(new ReadView(context, call, changedAt), span, leader);
     ({ leader, revision } = next ?? (await readElection(context, call, span)));
   }
 }

@@ -49,8 +49,7 @@ export async function acquire(
   const span = queueSpan(name);
   // A caller that cannot read the queue could not leave it either, and its key would block the others.
   await checkMayRead(context, call, [span]);
-  const leaseId =
-    lease === 0 ? Number((await leases.grant({ ID: 0n, TTL: defaultTtlSeconds }, call)).ID) : lease;
+  const leaseId = lease === 0 ? Number((await leases.grant({ ID: 0n, TTL: defaultTtlSeconds }, call)).ID) : lease;
   if (!isLeaseId(leaseId)) throw etcdErrors.leaseNotFound;
   const key = `${span.start}${leaseId.toString(16)}`;
   if (key.length > kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
@@ -94,8 +93,7 @@ async function waitUntilFirst(
       return { own: found, predecessor: newestOlder, revision: view.revision };
     });
     if (call.isCancelled) throw etcdErrors.cancelled;
-    if (predecessor === undefined)
-      return { key, leaseId: own.leaseId, createRevision: own.createRevision, revision };
+    if (predecessor === undefined) return { key, leaseId: own.leaseId, createRevision: own.createRevision, revision };
     await nextChange(
       context,
       call,
@@ -111,13 +109,8 @@ export async function readHolder(view: ReadView, span: KeySpan): Promise<KeyReco
   return oldest === undefined ? undefined : readKey(view, oldest.key, false);
 }
 
-export async function readKey(
-  view: ReadView,
-  key: ByteString,
-  keysOnly: boolean,
-): Promise<KeyRecord | undefined> {
-  for await (const [record] of view.scan(singleKeySpan(key), { reverse: false, keysOnly, limit: 1 }))
-    return record;
+export async function readKey(view: ReadView, key: ByteString, keysOnly: boolean): Promise<KeyRecord | undefined> {
+  for await (const [record] of view.scan(singleKeySpan(key), { reverse: false, keysOnly, limit: 1 })) return record;
   return undefined;
 }
 
@@ -135,7 +128,5 @@ async function pickContender(
 }
 
 function isOlder(one: KeyRecord, other: KeyRecord): boolean {
-  return one.createRevision === other.createRevision
-    ? one.key < other.key
-    : one.createRevision < other.createRevision;
+  return one.createRevision === other.createRevision ? one.key < other.key : one.createRevision < other.createRevision;
 }

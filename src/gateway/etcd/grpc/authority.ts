@@ -35,8 +35,7 @@ export class AuthorityFilter {
     while (at + frameHeaderBytes <= input.length) {
       const length = input.readUIntBE(at, 3);
       const end = at + frameHeaderBytes + length;
-      const isPlainHeaders =
-        input[at + 3] === headersType && (input.readUInt8(at + 4) & paddedOrPriority) === 0;
+      const isPlainHeaders = input[at + 3] === headersType && (input.readUInt8(at + 4) & paddedOrPriority) === 0;
       if (isPlainHeaders && length <= frameBytesMax) {
         if (end > input.length) break;
         const replaced = withBlankAuthority(input.subarray(at, end));

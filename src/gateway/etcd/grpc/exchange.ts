@@ -12,13 +12,7 @@ import { methods, type MethodName, type RequestOf, type ResponseOf } from '../pr
 import { encodeShared } from '../proto/shared.js';
 import { totalByteLength, encodeInSlices, largeResponseBytes } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
-import {
-  ChunkedResponse,
-  requestBytesMax,
-  type EtcdCall,
-  type EtcdServer,
-  type ResponseStream,
-} from '../service.js';
+import { ChunkedResponse, requestBytesMax, type EtcdCall, type EtcdServer, type ResponseStream } from '../service.js';
 import { encodeFrame, encodeStatusMessage, framePrefix, FrameReader } from './framing.js';
 
 type Request = RequestOf<MethodName>;
@@ -46,10 +40,7 @@ export interface ConnectionCalls {
   onDone(exchange: GrpcExchange): void;
 }
 
-const notOneRequest = new EtcdError(
-  grpcCodes.INTERNAL,
-  'grpc: this method takes exactly one request message',
-);
+const notOneRequest = new EtcdError(grpcCodes.INTERNAL, 'grpc: this method takes exactly one request message');
 const truncatedError = new EtcdError(grpcCodes.INTERNAL, 'grpc: the request ended within a message');
 
 /** Ends a stream that has sent nothing yet with a status alone. */
@@ -92,13 +83,7 @@ export class GrpcExchange implements ResponseStream<Response> {
   private isClosed = false;
   private isMidMessage = false;
 
-  constructor(
-    stream: ServerHttp2Stream,
-    name: MethodName,
-    call: EtcdCall,
-    server: EtcdServer,
-    calls: ConnectionCalls,
-  ) {
+  constructor(stream: ServerHttp2Stream, name: MethodName, call: EtcdCall, server: EtcdServer, calls: ConnectionCalls) {
     this.stream = stream;
     this.name = name;
     this.call = call;
@@ -117,9 +102,7 @@ export class GrpcExchange implements ResponseStream<Response> {
   get heldBytes(): number {
     const input = this.reader.heldBytes + (this.request?.length ?? this.requests?.heldBytes ?? 0);
     const { readableLength, writableLength } = this.stream;
-    const buffered = this.isClosed
-      ? 0
-      : readableLength + (this.queue?.heldBytes(writableLength) ?? writableLength);
+    const buffered = this.isClosed ? 0 : readableLength + (this.queue?.heldBytes(writableLength) ?? writableLength);
     return input + buffered + this.call.heldBytes;
   }
 
@@ -201,8 +184,7 @@ export class GrpcExchange implements ResponseStream<Response> {
       if (this.isOver) throw etcdErrors.cancelled;
     });
     if (this.isOver) return;
-    for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces])
-      if (piece.length > 0) this.write(piece);
+    for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces]) if (piece.length > 0) this.write(piece);
   }
 
   private async sendParts(result: ChunkedResponse<Response>): Promise<void> {
@@ -243,10 +225,7 @@ export class GrpcExchange implements ResponseStream<Response> {
     return new SendQueue({
       write: (chunk, _isLast, done) => void stream.write(chunk, done),
       sliceBytes: () =>
-        Math.max(
-          sliceBytesMin,
-          Math.min(sliceBytesMax, Math.floor(connectionSliceBytes / this.calls.count())),
-        ),
+        Math.max(sliceBytesMin, Math.min(sliceBytesMax, Math.floor(connectionSliceBytes / this.calls.count()))),
       emptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
     });
   }

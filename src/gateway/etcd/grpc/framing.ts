@@ -107,8 +107,5 @@ const statusMessageBytesMax = 1_024;
 export function encodeStatusMessage(text: string): string {
   return Buffer.from(text)
     .toString('latin1', 0, statusMessageBytesMax)
-    .replace(
-      /[^ -$&-~]|^ | $/g,
-      (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,
-    );
+    .replace(/[^ -$&-~]|^ | $/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`);
 }

@@ -139,12 +139,8 @@ export class GrpcServer {
     // A reset by the client is an error here. The `close` event follows it.
     stream.on('error', () => undefined);
     if (stream.destroyed || stream.closed) return void stream.destroy();
-    if (client.exchanges.size >= this.limits.streamsMax)
-      return stream.close(constants.NGHTTP2_REFUSED_STREAM);
-    if (
-      headers[':method'] !== 'POST' ||
-      !/^application\/grpc($|\+proto|;)/.test(headers['content-type'] ?? '')
-    ) {
+    if (client.exchanges.size >= this.limits.streamsMax) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
+    if (headers[':method'] !== 'POST' || !/^application\/grpc($|\+proto|;)/.test(headers['content-type'] ?? '')) {
       return rejectPlainRequest(stream, headers[':method']);
     }
     try {
@@ -163,8 +159,7 @@ export class GrpcServer {
   ): void {
     const path = headers[':path'] ?? '';
     const name = methodsByPath.get(path);
-    if (name === undefined)
-      throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
+    if (name === undefined) throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
     if (headers.origin !== undefined) throw originRefused;
     if ((headers['grpc-encoding'] ?? 'identity') !== 'identity') throw compressionUnsupported;
     const call = new EtcdCall({
@@ -201,6 +196,5 @@ export class GrpcServer {
 function rejectPlainRequest(stream: ServerHttp2Stream, method: string | undefined): void {
   stream.respond({ ':status': 415, 'content-type': 'text/plain' });
   stream.resume();
-  if (method !== 'HEAD')
-    stream.end('HTTP/2 at this address serves only gRPC; use HTTP/1.1 for other requests\n');
+  if (method !== 'HEAD') stream.end('HTTP/2 at this address serves only gRPC; use HTTP/1.1 for other requests\n');
 }

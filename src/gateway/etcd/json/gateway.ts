@@ -39,10 +39,7 @@ const httpStatuses: Readonly<Partial<Record<GrpcCode, number>>> = {
 };
 const notFound = new EtcdError(grpcCodes.NOT_FOUND, 'Not Found');
 const wrongMethod = new EtcdError(grpcCodes.UNIMPLEMENTED, 'Method Not Allowed');
-const severalRequests = new EtcdError(
-  grpcCodes.INVALID_ARGUMENT,
-  'invalid JSON request: this method takes one object',
-);
+const severalRequests = new EtcdError(grpcCodes.INVALID_ARGUMENT, 'invalid JSON request: this method takes one object');
 
 export class JsonGateway {
   private readonly server: EtcdServer;
@@ -103,11 +100,7 @@ export class JsonGateway {
     return call;
   }
 
-  private async serveUnary(
-    name: MethodName,
-    [message]: readonly Request[],
-    call: EtcdCall,
-  ): Promise<ApiResponse> {
+  private async serveUnary(name: MethodName, [message]: readonly Request[], call: EtcdCall): Promise<ApiResponse> {
     const result = await this.server.unary(name, message ?? fromJson(methods[name].request, {}), call);
     assert(!(result instanceof ChunkedResponse), 'the JSON gateway accepts no response in parts');
     const { response } = methods[name];
@@ -117,19 +110,13 @@ export class JsonGateway {
   }
 
   /** The status line waits for the first message, so that an immediate failure has its HTTP status. */
-  private async serveStream(
-    name: MethodName,
-    messages: readonly Request[],
-    call: EtcdCall,
-  ): Promise<ApiResponse> {
+  private async serveStream(name: MethodName, messages: readonly Request[], call: EtcdCall): Promise<ApiResponse> {
     const { kind, request, response } = methods[name];
     const requests = new RequestQueue<Request>();
     for (const message of messages) requests.push(message);
     if (messages.length === 0 && kind !== 'bidi') requests.push(fromJson(request, {}));
     requests.end();
-    const out = new ChunkStream<ResponseOf<MethodName>>((own, shared) =>
-      stringifyShared(response, own, shared),
-    );
+    const out = new ChunkStream<ResponseOf<MethodName>>((own, shared) => stringifyShared(response, own, shared));
     let status = 200;
     const fail = ({ code, message }: EtcdError): void => {
       const http_code = toHttpStatus(code);

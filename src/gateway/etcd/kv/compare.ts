@@ -9,20 +9,14 @@ import type { ReadView } from './view.js';
 
 export type KeyCompare = CompareNumber | CompareValue;
 
-const relations = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const satisfies Record<
-  string,
-  Relation
->;
+const relations = { EQUAL: '=', GREATER: '>', LESS: '<', NOT_EQUAL: '!=' } as const satisfies Record<string, Relation>;
 const targets = {
   VERSION: ['version', 'version'],
   CREATE: ['createRevision', 'create_revision'],
   MOD: ['modRevision', 'mod_revision'],
   LEASE: ['leaseId', 'lease'],
 } as const;
-const invalidCompare = new EtcdError(
-  grpcCodes.INVALID_ARGUMENT,
-  'kvorum: a compare has an unknown result or target',
-);
+const invalidCompare = new EtcdError(grpcCodes.INVALID_ARGUMENT, 'kvorum: a compare has an unknown result or target');
 
 /** Returns `undefined` for a compare that is always true. */
 export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefined {
@@ -34,14 +28,11 @@ export function parseCompare(compare: Message<'Compare'>): KeyCompare | undefine
   const of = span === undefined ? key.slice(0, kvLimits.keyBytesMax) : isOneKey(span) ? span.start : span;
   const never = { kind: 'version', of, relation: '<', number: 0 } as const;
   if (target === 'VALUE') {
-    return span === undefined
-      ? never
-      : { kind: 'value', of, relation, value: compare.value ?? new Uint8Array(0) };
+    return span === undefined ? never : { kind: 'value', of, relation, value: compare.value ?? new Uint8Array(0) };
   }
   const [kind, field] = targets[target];
   const translated = { kind, of, relation, number: compare[field] ?? 0 };
-  if (span !== undefined && translated.number >= 0 && Number.isSafeInteger(translated.number))
-    return translated;
+  if (span !== undefined && translated.number >= 0 && Number.isSafeInteger(translated.number)) return translated;
   // Either the number is outside what kvorum stores (negative, or 2^53 and above), or the range can hold no
   // key. Every key then gives the same result as a missing key, so the compare is a constant.
   return numberHolds(translated, undefined) ? undefined : never;
@@ -63,8 +54,7 @@ async function compareHolds(view: ReadView, compare: KeyCompare): Promise<boolea
   })) {
     for (const record of page) {
       isEmpty = false;
-      if (!(compare.kind === 'value' ? valueHolds(compare, record.value) : numberHolds(compare, record)))
-        return false;
+      if (!(compare.kind === 'value' ? valueHolds(compare, record.value) : numberHolds(compare, record))) return false;
     }
   }
   return !isEmpty || (compare.kind !== 'value' && numberHolds(compare, undefined));

@@ -48,11 +48,9 @@ export class CountCache {
     let nearest: { readonly count: number; readonly gap: Segment } | undefined;
     for (const known of this.remembered) {
       const gap = findGap(view, known, segment);
-      if (gap !== undefined && known.count < (nearest?.count ?? Infinity))
-        nearest = { count: known.count, gap };
+      if (gap !== undefined && known.count < (nearest?.count ?? Infinity)) nearest = { count: known.count, gap };
     }
-    const count =
-      nearest === undefined ? await view.count(segment) : nearest.count - (await view.count(nearest.gap));
+    const count = nearest === undefined ? await view.count(segment) : nearest.count - (await view.count(nearest.gap));
     this.remember(view, segment, count);
     return count;
   }

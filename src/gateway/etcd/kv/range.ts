@@ -66,8 +66,7 @@ export async function readRange(
 /** Reads first, because a remembered count would skip the checks of compaction and permissions. */
 async function countOnly(view: ReadView, span: KeySpan, counts: CountCache): Promise<number> {
   let found = 0;
-  for await (const page of view.scan(span, { reverse: false, keysOnly: true, limit: 2 }))
-    found += page.length;
+  for await (const page of view.scan(span, { reverse: false, keysOnly: true, limit: 2 })) found += page.length;
   return found < 2 ? found : counts.count(view, span);
 }
 
@@ -126,8 +125,7 @@ async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest):
   let selectedAtLastSort = 0;
   const keepBest = (): void => {
     selectedAtLastSort = selected;
-    for (const dropped of records.sort(compare).splice(limit))
-      view.context.hold(view.call, -memorySize(dropped));
+    for (const dropped of records.sort(compare).splice(limit)) view.context.hold(view.call, -memorySize(dropped));
   };
   for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
     count += page.length;
@@ -147,8 +145,7 @@ async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest):
 function createComparator({ sort_target, sort_order }: RangeRequest): (a: KeyRecord, b: KeyRecord) => number {
   const sign = sort_order === 'DESCEND' ? -1 : 1;
   if (sort_target === 'VALUE') return (a, b) => sign * asBuffer(a.value).compare(b.value);
-  const field =
-    sort_target === 'VERSION' ? 'version' : sort_target === 'CREATE' ? 'createRevision' : 'modRevision';
+  const field = sort_target === 'VERSION' ? 'version' : sort_target === 'CREATE' ? 'createRevision' : 'modRevision';
   return (a, b) => sign * (a[field] - b[field]);
 }
 
@@ -195,8 +192,7 @@ export function buildChunkedResponse(
   });
   async function* parts(): AsyncGenerator<RangeResponse> {
     yield { header };
-    for (let at = 0; at < records.length; at += partRecordsMax)
-      yield partOf(records.slice(at, at + partRecordsMax));
+    for (let at = 0; at < records.length; at += partRecordsMax) yield partOf(records.slice(at, at + partRecordsMax));
     if (unread !== undefined) {
       let left = unread.length;
       const options = {

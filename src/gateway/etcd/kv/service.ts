@@ -104,15 +104,11 @@ export class KvService {
     return { header, prev_kv: previous };
   }
 
-  async deleteRange(
-    request: RequestOf<'KV.DeleteRange'>,
-    call: EtcdCall,
-  ): Promise<ResponseOf<'KV.DeleteRange'>> {
+  async deleteRange(request: RequestOf<'KV.DeleteRange'>, call: EtcdCall): Promise<ResponseOf<'KV.DeleteRange'>> {
     const { context } = this;
     if (request.key === '') throw etcdErrors.emptyKey;
     const span = parseSpan(request.key, request.range_end);
-    if (span === undefined)
-      return { header: context.header(await context.backend.readIndex(context.step(call))) };
+    if (span === undefined) return { header: context.header(await context.backend.readIndex(context.step(call))) };
     if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
     const command = { kind: 'write', operation: toDeleteOperation(span) } as const;
@@ -136,10 +132,7 @@ export class KvService {
     if (request.revision <= 0) throw etcdErrors.compacted;
     if (!Number.isSafeInteger(request.revision)) throw etcdErrors.futureRevision;
     const operation = { kind: 'compact', revision: request.revision, keepsChanges: true } as const;
-    const { revision, count } = await context.backend.execute(
-      { kind: 'write', operation },
-      context.step(call),
-    );
+    const { revision, count } = await context.backend.execute({ kind: 'write', operation }, context.step(call));
     if (count === 0) throw etcdErrors.compacted;
     // The client's next watch on this node must see the compaction. A compaction creates no revision to wait
     // for, so use a ReadIndex.

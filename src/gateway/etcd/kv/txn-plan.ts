@@ -50,8 +50,7 @@ function planStep(context: EtcdContext, op: Message<'RequestOp'>, operationsMax:
     checkRange(range);
     return { kind: 'range', request: range };
   }
-  if (put !== undefined)
-    return { kind: 'put', operation: toPutOperation(context, put), wantsPrevious: put.prev_kv };
+  if (put !== undefined) return { kind: 'put', operation: toPutOperation(context, put), wantsPrevious: put.prev_kv };
   if (txn !== undefined) return planTxn(context, txn, operationsMax);
   if (deletion === undefined) throw etcdErrors.keyNotFound;
   if (deletion.key === '') throw etcdErrors.emptyKey;

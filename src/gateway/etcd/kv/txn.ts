@@ -58,9 +58,7 @@ async function write(
     await checkMayRead(context, call, leaves.filter(needsRead).map(spanOfStep));
     checkNotLagging(context);
   }
-  const { revision, path, results } = await context.backend
-    .execute(command, context.step(call))
-    .catch(rethrowPutError);
+  const { revision, path, results } = await context.backend.execute(command, context.step(call)).catch(rethrowPutError);
   const header = context.header(revision);
   let reached = 0;
   const branch = await takeBranch(plan, () => path[reached++] === '\x01');
@@ -72,9 +70,7 @@ async function write(
   const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
   const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
   const respond = (): Promise<TxnResponse> => new Responder(view, counts, revision, deleted).respond(branch);
-  const response = await (taken.some(needsRead)
-    ? readAfterWrite(context, call, revision, respond)
-    : respond());
+  const response = await (taken.some(needsRead) ? readAfterWrite(context, call, revision, respond) : respond());
   return { ...response, header };
 }
 
@@ -88,10 +84,7 @@ function needsRead(step: LeafStep): boolean {
 }
 
 /** Asks `succeeds` for each transaction that is reached, outermost first. */
-async function takeBranch(
-  plan: TxnPlan,
-  succeeds: (plan: TxnPlan) => boolean | Promise<boolean>,
-): Promise<Branch> {
+async function takeBranch(plan: TxnPlan, succeeds: (plan: TxnPlan) => boolean | Promise<boolean>): Promise<Branch> {
   const succeeded = await succeeds(plan);
   const steps: (LeafStep | Branch)[] = [];
   for (const step of succeeded ? plan.success : plan.failure) {
@@ -138,9 +131,7 @@ class Responder {
       }
       case 'put': {
         const { key } = step.operation;
-        const [previous] = step.wantsPrevious
-          ? await readKeyValues(view, { start: key, end: `${key}\0` })
-          : [];
+        const [previous] = step.wantsPrevious ? await readKeyValues(view, { start: key, end: `${key}\0` }) : [];
         view.notePut(key, this.written);
         this.revision = this.written;
         return { response_put: { header: { revision: this.revision }, prev_kv: previous } };

@@ -73,16 +73,12 @@ export class ReadView {
       if (written.end === undefined) return segments;
       start = written.end;
     }
-    if (span.end === undefined || start < span.end)
-      segments.push({ start, end: span.end, revision: this.revision });
+    if (span.end === undefined || start < span.end) segments.push({ start, end: span.end, revision: this.revision });
     return segments;
   }
 
   /** The records of the span, a page at a time. */
-  async *scan(
-    span: KeySpan,
-    { reverse, keysOnly, limit }: ScanOptions,
-  ): AsyncGenerator<readonly KeyRecord[]> {
+  async *scan(span: KeySpan, { reverse, keysOnly, limit }: ScanOptions): AsyncGenerator<readonly KeyRecord[]> {
     const segments = this.splitAtWrites(span);
     let left = limit;
     for (const segment of reverse ? segments.reverse() : segments) {
@@ -146,9 +142,7 @@ export async function readLatest<T>(
   const { backend } = context;
   for (;;) {
     if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
-    const revision = isSerializable
-      ? context.cluster().revision
-      : await backend.readIndex(context.step(call));
+    const revision = isSerializable ? context.cluster().revision : await backend.readIndex(context.step(call));
     try {
       return await read(new ReadView(context, call, revision, true));
     } catch (error) {
@@ -159,6 +153,5 @@ export async function readLatest<T>(
 }
 
 export async function awaitApplied(context: EtcdContext, call: EtcdCall, revision: Revision): Promise<void> {
-  if (context.cluster().revision < revision)
-    await context.backend.waitForRevision(revision, context.step(call));
+  if (context.cluster().revision < revision) await context.backend.waitForRevision(revision, context.step(call));
 }

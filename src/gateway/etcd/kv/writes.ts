@@ -28,12 +28,10 @@ export function toPutOperation(context: EtcdContext, request: Message<'PutReques
   if (key === '') throw etcdErrors.emptyKey;
   if (ignore_value && value.length > 0) throw etcdErrors.valueProvided;
   if (ignore_lease && lease !== 0) throw etcdErrors.leaseProvided;
-  if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.largeValueBytesMax)
-    throw etcdErrors.requestTooLarge;
+  if (key.length > kvLimits.keyBytesMax || value.length > kvLimits.largeValueBytesMax) throw etcdErrors.requestTooLarge;
   let put: PutOperation = { kind: 'put', key, value };
   // An impossible lease id must fail only if the put's branch is taken, so an unused id stands in for it.
-  if (lease !== 0)
-    put = { ...put, leaseId: isLeaseId(lease) ? lease : randomLeaseId(context.backend.env.entropy) };
+  if (lease !== 0) put = { ...put, leaseId: isLeaseId(lease) ? lease : randomLeaseId(context.backend.env.entropy) };
   if (ignore_value) put = { ...put, keepValue: true };
   return ignore_lease ? { ...put, keepLease: true } : put;
 }
@@ -47,9 +45,7 @@ export function toDeleteOperation(span: KeySpan): DeleteOperation | DeleteRangeO
  * code only for `ignore_value` or `ignore_lease` on a missing key.
  */
 export function rethrowPutError(error: unknown): never {
-  throw KvorumError.is(error, 'INVALID_ARGUMENT') && error.outcome === 'none'
-    ? etcdErrors.keyNotFound
-    : error;
+  throw KvorumError.is(error, 'INVALID_ARGUMENT') && error.outcome === 'none' ? etcdErrors.keyNotFound : error;
 }
 
 /** Call this before sending a write whose response needs reads on this node. */

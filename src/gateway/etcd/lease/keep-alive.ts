@@ -97,15 +97,11 @@ export class KeepAlives {
         const operation = { kind: 'keepLeases', leaseIds: [...positions.keys()] } as const;
         // Urgent, because callers share one write queue, and one caller's backlog of writes must not let
         // another's lease expire.
-        return backend.execute(
-          { kind: 'write', operation, isUrgent: true },
-          { principal, timeoutMs: stepTimeoutMs },
-        );
+        return backend.execute({ kind: 'write', operation, isUrgent: true }, { principal, timeoutMs: stepTimeoutMs });
       })
       .catch((error: unknown) => {
         const status = toEtcdError(error);
-        const isFinal =
-          status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.UNAUTHENTICATED;
+        const isFinal = status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.UNAUTHENTICATED;
         throw isFinal ? status : etcdErrors.timedOut;
       });
     const batch = { positions, result };

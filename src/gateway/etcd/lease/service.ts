@@ -35,10 +35,7 @@ export class LeaseService {
     };
   }
 
-  async grant(
-    { ID, TTL }: RequestOf<'Lease.LeaseGrant'>,
-    call: EtcdCall,
-  ): Promise<ResponseOf<'Lease.LeaseGrant'>> {
+  async grant({ ID, TTL }: RequestOf<'Lease.LeaseGrant'>, call: EtcdCall): Promise<ResponseOf<'Lease.LeaseGrant'>> {
     const { context } = this;
     if (ID !== 0n && !isLeaseId(ID)) {
       const message = `kvorum: lease ID ${ID} is not from 1 to ${Number.MAX_SAFE_INTEGER}; choose another, or 0 for a random one`;
@@ -48,18 +45,12 @@ export class LeaseService {
     if (ttlMs > kvLimits.sharedLeaseTtlMsMax) throw etcdErrors.leaseTtlTooLarge;
     const leaseId = ID === 0n ? randomLeaseId(context.backend.env.entropy) : Number(ID);
     const operation = { kind: 'grantLease', leaseId, ttlMs, shared: true } as const;
-    const { code, revision } = await context.backend.execute(
-      { kind: 'write', operation },
-      context.step(call),
-    );
+    const { code, revision } = await context.backend.execute({ kind: 'write', operation }, context.step(call));
     if (code === 'CONFLICT') throw etcdErrors.leaseExists;
     return { header: context.header(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
   }
 
-  async revoke(
-    { ID }: RequestOf<'Lease.LeaseRevoke'>,
-    call: EtcdCall,
-  ): Promise<ResponseOf<'Lease.LeaseRevoke'>> {
+  async revoke({ ID }: RequestOf<'Lease.LeaseRevoke'>, call: EtcdCall): Promise<ResponseOf<'Lease.LeaseRevoke'>> {
     const { context } = this;
     if (!isLeaseId(ID)) throw etcdErrors.leaseNotFound;
     const operation = { kind: 'revokeLease', leaseId: Number(ID) } as const;
@@ -109,10 +100,7 @@ export class LeaseService {
     const leases: { ID: bigint }[] = [];
     for (;;) {
       const after = Number(leases.at(-1)?.ID ?? 0);
-      const page = await context.backend.query(
-        { kind: 'leases', after, limit: pageLimit },
-        context.step(call),
-      );
+      const page = await context.backend.query({ kind: 'leases', after, limit: pageLimit }, context.step(call));
       context.hold(call, listItemBytes * page.leases.length);
       for (const { leaseId } of page.leases) leases.push({ ID: BigInt(leaseId) });
       if (!page.more) return { header: context.header(), leases };

@@ -62,8 +62,7 @@ export async function stringifyInSlices<Name extends MessageName>(
       for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause))
         items.push([Buffer.from(JSON.stringify(only(slice))).subarray(1, -1)]);
     } else {
-      for (const item of [value].flat())
-        items.push(await stringifyInSlices(type.name, item as AnyMessage, pause));
+      for (const item of [value].flat()) items.push(await stringifyInSlices(type.name, item as AnyMessage, pause));
     }
     if (items.length > 0)
       members.push(isRepeated ? joinItems(`"${field}":[`, items, ']') : joinItems(`"${field}":`, items, ''));

@@ -51,12 +51,7 @@ class WatchStream implements WatcherOwner, WatchOutlet {
   private isEnded = false;
   private settle: (error?: Error) => void = () => undefined;
 
-  constructor(
-    context: EtcdContext,
-    permit: AssemblyPermit,
-    call: EtcdCall,
-    out: ResponseStream<WatchResponse>,
-  ) {
+  constructor(context: EtcdContext, permit: AssemblyPermit, call: EtcdCall, out: ResponseStream<WatchResponse>) {
     this.context = context;
     this.permit = permit;
     this.call = call;

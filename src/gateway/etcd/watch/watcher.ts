@@ -161,8 +161,7 @@ export class Watcher implements WatchReader, Assembler {
       return this.cancel({ compact_revision: oldest });
     }
     const status = toEtcdError(error);
-    const isOfThisWatch =
-      status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.RESOURCE_EXHAUSTED;
+    const isOfThisWatch = status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.RESOURCE_EXHAUSTED;
     if (!isOfThisWatch) return owner.fail(etcdErrors.stopped);
     if (owner.call.principal.tokenId === undefined) return this.reject(status.message);
     // If the token is no longer valid, end the whole stream. A client resumes an ended stream with a new

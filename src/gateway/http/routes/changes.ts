@@ -38,9 +38,7 @@ export const changesRoute = route({
   parameters: {
     key: key.optional(),
     ...spanParameters,
-    after: integer(0)
-      .optional()
-      .describe('The position of the previous response. Default: the current revision.'),
+    after: integer(0).optional().describe('The position of the previous response. Default: the current revision.'),
     waitMs: integer(0, waitMsMax).optional().describe('How long to wait if there is no change. Default 0.'),
     limit: integer(1, limitMax)
       .optional()

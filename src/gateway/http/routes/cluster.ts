@@ -55,9 +55,7 @@ export const clusterRoutes: readonly Route[] = [
     parameters: callParameters,
     responses: { 200: { description: 'The status, also without a quorum.', schema: statusSchema } },
     async handle({ backend, call: { principal, timeoutMs } }) {
-      return jsonReply(
-        statusToJson(await backend.withClient(principal, (client) => client.status({ timeoutMs }))),
-      );
+      return jsonReply(statusToJson(await backend.withClient(principal, (client) => client.status({ timeoutMs }))));
     },
   }),
   route({

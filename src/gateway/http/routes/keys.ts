@@ -136,27 +136,18 @@ function put(context: Context<parameter.ParametersOf<typeof putParameters>>): Pr
 export function deleteKey(context: Context, key: ByteString, guard: Guard | undefined): Promise<Reply> {
   const condition = parseCondition(context.request.headers);
   if (condition === undefined) return write(context, { kind: 'delete', key }, guard);
-  if (condition.revision === 0)
-    throw invalid('If-Match on a delete must be a revision of at least 1, not "0"');
+  if (condition.revision === 0) throw invalid('If-Match on a delete must be a revision of at least 1, not "0"');
   return write(context, { kind: 'delete', key, condition }, guard);
 }
 
 type Operation = PutOperation | DeleteOperation;
 
-async function write(
-  context: Context,
-  operation: Operation,
-  guard: Guard | undefined,
-  ttlMs?: number,
-): Promise<Reply> {
+async function write(context: Context, operation: Operation, guard: Guard | undefined, ttlMs?: number): Promise<Reply> {
   const idempotencyKey = parseIdempotencyKey(context.request.headers);
-  if (idempotencyKey !== undefined)
-    return writeIdempotently(context, operation, guard, ttlMs, idempotencyKey);
+  if (idempotencyKey !== undefined) return writeIdempotently(context, operation, guard, ttlMs, idempotencyKey);
   if (operation.kind === 'put' && ttlMs !== undefined) return putWithTtl(context, operation, guard, ttlMs);
   const command =
-    guard === undefined
-      ? ({ kind: 'write', operation } as const)
-      : ({ kind: 'write', operation, guard } as const);
+    guard === undefined ? ({ kind: 'write', operation } as const) : ({ kind: 'write', operation, guard } as const);
   const { code, revision, count, current } = await context.backend.execute(command, context.call);
   if (code !== 'OK') return conflictReply(operation.key, revision, current?.modRevision);
   return writtenReply(operation, revision, count);
@@ -204,9 +195,7 @@ async function writeIdempotently(
     ...(kind === 'delete' ? { deletedKey: key } : {}),
   });
   const { succeeded, revision, deleted = 0 } = result;
-  const reply = succeeded
-    ? writtenReply(operation, revision, deleted, true)
-    : conflictReply(operation.key, revision);
+  const reply = succeeded ? writtenReply(operation, revision, deleted, true) : conflictReply(operation.key, revision);
   return markIfReplayed(reply, result);
 }
 

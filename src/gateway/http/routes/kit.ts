@@ -19,9 +19,7 @@ const importKit = lazyImport(() => import('../kit-admin.js'));
 
 const bytesMax = 65_536;
 const prefix = key.describe('The key prefix that was passed to log(), task() or service().');
-const limit = integer(1, 1_000)
-  .optional()
-  .describe('The maximum number of tasks in the response. Default 100.');
+const limit = integer(1, 1_000).optional().describe('The maximum number of tasks in the response. Default 100.');
 const state = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
 const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
@@ -102,9 +100,7 @@ const taskDetails = component(
     result: value.optional(),
     eventType: z.string().optional().describe('The type of the event, for a task of log.on.'),
     steps: z.array(stepSchema).describe("A saga's journal. It is empty for a dead letter."),
-    stepReports: z
-      .array(stepReport)
-      .describe('The state of each step, with the first 1,000 characters of its result.'),
+    stepReports: z.array(stepReport).describe('The state of each step, with the first 1,000 characters of its result.'),
   }),
 );
 const next = z.string().optional().describe('The value of after with which to continue. Absent at the end.');
@@ -200,9 +196,7 @@ export const kitRoutes: readonly Route[] = [
     responses: { 200: { description: 'The tasks.', schema: taskList } },
     handle(context) {
       const given = context.parameters;
-      return withKit(context, (kit, kv) =>
-        kit.tasks(kv, text(given.prefix), given.state, given.limit ?? 100),
-      );
+      return withKit(context, (kit, kv) => kit.tasks(kv, text(given.prefix), given.state, given.limit ?? 100));
     },
   }),
   route({

@@ -52,9 +52,7 @@ const lockList = component(
   'LockList',
   z.object({
     locks: z.array(lockQueue),
-    next: count
-      .nullable()
-      .describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
+    next: count.nullable().describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
   }),
 );
 
@@ -82,8 +80,7 @@ export const lockListRoute = route({
     }
     const { names, next } = await findNames(context, after ?? 0);
     const locks: Json[] = [];
-    for (const one of [...names].sort())
-      locks.push(...(await readLock(context, one, budget).catch(skipUnavailable)));
+    for (const one of [...names].sort()) locks.push(...(await readLock(context, one, budget).catch(skipUnavailable)));
     return jsonReply({ locks, next });
   },
 });

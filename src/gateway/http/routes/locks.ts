@@ -57,8 +57,7 @@ export const lockRoutes: readonly Route[] = [
         schema: component('Lock', z.object({ key: z.string(), token: count })),
       },
       202: {
-        description:
-          'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
+        description: 'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
         schema: component('QueuedLock', z.object({ key: z.string() })),
       },
       404: { description: 'The lease does not exist.' },
@@ -112,11 +111,7 @@ async function acquire(context: LockContext): Promise<Reply> {
     if (token === undefined) continue;
     return mustBeFirst ? jsonReply({ key, token }, token) : awaitLock(context, key, untilMs, undefined);
   }
-  throw new HttpError(
-    409,
-    'CONFLICT',
-    `the lock ${JSON.stringify(name)} is not free; retry, or give waitMs to queue`,
-  );
+  throw new HttpError(409, 'CONFLICT', `the lock ${JSON.stringify(name)} is not free; retry, or give waitMs to queue`);
 }
 
 function readQueue({ backend, call, json }: LockContext): Promise<WaitQueueState> {
@@ -134,8 +129,7 @@ async function enqueueContender(
   emptyAt: Revision | undefined,
 ): Promise<Revision | undefined> {
   const { backend, call, json } = context;
-  const isAlone =
-    emptyAt === undefined ? [] : [{ prefix: `${json.name}/`, createRevision: { '<': emptyAt + 1 } }];
+  const isAlone = emptyAt === undefined ? [] : [{ prefix: `${json.name}/`, createRevision: { '<': emptyAt + 1 } }];
   const transaction = {
     compare: [{ key, exists: false }, ...isAlone],
     success: [{ put: key, value: mode, lease: json.lease }],
@@ -165,11 +159,7 @@ async function awaitLock(
       const [own, blocker] = [queue.contenders[at], queue.contenders[at - 1]];
       if (own === undefined) return await rejectLostKey(context, key);
       if (own.entry.text() === 'shared')
-        throw new HttpError(
-          409,
-          'CONFLICT',
-          `the lease already has a shared lock at ${key}; use another lease`,
-        );
+        throw new HttpError(409, 'CONFLICT', `the lease already has a shared lock at ${key}; use another lease`);
       if (blocker === undefined) return jsonReply({ key, token: own.token }, queue.revision);
       const watch = changesAfter([spanOfKey(key), spanOfKey(blocker.key)], queue.revision);
       const deletes = { ...watch, only: 'deletes', keysOnly: true } as const;
@@ -197,8 +187,5 @@ async function checkLease({ backend, call, json }: LockContext): Promise<void> {
 /** Throws `LEASE_NOT_FOUND` if the lease has ended, and otherwise `GUARD_FAILED`. */
 async function rejectLostKey(context: LockContext, key: string): Promise<never> {
   await checkLease(context);
-  throw new KvorumError(
-    'GUARD_FAILED',
-    `the key ${JSON.stringify(key)} was deleted during the wait for the lock`,
-  );
+  throw new KvorumError('GUARD_FAILED', `the key ${JSON.stringify(key)} was deleted during the wait for the lock`);
 }

@@ -53,9 +53,7 @@ export const loginRoutes: readonly Route[] = [
         const { token, expiresMs } = await backend.login(user, password, clientAddress(request.remote));
         return jsonReply({ token, id: parseTokenId(token), user, expiresMs });
       } catch (error) {
-        return KvorumError.is(error, 'OVERLOADED')
-          ? retryLater(error, backend.env.entropy)
-          : asUnauthenticated(error);
+        return KvorumError.is(error, 'OVERLOADED') ? retryLater(error, backend.env.entropy) : asUnauthenticated(error);
       }
     },
   }),

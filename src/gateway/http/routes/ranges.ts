@@ -108,9 +108,7 @@ const historyRoute = route({
   summary: 'List the changes of a key, newest first',
   parameters: {
     key,
-    limit: integer(1, 10_000)
-      .optional()
-      .describe('The maximum number of changes in the response. Default 100.'),
+    limit: integer(1, 10_000).optional().describe('The maximum number of changes in the response. Default 100.'),
     ...readParameters,
   },
   responses: { 200: { description: 'The changes.', schema: historySchema }, 410: compactedResponse },

@@ -27,9 +27,7 @@ export const revisionsRoute = route({
   },
   async handle({ backend, call, parameters: { timeMs } }) {
     const found =
-      timeMs === undefined
-        ? undefined
-        : await backend.query({ kind: 'revisionAt', wallTimeMs: timeMs }, call);
+      timeMs === undefined ? undefined : await backend.query({ kind: 'revisionAt', wallTimeMs: timeMs }, call);
     const current = await backend.readIndex(call);
     const oldest = backend.cluster()?.compactedRevision ?? 0;
     return jsonReply({ current, oldest, at: found?.revision }, current);

@@ -55,9 +55,7 @@ export const tokenRoutes: readonly Route[] = [
     },
     async handle({ backend, call: { principal, timeoutMs }, json: { user, ...options } }) {
       return jsonReply(
-        await backend.withClient(principal, ({ access }) =>
-          access.createToken(user, { ...options, timeoutMs }),
-        ),
+        await backend.withClient(principal, ({ access }) => access.createToken(user, { ...options, timeoutMs })),
       );
     },
   }),

@@ -41,9 +41,7 @@ const resultSchema = component(
     results: z
       .array(stepResult)
       .optional()
-      .describe(
-        'One for each step that ran. Absent for a repeated Idempotency-Key, or if they were compacted.',
-      ),
+      .describe('One for each step that ran. Absent for a repeated Idempotency-Key, or if they were compacted.'),
   }),
 );
 
@@ -66,8 +64,7 @@ export const transactionRoute = route({
 
 async function run(context: Context<unknown, Transaction>): Promise<Reply> {
   const { backend, call, request, bytes, json: transaction } = context;
-  if (bytes.length === 0)
-    throw invalid('the body is empty; send a transaction with compare, success and failure');
+  if (bytes.length === 0) throw invalid('the body is empty; send a transaction with compare, success and failure');
   const guard = parseGuard(request.headers);
   const idempotencyKey = parseIdempotencyKey(request.headers);
   if (idempotencyKey !== undefined) {

@@ -33,16 +33,12 @@ const childSchema = component(
   'TreeChild',
   z.object({
     ...keyFields,
-    isDirectory: z
-      .boolean()
-      .describe('If true, key is a prefix that ends in a slash, and has no other fields.'),
+    isDirectory: z.boolean().describe('If true, key is a prefix that ends in a slash, and has no other fields.'),
     createRevision: count.optional(),
     modRevision: count.optional(),
     version: count.optional(),
     leaseId: count.optional(),
-    valueBytes: count
-      .optional()
-      .describe('Absent, like the preview, once the page has read 8 MiB of values.'),
+    valueBytes: count.optional().describe('Absent, like the preview, once the page has read 8 MiB of values.'),
     previewBase64: z.string().optional().describe('The first 120 bytes of the value.'),
   }),
 );
@@ -64,10 +60,7 @@ export const treeRoute = route({
   async handle(context) {
     const { limit = 100 } = context.parameters;
     const { children, revision } = await readChildren(context, limit + 1);
-    return jsonReply(
-      { revision, children: children.slice(0, limit), more: children.length > limit },
-      revision,
-    );
+    return jsonReply({ revision, children: children.slice(0, limit), more: children.length > limit }, revision);
   },
 });
 

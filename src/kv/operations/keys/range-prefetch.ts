@@ -100,8 +100,7 @@ export class RangePrefetch implements Prefetch {
     this.take(reverse ? candidates.reverse() : candidates);
     if (this.overLimit) return;
     if (reverse) this.remaining = { start: this.remaining.start, end: covered.start };
-    else
-      this.remaining = covered.end === undefined ? emptySpan : { start: covered.end, end: this.remaining.end };
+    else this.remaining = covered.end === undefined ? emptySpan : { start: covered.end, end: this.remaining.end };
     const isComplete = this.needs() === undefined;
     if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.found);
   }

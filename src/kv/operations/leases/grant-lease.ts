@@ -20,8 +20,7 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     // A shared lease records its grantor only while access control is on.
     const grantor = tables.access.state.isEnabled ? context.principal : undefined;
     const principal = shared === true ? sharedOwner(grantor) : context.principal;
-    const isOverShare =
-      tables.leases.countForOwner(principal) >= tables.access.userLimit(context.principal, 'leases');
+    const isOverShare = tables.leases.countForOwner(principal) >= tables.access.userLimit(context.principal, 'leases');
     if (isOverShare && tables.leases.get(leaseId) === undefined) return txn.result('LEASE_LIMIT', 0);
     // No other effect of the command includes the lease's owner, so add the owner to the state hash here.
     if (principal !== undefined) context.effects.text(principal);

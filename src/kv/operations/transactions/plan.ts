@@ -165,8 +165,7 @@ export class Plan implements Prefetch {
   private *decide(): Generator<PendingNeed, void, void> {
     yield* this.planTransaction(this.operation);
     this.rejected ??= this.unreadable;
-    if (this.sequential.size > 0 && this.bulkKeys > 0)
-      this.isOver ||= this.writes.length > sequentialWritesMax;
+    if (this.sequential.size > 0 && this.bulkKeys > 0) this.isOver ||= this.writes.length > sequentialWritesMax;
     if (this.sequential.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
   }
 
@@ -277,8 +276,7 @@ export class Plan implements Prefetch {
       return;
     }
     this.attach(key, step.leaseId);
-    const value =
-      step.keepValue === true ? yield* this.loadValue({ key, head, version: undefined }) : step.value;
+    const value = step.keepValue === true ? yield* this.loadValue({ key, head, version: undefined }) : step.value;
     this.writes.push({ key, value, leaseId: step.keepLease === true ? head.leaseId : (step.leaseId ?? 0) });
     this.putBytes.set(key, key.length + value.length);
   }
@@ -313,8 +311,7 @@ export class Plan implements Prefetch {
       if (sequential === undefined) {
         writes.push(write);
         yield* this.lookUp();
-        const isNothing =
-          value === undefined && (deleted.has(key) || liveHead(this.memtables.head(key)) === undefined);
+        const isNothing = value === undefined && (deleted.has(key) || liveHead(this.memtables.head(key)) === undefined);
         if (value === undefined) deleted.add(key);
         if (!isNothing) sub++;
         continue;

@@ -47,10 +47,7 @@ export function executedSteps(operation: TransactionOperation, path: ByteString)
 }
 
 /** Visits every key and range that the transaction may read or write. */
-export function visitTransaction(
-  { compare, success, failure }: TransactionOperation,
-  visitor: TouchVisitor,
-): void {
+export function visitTransaction({ compare, success, failure }: TransactionOperation, visitor: TouchVisitor): void {
   for (const { of } of compare) {
     if (isSpan(of)) visitor.range('read', of.start, of.end);
     else visitor.key('read', of);

@@ -27,10 +27,7 @@ export function checkBlackBox(
 }
 
 /** Produces one operation per key touched. A client's operations may overlap. */
-function asHistory(
-  operations: readonly OperationRecord[],
-  facts: readonly VersionFact[],
-): HistoryOperation[] {
+function asHistory(operations: readonly OperationRecord[], facts: readonly VersionFact[]): HistoryOperation[] {
   const keys = new Set(facts.map(({ key }) => key));
   const values = new Map(facts.map(({ key, revision, value }) => [`${revision} ${key}`, value]));
   return operations.flatMap((operation) => {
@@ -83,10 +80,7 @@ function toHistoryWrite(
  * A put may write a second key, its twin, in the same transaction. The twin is checked as a separate
  * register.
  */
-function twinWrite(
-  operation: OperationRecord,
-  call: Extract<OperationCall, { kind: 'put' }>,
-): HistoryOperation[] {
+function twinWrite(operation: OperationRecord, call: Extract<OperationCall, { kind: 'put' }>): HistoryOperation[] {
   if (call.twin === undefined) return [];
   const { twin, value } = call;
   return toHistoryWrite(operation, { kind: 'put', key: twin, value, condition: undefined }, new Map());
@@ -104,11 +98,7 @@ function toHistoryReads(operation: OperationRecord, keys: readonly string[]): Hi
   }));
 }
 
-function toHistoryRange(
-  operation: OperationRecord,
-  call: RangeCall,
-  known: ReadonlySet<string>,
-): HistoryOperation[] {
+function toHistoryRange(operation: OperationRecord, call: RangeCall, known: ReadonlySet<string>): HistoryOperation[] {
   const { result } = operation;
   if (result?.kind !== 'read') return [];
   const found = result.records.map(({ key }) => key);
@@ -120,10 +110,7 @@ function toHistoryRange(
   return toHistoryReads(operation, requested);
 }
 
-function historyTimes(
-  operation: OperationRecord,
-  key: string,
-): Pick<HistoryOperation, 'c' | 'k' | 'call' | 'ret'> {
+function historyTimes(operation: OperationRecord, key: string): Pick<HistoryOperation, 'c' | 'k' | 'call' | 'ret'> {
   const { client, calledUs, returnedUs } = operation;
   const ret = returnedUs === undefined ? null : Math.round(returnedUs * nsPerUs);
   return { c: client, k: key, call: Math.round(calledUs * nsPerUs), ret };

@@ -8,24 +8,14 @@
 import { describeOperation, type OperationRecord, tookEffect } from '../../history/history.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { type Finding, Findings } from '../findings.js';
-import {
-  evidenceByKey,
-  type KeyEvidence,
-  type KnownVersion,
-  reportedVersion,
-  valueWritten,
-} from './known-versions.js';
+import { evidenceByKey, type KeyEvidence, type KnownVersion, reportedVersion, valueWritten } from './known-versions.js';
 import { RevisionSpace } from './revision-space.js';
 import type { Timeline } from './timeline.js';
 import { checkVersionCount } from './version-count.js';
 import type { Violations } from '../violations.js';
 
 /** Checks one simulated write against the store's history. */
-export function checkWrittenOnce(
-  operation: OperationRecord,
-  timeline: Timeline,
-  violations: Violations,
-): void {
+export function checkWrittenOnce(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put') return;
   const all = timeline.withValue(call.value);
@@ -107,12 +97,7 @@ function checkUniqueRevisions(perKey: readonly KeyEvidence[], findings: Findings
     if (other === undefined || reported.isOwn) owners.set(reported.revision, reported);
     if (other === undefined || other.source === operation) continue;
     if ((reported.isOwn && other.isOwn) || operation.k !== other.source.k) {
-      findings.add(
-        'revisionSequence',
-        'this write has the same revision as another write',
-        operation,
-        other.source,
-      );
+      findings.add('revisionSequence', 'this write has the same revision as another write', operation, other.source);
     }
   }
 }
@@ -131,12 +116,7 @@ function checkValuesOnce({ operations }: KeyEvidence, findings: Findings): void 
     const writer = writers.get(reported.value);
     if (writer === undefined || writer === 'many') continue;
     if (writer.out.st === 'fail') {
-      findings.add(
-        'falseFailure',
-        'this write was reported as failed, but its value was read',
-        writer,
-        operation,
-      );
+      findings.add('falseFailure', 'this write was reported as failed, but its value was read', writer, operation);
     }
     const other = versionByValue.get(reported.value);
     if (other === undefined) versionByValue.set(reported.value, reported);

@@ -20,12 +20,9 @@ export function checkLeases(
 ): number {
   const timeline = new Timeline(facts);
   const byToken = new Map(holdings.map((holding) => [holding.token, holding]));
-  const holderAt = (revision: number): number | undefined =>
-    timeline.at(leaseKeys.lock, revision)?.createRevision;
+  const holderAt = (revision: number): number | undefined => timeline.at(leaseKeys.lock, revision)?.createRevision;
   const writesTo = (wanted: string): FencedWrite[] =>
-    facts
-      .filter(({ key }) => key === wanted)
-      .map(({ revision, value }) => ({ revision, token: Number(value) }));
+    facts.filter(({ key }) => key === wanted).map(({ revision, value }) => ({ revision, token: Number(value) }));
   const tenures = facts.flatMap(({ key, revision, deleted }) => {
     const holding = key === leaseKeys.lock && deleted ? byToken.get(holderAt(revision - 1) ?? 0) : undefined;
     if (holding === undefined) return [];

@@ -93,8 +93,7 @@ function checkMultiKeyDelete(
   const smallest = [...new Set([...ofKeys.values()].flat())]
     .filter((one) => one === deletion || proof.has(one))
     .sort(compareTimes);
-  const explanation =
-    'each key is linearizable alone, but the delete cannot have removed all of them at one instant';
+  const explanation = 'each key is linearizable alone, but the delete cannot have removed all of them at one instant';
   return { result: 'violation', key, smallest, explanation };
 }
 

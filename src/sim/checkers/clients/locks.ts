@@ -10,9 +10,7 @@ export interface LockTenure {
 }
 
 /** Mutual exclusion: returns the tenures that ended while the holder could still rely on the lock. */
-export function findEarlyLosses<T extends LockTenure>(
-  tenures: readonly T[],
-): (T & { readonly earlyMs: number })[] {
+export function findEarlyLosses<T extends LockTenure>(tenures: readonly T[]): (T & { readonly earlyMs: number })[] {
   return tenures
     .filter(({ validUntilNs, lostAtNs }) => lostAtNs < validUntilNs)
     .map((tenure) => ({ ...tenure, earlyMs: Math.ceil((tenure.validUntilNs - tenure.lostAtNs) / 1e6) }));

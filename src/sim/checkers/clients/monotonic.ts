@@ -24,11 +24,7 @@ export class MonotonicChecker implements RaftChecker {
     if (before === undefined) return;
     for (const field of ['currentTerm', 'commitIndex', 'appliedIndex', 'baseIndex'] as const) {
       if (now[field] < before[field]) {
-        this.violations.add(
-          'monotonicState',
-          now.nodeId,
-          `${field} decreased from ${before[field]} to ${now[field]}`,
-        );
+        this.violations.add('monotonicState', now.nodeId, `${field} decreased from ${before[field]} to ${now[field]}`);
       }
     }
     const sameTerm = now.currentTerm === before.currentTerm;

@@ -33,9 +33,7 @@ export function* fixedKeys(deletion: HistoryOperation, byKey: ByKey): Generator<
 function candidateInstants(deletion: HistoryOperation, byKey: ByKey): Instant[] {
   const isOpen = deletion.out.st === 'unknown';
   const end = isOpen ? Infinity : (deletion.ret ?? Infinity);
-  const returns = (deletion.keys ?? []).flatMap((key) =>
-    (byKey.get(key) ?? []).map(({ ret }) => ret ?? Infinity),
-  );
+  const returns = (deletion.keys ?? []).flatMap((key) => (byKey.get(key) ?? []).map(({ ret }) => ret ?? Infinity));
   const within = returns.filter((ret) => ret >= deletion.call && ret <= end && ret < Infinity);
   return [...(isOpen ? (['never'] as const) : []), ...[...new Set(within)].sort((a, b) => a - b)];
 }

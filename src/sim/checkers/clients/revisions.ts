@@ -75,11 +75,7 @@ export function checkResponses(operation: OperationRecord, timeline: Timeline, v
 }
 
 /** Checks that a transaction's steps read the state before its revision, plus its own writes. */
-function checkFoundByTransaction(
-  operation: OperationRecord,
-  timeline: Timeline,
-  violations: Violations,
-): void {
+function checkFoundByTransaction(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put' || call.twin === undefined || result?.kind !== 'written') return;
   const { code, revision, found } = result;
@@ -91,13 +87,9 @@ function checkFoundByTransaction(
       : [timeline.at(call.key, revision)];
   const isSame =
     found.length === expected.length &&
-    expected.every((fact, i) =>
-      fact === undefined ? found[i] === null : isSameRecord(fact, found[i] ?? undefined),
-    );
+    expected.every((fact, i) => (fact === undefined ? found[i] === null : isSameRecord(fact, found[i] ?? undefined)));
   if (isSame) return;
-  const expectedReads = expected.map((fact) =>
-    fact === undefined ? 'nothing' : `${fact.value}@${fact.revision}`,
-  );
+  const expectedReads = expected.map((fact) => (fact === undefined ? 'nothing' : `${fact.value}@${fact.revision}`));
   violations.add(
     'readValue',
     client,
@@ -139,15 +131,10 @@ function checkRead(operation: OperationRecord, timeline: Timeline, violations: V
       ? timeline.range(call.start, call.limit, result.revision)
       : [timeline.at(call.key, result.revision)].filter((fact) => fact !== undefined);
   const isSame =
-    expected.length === result.records.length &&
-    expected.every((fact, i) => isSameRecord(fact, result.records[i]));
+    expected.length === result.records.length && expected.every((fact, i) => isSameRecord(fact, result.records[i]));
   if (isSame) return;
   const description = expected.map(({ key, value, revision }) => `${key}=${value}@${revision}`).join(', ');
-  violations.add(
-    'readValue',
-    client,
-    `${describeOperation(operation)}; the store's history has [${description}]`,
-  );
+  violations.add('readValue', client, `${describeOperation(operation)}; the store's history has [${description}]`);
 }
 
 function isSameRecord(fact: VersionFact, seen: RecordSeen | undefined): boolean {

@@ -6,13 +6,7 @@ import type { ServerFrame } from '../../../wire/clients/responses.js';
 import type { Violations } from '../violations.js';
 
 /** Errors about the node or cluster, and the error for an unknown session. */
-const harmlessCodes: readonly string[] = [
-  'NOT_LEADER',
-  'UNAVAILABLE',
-  'OVERLOADED',
-  'NO_SPACE',
-  'SESSION_EXPIRED',
-];
+const harmlessCodes: readonly string[] = ['NOT_LEADER', 'UNAVAILABLE', 'OVERLOADED', 'NO_SPACE', 'SESSION_EXPIRED'];
 
 /** Checks a response to the hijacker. Returns whether it was DENIED. */
 export function checkHijackResponse(client: string, response: ServerFrame, violations: Violations): boolean {

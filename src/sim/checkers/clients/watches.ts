@@ -103,9 +103,7 @@ class WatchChecker {
       case 'began':
         // Only a watch from `now` learns its start from this record. For other watches the record repeats the
         // requested start.
-        return this.next === undefined && this.watch.from === 'now'
-          ? this.startAt(note.revision, session)
-          : undefined;
+        return this.next === undefined && this.watch.from === 'now' ? this.startAt(note.revision, session) : undefined;
       case 'mark':
         return this.takeProgress(note.revision);
       case 'batch':
@@ -174,9 +172,7 @@ class WatchChecker {
     if (expected?.key !== key || expected.revision !== revision || event.revision !== revision) {
       const at = this.own.findIndex((fact) => fact.key === key && fact.revision === event.revision);
       if (at < 0) return problem(`received ${label}, which was never written`);
-      return problem(
-        at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`,
-      );
+      return problem(at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`);
     }
     if (!matchesFact(entry, expected.deleted ? undefined : expected)) {
       return problem(`received ${label} as ${formatRecord(entry)}, not ${formatRecord(expected)}`);
@@ -186,11 +182,7 @@ class WatchChecker {
     return problem(`received the previous value of ${label} as ${formatRecord(previous)}, not ${formatRecord(before)}`);
   }
 
-  private takeEntries(
-    batch: BatchSeen,
-    compactedRevision: number,
-    session: WatchSession,
-  ): Problem | undefined {
+  private takeEntries(batch: BatchSeen, compactedRevision: number, session: WatchSession): Problem | undefined {
     const { revision, events, more, isFirst, reason } = batch;
     const resync = (message: string): Problem => ({ id: 'watchResync', message });
     if (isFirst) {
@@ -202,9 +194,7 @@ class WatchChecker {
       }
     }
     if (this.set?.revision !== revision)
-      return resync(
-        `received part of the current state at revision ${revision}, for a resync that never began`,
-      );
+      return resync(`received part of the current state at revision ${revision}, for a resync that never began`);
     for (const { entry } of events) if (entry !== undefined) this.set.records.push(entry);
     if (more) return undefined;
     const { records } = this.set;
@@ -234,9 +224,7 @@ class WatchChecker {
   }
 
   private indexAfter({ revision, sub = Infinity }: WatchPosition): number {
-    const at = this.own.findIndex(
-      (fact) => fact.revision > revision || (fact.revision === revision && fact.sub > sub),
-    );
+    const at = this.own.findIndex((fact) => fact.revision > revision || (fact.revision === revision && fact.sub > sub));
     return at < 0 ? this.own.length : at;
   }
 }

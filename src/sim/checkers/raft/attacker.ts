@@ -62,8 +62,7 @@ export class AttackerChecker {
     const { clusterId, members } = decodeBootstrap(bootstrap);
     this.secrets.set(toHex(secret), 'the secret of the cluster');
     this.secrets.set(clusterId, "the cluster's id");
-    for (const { nodeId, instanceId } of members)
-      this.secrets.set(instanceId, `the instance id of ${nodeId}`);
+    for (const { nodeId, instanceId } of members) this.secrets.set(instanceId, `the instance id of ${nodeId}`);
   }
 
   sentToAttacker(by: NodeId, frame: PeerFrame): void {
@@ -77,8 +76,7 @@ export class AttackerChecker {
   }
 
   private checkNoLeak(by: NodeId, text: string): void {
-    for (const [secret, what] of this.secrets)
-      if (text.includes(secret)) this.add(by, `the node revealed ${what}`);
+    for (const [secret, what] of this.secrets) if (text.includes(secret)) this.add(by, `the node revealed ${what}`);
     if (/\bterm \d/.test(text)) this.add(by, `the node revealed its Raft term: ${text}`);
   }
 

@@ -22,8 +22,7 @@ const lateUsMax = 50_000;
 export function checkClientErrors(operation: OperationRecord, violations: Violations): void {
   const { client, call, calledUs, returnedUs, timeoutMs, result } = operation;
   if (returnedUs === undefined || returnedUs > calledUs + timeoutMs * 1000 + lateUsMax) {
-    const took =
-      returnedUs === undefined ? 'never returned' : `returned after ${(returnedUs - calledUs) / 1000} ms`;
+    const took = returnedUs === undefined ? 'never returned' : `returned after ${(returnedUs - calledUs) / 1000} ms`;
     const message = `${describeOperation(operation)}; ${took}, but its timeout was ${timeoutMs} ms`;
     violations.add('deadline', client, message);
   }

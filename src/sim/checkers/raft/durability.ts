@@ -10,20 +10,14 @@ import type { Timeline } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
 
 /** Checks one acknowledged write against the store's history. */
-export function checkAcknowledged(
-  operation: OperationRecord,
-  timeline: Timeline,
-  violations: Violations,
-): void {
+export function checkAcknowledged(operation: OperationRecord, timeline: Timeline, violations: Violations): void {
   const { call, result, client } = operation;
   if (call.kind !== 'put' && call.kind !== 'delete') return;
   if (result?.kind !== 'written' || result.code !== 'OK') return;
   if (call.kind === 'delete' && result.count === 0) return;
   const isThere = timeline
     .writtenAt(result.revision)
-    .some(
-      (fact) => fact.key === call.key && (call.kind === 'put' ? fact.value === call.value : fact.deleted),
-    );
+    .some((fact) => fact.key === call.key && (call.kind === 'put' ? fact.value === call.value : fact.deleted));
   if (isThere) return;
   violations.add(
     'acknowledgedWriteLost',
@@ -98,8 +92,7 @@ function describeLoss(
   final: FinalState,
 ): string | undefined {
   const own = isOwnRevision(write) ? write.out.rev : undefined;
-  const found =
-    final.value === null ? 'the key is absent' : `the key is ${final.value} at revision ${final.rev}`;
+  const found = final.value === null ? 'the key is absent' : `the key is ${final.value} at revision ${final.rev}`;
   if (own !== undefined && final.rev > 0) {
     if (final.rev < own) return `in the final read ${found}`;
     const { ver } = write.out;

@@ -58,10 +58,7 @@ export class MembersChecker implements RaftChecker {
       // A leader must commit an entry of its own term before it changes the membership. Otherwise two leaders
       // could commit disjoint configurations (raft-dev, July 2015).
       if (now.log.termAt(now.commitIndex) !== now.currentTerm)
-        this.add(
-          now.nodeId,
-          `changes the membership in entry ${index} before committing an entry of its own term`,
-        );
+        this.add(now.nodeId, `changes the membership in entry ${index} before committing an entry of its own term`);
     }
     this.checkInEffect(now);
     for (let index = this.committedThrough + 1; index <= now.commitIndex; index++) this.commit(now, index);
@@ -90,10 +87,7 @@ export class MembersChecker implements RaftChecker {
     const { configurationIndex } = raft;
     for (let index = Math.max(configurationIndex + 1, appendedFrom, 2); index <= lastIndex; index++) {
       if (raft.entry(index)?.kind !== 'configuration') continue;
-      this.add(
-        nodeId,
-        `uses the configuration of entry ${configurationIndex}, but entry ${index} has a newer one`,
-      );
+      this.add(nodeId, `uses the configuration of entry ${configurationIndex}, but entry ${index} has a newer one`);
     }
     if (configurationIndex <= Math.max(1, baseIndex)) return;
     if (this.appended.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;

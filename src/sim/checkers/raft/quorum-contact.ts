@@ -87,14 +87,8 @@ export class QuorumContactChecker {
     }
   }
 
-  private checkSilence(
-    raft: RaftView,
-    nodeId: NodeId,
-    { term, lastContactMs }: Leadership,
-    now: number,
-  ): void {
-    const isReachable = (voter: NodeId): boolean =>
-      now - (lastContactMs.get(voter) ?? now) <= this.silenceMsMax;
+  private checkSilence(raft: RaftView, nodeId: NodeId, { term, lastContactMs }: Leadership, now: number): void {
+    const isReachable = (voter: NodeId): boolean => now - (lastContactMs.get(voter) ?? now) <= this.silenceMsMax;
     if (isMajority(raft.configuration, (voter) => voter === nodeId || isReachable(voter))) return;
     const heard = votersOf(raft).filter((voter) => voter !== nodeId && isReachable(voter)).length;
     const message = `leads term ${term} but heard from only ${heard} other voters in the last ${this.silenceMsMax} ms`;

@@ -14,13 +14,7 @@ import { FormatLevelChecker } from './format-levels.js';
 import { LogChecker } from './log.js';
 import { MembersChecker } from './members.js';
 import { MonotonicChecker } from '../clients/monotonic.js';
-import {
-  LogMirror,
-  type Observation,
-  type RaftChecker,
-  type RaftView,
-  type StateMachineView,
-} from './node-view.js';
+import { LogMirror, type Observation, type RaftChecker, type RaftView, type StateMachineView } from './node-view.js';
 import { DurableAckChecker } from './durable-acks.js';
 import { QuorumContactChecker } from './quorum-contact.js';
 import { ReadIndexChecker } from './read-index.js';
@@ -66,9 +60,7 @@ export class RaftCheckers {
     this.elections = new ElectionChecker(violations);
     this.logs = new LogChecker(violations);
     this.durableAcks = new DurableAckChecker(violations);
-    this.committed = new CommittedChecker(violations, (nodeId) =>
-      this.durableAcks.acknowledgedIndexOf(nodeId),
-    );
+    this.committed = new CommittedChecker(violations, (nodeId) => this.durableAcks.acknowledgedIndexOf(nodeId));
     this.formatLevels = new FormatLevelChecker(violations);
     this.members = new MembersChecker(violations);
     this.quorumContacts = new QuorumContactChecker(violations, limits.electionTimeoutMsMax);
@@ -104,9 +96,7 @@ export class RaftCheckers {
   ): { readonly now: Observation; readonly before: Observation | undefined } | undefined {
     const watched = this.watch(nodeId, incarnation, raft);
     if (watched.last !== undefined && isUnchanged(watched, raft, stateMachine)) return undefined;
-    const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) =>
-      this.logs.hashOf(index, term),
-    );
+    const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) => this.logs.hashOf(index, term));
     // Built field by field: this runs several times per entry, and spreading costs five times as much.
     const now: Observation = {
       nodeId,

@@ -125,8 +125,7 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
     newest.set(version.key, { ...head, headLinks: clearCompactedLinks(head.headLinks, compacted) });
     lastRevision = Math.max(lastRevision, position.revision);
   }
-  if (applied === undefined)
-    return records.length === 0 ? undefined : 'the store has records but no applied index';
+  if (applied === undefined) return records.length === 0 ? undefined : 'the store has records but no applied index';
   if (applied.revision !== lastRevision) {
     return `the store is at revision ${applied.revision}, but its history ends at ${lastRevision}`;
   }

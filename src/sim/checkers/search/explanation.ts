@@ -6,10 +6,7 @@ import { absent, noValue, type RegisterOperation } from '../clients/register-mod
 import type { Evidence } from './smallest-violation.js';
 
 /** `evidence` is a non-linearizable subset of the register's operations, sorted by call time. */
-export function explainViolation(
-  evidence: readonly Evidence[],
-  operations: readonly RegisterOperation[],
-): string {
+export function explainViolation(evidence: readonly Evidence[], operations: readonly RegisterOperation[]): string {
   const readers = evidence.filter(({ expectedValue }) => expectedValue !== noValue);
   const writers = evidence.filter(({ writes }) => writes !== noValue);
   return (
@@ -38,10 +35,10 @@ function explainNeverWritten(
 function explainTwoSwaps(readers: readonly Evidence[]): string | undefined {
   const [first, second] = readers;
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
-  const bothReplace = first.writes !== noValue && second.writes !== noValue && first.expectedValue === second.expectedValue;
+  const bothReplace =
+    first.writes !== noValue && second.writes !== noValue && first.expectedValue === second.expectedValue;
   if (!bothReplace) return undefined;
-  const once =
-    'but the earlier operation had replaced that value, and no write can have restored it in between';
+  const once = 'but the earlier operation had replaced that value, and no write can have restored it in between';
   return `${describeRead(first)}, and ${describeRead(second)}, ${once}`;
 }
 
@@ -57,8 +54,7 @@ function explainStaleRead(
       const isBetween =
         overwrite.writes !== reader.expectedValue && isAfter(reader, overwrite) && !overwrite.isOptional;
       if (!isBetween || !own.every((writer) => isAfter(overwrite, writer))) continue;
-      const before =
-        own.length === 0 ? 'no delete had started by then' : `${describeNewest(own)} had returned before`;
+      const before = own.length === 0 ? 'no delete had started by then' : `${describeNewest(own)} had returned before`;
       return `${describeRead(reader)}, but ${describeWrite(overwrite)} had been acknowledged before it was called, and ${before} that write was called: the value it read had been overwritten`;
     }
   }
@@ -87,7 +83,9 @@ function explainSeenAgain(readers: readonly Evidence[], writers: readonly Eviden
     if (writersOf(again.expectedValue, writers).length + (again.expectedValue === absent ? 1 : 0) > 1) continue;
     for (const between of readers) {
       if (between.expectedValue === again.expectedValue || !isAfter(again, between)) continue;
-      const first = readers.find(({ expectedValue, ...at }) => expectedValue === again.expectedValue && isAfter(between, at));
+      const first = readers.find(
+        ({ expectedValue, ...at }) => expectedValue === again.expectedValue && isAfter(between, at),
+      );
       if (first === undefined) continue;
       return `${describeRead(first)}, then ${describeRead(between)}, then ${describeRead(again)}, each called after the previous one had returned; but no write can have restored the first value`;
     }

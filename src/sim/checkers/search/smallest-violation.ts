@@ -25,11 +25,7 @@ type OperationHalf = number;
  * Returns a non-linearizable subset of a non-linearizable register, sorted by call time and as small as
  * `budget` allows. `until` is the search's hint.
  */
-export function smallestViolation(
-  register: Register,
-  until: number,
-  budget: SearchBudget,
-): readonly Evidence[] {
+export function smallestViolation(register: Register, until: number, budget: SearchBudget): readonly Evidence[] {
   return new Reduction(register, budget).run(until);
 }
 

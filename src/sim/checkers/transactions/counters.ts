@@ -71,8 +71,7 @@ function collectEvidence(operations: readonly HistoryOperation[]): CounterEviden
       counters.get(key)?.readings.push({ operation, before, own: own.get(key) ?? 0 });
     }
   }
-  for (const { calls, returns } of counters.values())
-    for (const times of [calls, returns]) times.sort((a, b) => a - b);
+  for (const { calls, returns } of counters.values()) for (const times of [calls, returns]) times.sort((a, b) => a - b);
   return [...counters.values()];
 }
 

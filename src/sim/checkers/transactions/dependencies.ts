@@ -79,9 +79,7 @@ export class DependencyGraph {
       if (cycle !== undefined && cycle.length < (shortest?.length ?? Infinity)) shortest = cycle;
       if (shortest?.length === 2 || ++tried === startNodesMax) break;
     }
-    return shortest?.map((from, i, cycle) =>
-      this.findDependency(from, cycle[(i + 1) % cycle.length] ?? from, kinds),
-    );
+    return shortest?.map((from, i, cycle) => this.findDependency(from, cycle[(i + 1) % cycle.length] ?? from, kinds));
   }
 
   private findDependency(from: number, to: number, kinds: readonly DependencyKind[]): Dependency {

@@ -123,8 +123,7 @@ function addDependencies(
   }
   for (const { operation, elements } of reads) {
     const [writer, next] = [writers[elements.length - 1], writers[elements.length]];
-    if (writer !== undefined)
-      graph.depend('wr', writer, operation, `appended an element to ${name} that was read by`);
+    if (writer !== undefined) graph.depend('wr', writer, operation, `appended an element to ${name} that was read by`);
     if (next !== undefined) graph.depend('rw', operation, next, describeMissedAppend(key));
   }
   const last = reads.filter(({ elements }) => elements.length === order.length);

@@ -49,11 +49,7 @@ function collectEvidence(operations: readonly HistoryOperation[], findings: Find
           findings.add('appliedTwice', `a member of the set ${quote(key)} appears twice`, operation);
         }
         if (!added.every((member) => step.v?.includes(member))) {
-          findings.add(
-            'readValue',
-            `the set ${quote(key)} lacks the member that this transaction added`,
-            operation,
-          );
+          findings.add('readValue', `the set ${quote(key)} lacks the member that this transaction added`, operation);
         }
       }
     }

@@ -20,10 +20,7 @@ export function checkTransactionsOfRun(
 ): void {
   const history = operations.flatMap(asHistory);
   if (history.length === 0) return;
-  for (const { id, message, operations: proof } of checkTransactions([
-    ...history,
-    finalRead(history, facts),
-  ])) {
+  for (const { id, message, operations: proof } of checkTransactions([...history, finalRead(history, facts)])) {
     violations.add(id, proof[0]?.c ?? '', message);
   }
 }

@@ -20,9 +20,7 @@ const lastMs = 1_500;
  * The fault families that may run alongside. Corruption is excluded, because this scenario generates it
  * itself for one founding member.
  */
-const otherFamilies = familyNames.filter(
-  (name) => !['rot', 'storeRot', 'wipe', 'birth', 'rollback'].includes(name),
-);
+const otherFamilies = familyNames.filter((name) => !['rot', 'storeRot', 'wipe', 'birth', 'rollback'].includes(name));
 
 /** The machines that a fault can target. */
 interface Targets {
@@ -88,8 +86,7 @@ function randomRequests(random: Prng, targets: Targets, safetyMs: number, hasLos
     const drawn =
       hasLosses && random.chance(0.2) ? loseMachine(random, targets, atMs) : [randomRequest(random, targets, atMs)];
     faults.push(...drawn);
-    if (random.chance(0.2))
-      faults.push({ ...(drawn[0] as MemberFault), atMs: atMs + random.integer(0, 200) });
+    if (random.chance(0.2)) faults.push({ ...(drawn[0] as MemberFault), atMs: atMs + random.integer(0, 200) });
     if (random.chance(0.2)) faults.push(randomRequest(random, targets, atMs));
   }
 }

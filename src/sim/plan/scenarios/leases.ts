@@ -82,12 +82,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   };
 }
 
-function generateRound(
-  random: Prng,
-  fromMs: number,
-  leader: number,
-  names: readonly string[],
-): Omit<Round, 'writers'> {
+function generateRound(random: Prng, fromMs: number, leader: number, names: readonly string[]): Omit<Round, 'writers'> {
   const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
   const turn = random.integer(1, 2);
   const others = [(leader + turn) % 3, (leader + 3 - turn) % 3] as const;

@@ -11,8 +11,7 @@ import { ordinaryReplication } from '../timings.js';
 import { countQuorumGaps, type Pause } from './quorum-gaps.js';
 
 /** The plan fields that these scenarios override. */
-type SlowScenario = Pick<Plan, 'safetyMs' | 'faults' | 'knobs' | 'operations' | 'clients' | 'steady'> &
-  Partial<Plan>;
+type SlowScenario = Pick<Plan, 'safetyMs' | 'faults' | 'knobs' | 'operations' | 'clients' | 'steady'> & Partial<Plan>;
 
 const safetyMs = 60_000;
 /** By this time even a cluster with very slow syncs has bootstrapped and elected a leader. */

@@ -38,11 +38,7 @@ export class SessionHijacker {
   private readonly dials = new Map<LinkId, HijackAttempt>();
 
   /** `onResponse` receives each response, with the name of the client whose session was used. */
-  constructor(
-    world: VirtualNetwork,
-    seed: number,
-    onResponse: (client: string, response: ServerFrame) => void,
-  ) {
+  constructor(world: VirtualNetwork, seed: number, onResponse: (client: string, response: ServerFrame) => void) {
     const handler: ClientNetworkHandler = {
       onOpen: (link) => this.arrive(link),
       onMessage: (link, message) => this.receive(link, message),
@@ -88,8 +84,7 @@ export class SessionHijacker {
   private receive(link: LinkId, message: Uint8Array): void {
     const visit = this.dials.get(link);
     if (visit === undefined) return;
-    for (const frame of decodeServerFrames(message))
-      if ('requestId' in frame) this.onResponse(visit.client, frame);
+    for (const frame of decodeServerFrames(message)) if ('requestId' in frame) this.onResponse(visit.client, frame);
   }
 }
 

@@ -72,10 +72,7 @@ export function corruptDisk(
 }
 
 /** Whether `records` still contain one of the corrupted records. */
-export function hasCorruptedRecord(
-  records: readonly StoreRecord[],
-  corrupted: readonly CorruptedRecord[],
-): boolean {
+export function hasCorruptedRecord(records: readonly StoreRecord[], corrupted: readonly CorruptedRecord[]): boolean {
   return corrupted.some(({ written, corruptedValue }) =>
     records.some(({ key, value }) => key === written.key && isSameBytes(value, corruptedValue)),
   );
@@ -88,9 +85,7 @@ function changeState(stores: VirtualStores): CorruptionResult | undefined {
   if (name === undefined || record === undefined) return undefined;
   const applied = decodeApplied(record.value);
   const value = encodeApplied({ ...applied, stateLow: (applied.stateLow ^ 1) >>> 0 });
-  const records = stores
-    .records(name)
-    .map((other) => (other.key === appliedKey ? { ...other, value } : other));
+  const records = stores.records(name).map((other) => (other.key === appliedKey ? { ...other, value } : other));
   stores.restore(new Map([...stores.copy(), [name, records]]));
   return { description: `the state hash of the store ${name} is altered` };
 }

@@ -40,11 +40,9 @@ const exitReasons: {
     return isRemoved ? 'as removed' : undefined;
   },
   CORRUPT: ({ hasCorruptedRecord }) => (hasCorruptedRecord ? 'by what it read' : undefined),
-  DIVERGED: ({ mayDiverge }, { details }) =>
-    mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined,
+  DIVERGED: ({ mayDiverge }, { details }) => (mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined),
   // Injected faults cause only EIO and ENOSPC. Any other disk error means that the node misused the disk.
-  DISK: (_about, { details: { errno } }) =>
-    errno === 'EIO' || errno === 'ENOSPC' ? 'by its disk' : undefined,
+  DISK: (_about, { details: { errno } }) => (errno === 'EIO' || errno === 'ENOSPC' ? 'by its disk' : undefined),
   // A node may report this if it shuts down while its log waits for space. Those entries were never
   // acknowledged.
   NO_SPACE: ({ isStopping }) => (isStopping ? 'by its disk' : undefined),

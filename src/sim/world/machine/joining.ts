@@ -90,8 +90,7 @@ function requestJoin(
       if (response.kind !== 'joined') throw new Error(`unexpected response to a join: ${response.kind}`);
       writeClusterRecord(disk, { state: 'forming', ...handshake.open(response) });
       const directory = readLocalMember(disk);
-      if (directory === undefined)
-        throw new Error('the node joined, but its data directory has no record of that');
+      if (directory === undefined) throw new Error('the node joined, but its data directory has no record of that');
       joined(directory);
     });
   });

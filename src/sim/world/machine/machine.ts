@@ -458,11 +458,7 @@ export class Machine {
     if (this.node?.raft !== undefined) {
       this.wasMember = true;
       if (this.isWiped)
-        this.context.violations.add(
-          'identity',
-          this.name,
-          'rejoined the cluster although its disk was wiped',
-        );
+        this.context.violations.add('identity', this.name, 'rejoined the cluster although its disk was wiped');
     }
     if (this.process?.isCrashing === true && this.midEventCrash !== undefined) this.crashNow(this.midEventCrash);
   }
@@ -483,12 +479,7 @@ export class Machine {
   /** Restarts the machine with software that supports levels up to `formatLevelMax`. */
   replaceSoftware(formatLevelMax: number, downMs: number): void {
     this.software = softwareAtLevel(formatLevelMax);
-    this.context.log(
-      this.name,
-      'world',
-      `switches to a version that supports format level ${formatLevelMax}`,
-      {},
-    );
+    this.context.log(this.name, 'world', `switches to a version that supports format level ${formatLevelMax}`, {});
     if (this.isUp) this.restart(downMs);
     else this.startIn(downMs);
   }
@@ -558,11 +549,9 @@ export class Machine {
       isStopping: this.isStopping,
     });
     if (exitReason === 'as removed') this.removedRestarts++;
-    if (exitReason === 'without its identity' || this.removedRestarts > removedRestartsMax)
-      this.isGone = true;
+    if (exitReason === 'without its identity' || this.removedRestarts > removedRestartsMax) this.isGone = true;
     this.isStoppedByDisk = KvorumError.is(error, 'DISK');
-    if (exitReason === undefined)
-      context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
+    if (exitReason === undefined) context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
     context.count(`stopped ${exitReason ?? 'by an error'}`);
     // After a failed sync the kernel may have dropped dirty pages. Assume the worst case, that it dropped
     // all.
@@ -596,8 +585,7 @@ export class Machine {
     this.stores.crash();
     this.process = undefined;
     const raft = this.node?.raft;
-    if (raft !== undefined)
-      this.lastMembership = { configuration: raft.configuration, index: raft.configurationIndex };
+    if (raft !== undefined) this.lastMembership = { configuration: raft.configuration, index: raft.configurationIndex };
     this.node = undefined;
   }
 

@@ -64,10 +64,7 @@ export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringP
   });
 }
 
-function beginCluster(
-  { process, disk, own, members }: RestoringProcess,
-  { header, formatLevel }: RestoredStore,
-): void {
+function beginCluster({ process, disk, own, members }: RestoringProcess, { header, formatLevel }: RestoredStore): void {
   const { entropy } = process;
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: own.nodeId });
   const clusterId = toHex(entropy.bytes(idBytes));

@@ -74,13 +74,7 @@ export class Connection {
   private acceptedUs = 0;
 
   /** `name` must be unique among all connections, and the same in every run of the plan. */
-  constructor(
-    context: ConnectionContext,
-    mode: LinkMode,
-    name: string,
-    dialer: Endpoint,
-    acceptor: Endpoint,
-  ) {
+  constructor(context: ConnectionContext, mode: LinkMode, name: string, dialer: Endpoint, acceptor: Endpoint) {
     this.context = context;
     this.mode = mode;
     const direction = (from: Endpoint, to: Endpoint): Direction => ({

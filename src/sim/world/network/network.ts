@@ -76,12 +76,7 @@ export class VirtualNetwork {
   /**
    * Starts listening at `address` for a node's process. `handler` is resolved lazily, once the node exists.
    */
-  attachNode(
-    process: VirtualProcess,
-    address: string,
-    handler: () => NetworkHandler,
-    onEffect: () => void,
-  ): Network {
+  attachNode(process: VirtualProcess, address: string, handler: () => NetworkHandler, onEffect: () => void): Network {
     const network = new NodeNetwork(this, process, handler, onEffect);
     this.listeners.set(address, { hostName: process.name, process, handler, network });
     this.unpoweredAddresses.delete(address);
@@ -270,12 +265,7 @@ class NodeNetwork implements Network {
   private readonly table = new LinkTable();
   private readonly dialings = new Map<NodeId, Dialing>();
 
-  constructor(
-    world: VirtualNetwork,
-    process: VirtualProcess,
-    handler: () => NetworkHandler,
-    onEffect: () => void,
-  ) {
+  constructor(world: VirtualNetwork, process: VirtualProcess, handler: () => NetworkHandler, onEffect: () => void) {
     this.world = world;
     this.process = process;
     this.handler = handler;
@@ -306,8 +296,7 @@ class NodeNetwork implements Network {
     if (!this.process.hasEffects) return true;
     const { endpoint, connection, toPeer } = entry;
     const accepted = connection.send(endpoint, message);
-    if (accepted && toPeer)
-      this.world.peerTap(this.process.name, otherEnd(connection, endpoint).hostName, message);
+    if (accepted && toPeer) this.world.peerTap(this.process.name, otherEnd(connection, endpoint).hostName, message);
     return accepted;
   }
 
@@ -349,8 +338,7 @@ class NodeNetwork implements Network {
     const entry = this.table.get(link);
     if (entry === undefined || !this.process.hasEffects) return;
     const { connection, endpoint, toPeer } = entry;
-    if (toPeer)
-      this.world.linkObserver?.closed(this.process.name, otherEnd(connection, endpoint).hostName, reason);
+    if (toPeer) this.world.linkObserver?.closed(this.process.name, otherEnd(connection, endpoint).hostName, reason);
     this.table.remove(link);
     entry.connection.close(entry.endpoint);
     this.redial(link);

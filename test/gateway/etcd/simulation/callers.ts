@@ -98,8 +98,7 @@ export class KvCaller {
 
   /** kube-apiserver's update, with a range after the write. */
   private async swap(key: string, mod_revision: number, value: string | null): Promise<HistoryOutcome> {
-    const write =
-      value === null ? { request_delete_range: { key } } : { request_put: { key, value: bytes(value) } };
+    const write = value === null ? { request_delete_range: { key } } : { request_put: { key, value: bytes(value) } };
     const response = await this.connection.call('KV.Txn', {
       compare: [{ key, target: 'MOD', result: 'EQUAL', mod_revision }],
       success: [write, { request_range: allKeys }],
@@ -132,8 +131,7 @@ export class KvCaller {
       const response = await connection.call('KV.Range', request);
       if (typeof response === 'string') return;
       revision ||= revisionOf(response);
-      if (revision < revisionMin)
-        recording.staleReads.push(`${this.name} read ${revision} after ${revisionMin}`);
+      if (revision < revisionMin) recording.staleReads.push(`${this.name} read ${revision} after ${revisionMin}`);
       recording.listings.push({ revision, start, limit: 1, kvs: response.kvs, count: response.count });
       if (!response.more) return;
       start = `${response.kvs[0]?.key}\0`;
@@ -154,9 +152,7 @@ export async function incrementUnderLock(connection: Connection): Promise<void> 
     await connection.cluster.advance(connection.prng.integer(1, 60));
     await connection.call('KV.Txn', {
       compare: [{ key: lock.key, target: 'CREATE', result: 'GREATER', create_revision: 0 }],
-      success: [
-        { request_put: { key: counterKey, value: bytes(`${Number(text(read.kvs[0]?.value)) + 1}`) } },
-      ],
+      success: [{ request_put: { key: counterKey, value: bytes(`${Number(text(read.kvs[0]?.value)) + 1}`) } }],
     });
   }
   await connection.call('Lease.LeaseRevoke', { ID: lease.ID });

@@ -64,11 +64,7 @@ export class Connection {
   }
 
   /** A node that dies sends no response, and one in thirty is lost on the way. */
-  private async send<Name extends MethodName>(
-    server: Server,
-    name: Name,
-    request: Given<Name>,
-  ): Promise<Result<Name>> {
+  private async send<Name extends MethodName>(server: Server, name: Name, request: Given<Name>): Promise<Result<Name>> {
     const { cluster, prng } = this;
     const timeoutMs = prng.pick(timeoutsMs);
     const deadlineMs = server.node.backend.env.clock.nowMs() + timeoutMs;

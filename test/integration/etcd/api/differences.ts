@@ -22,14 +22,10 @@ export function equivalentForEtcd({ method, request }: Call): Call {
  */
 export function duplicateProbes(request: Message): Call[] {
   const isOpen = ({ range_end }: Message): boolean => String(range_end) === '\0';
-  const closed = mapMessage(request, (part) =>
-    isOpen(part) ? { ...part, range_end: bytes('\xff\xff') } : part,
-  );
+  const closed = mapMessage(request, (part) => (isOpen(part) ? { ...part, range_end: bytes('\xff\xff') } : part));
   const reverse = (steps: unknown): unknown[] => [...(steps as unknown[])].reverse();
   const reversed = mapMessage(closed, (part) =>
-    'compare' in part
-      ? { ...part, success: reverse(part['success']), failure: reverse(part['failure']) }
-      : part,
+    'compare' in part ? { ...part, success: reverse(part['success']), failure: reverse(part['failure']) } : part,
   );
   const never = { key: bytes('a'), result: 'Less', version: 0 };
   return [closed, reversed].map((request_txn) => ({

@@ -105,28 +105,18 @@ class Comparison {
     return responses.find((response) => 'failure' in response) ?? { duplicates: 'none' };
   }
 
-  private async createWatch(
-    streams: [WatchStream, WatchStream],
-    watches: Map<string, Message>,
-  ): Promise<void> {
+  private async createWatch(streams: [WatchStream, WatchStream], watches: Map<string, Message>): Promise<void> {
     const request = this.requests.watch();
     const [ours, theirs] = await Promise.all([streams[0].create(request), streams[1].create(request)]);
     const start = Number(request['start_revision']);
-    const revision = Math.min(
-      Number(theirs.header.revision),
-      start === 0 || ours.canceled ? Infinity : start - 1,
-    );
+    const revision = Math.min(Number(theirs.header.revision), start === 0 || ours.canceled ? Infinity : start - 1);
     const expected = { ...theirs, header: { ...theirs.header, revision: String(revision) } };
     expectSame(comparable(ours), comparable(expected), request);
     if (ours.canceled) this.outcomes.add('refused watch');
     else watches.set(ours.watch_id, request);
   }
 
-  private async compareWatch(
-    streams: [WatchStream, WatchStream],
-    id: string,
-    request: Message,
-  ): Promise<void> {
+  private async compareWatch(streams: [WatchStream, WatchStream], id: string, request: Message): Promise<void> {
     const { revision, compacted } = this.requests;
     const last = String(request['filters']) === 'Nodelete' ? revision - 1 : revision;
     const [ours, theirs] = await Promise.all([streams[0].finish(id, last), streams[1].finish(id, last)]);

@@ -57,10 +57,7 @@ test('the next candidate is elected when the leader resigns', async () => {
   const first = await election.campaign('first').wait();
   const second = etcd.election('scheduler', 3_600).campaign('second');
   const elected = second.wait();
-  await until(
-    async () => (await etcd.getAll().prefix('election/scheduler/').count()) === 2,
-    'two candidates',
-  );
+  await until(async () => (await etcd.getAll().prefix('election/scheduler/').count()) === 2, 'two candidates');
   expect(await election.leader()).toBe('first');
   await first.resign();
   await elected;

@@ -13,8 +13,7 @@ describeWithProgram('etcdctl', 'etcdctl', (program) => {
   const timeouts = [`--dial-timeout=${waitTimeoutMs}ms`, `--command-timeout=${waitTimeoutMs}ms`];
   let address: string;
 
-  const start = (...args: string[]) =>
-    startProgram(program, [`--endpoints=${address}`, ...timeouts, ...args]);
+  const start = (...args: string[]) => startProgram(program, [`--endpoints=${address}`, ...timeouts, ...args]);
 
   async function run(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await start(...args).result;
@@ -29,9 +28,7 @@ describeWithProgram('etcdctl', 'etcdctl', (program) => {
   test('prints what the guide shows', async () => {
     const page = readFileSync(new URL('../../../../docs/guides/etcd.md', import.meta.url), 'utf8');
     const [, commands = '', stdout] = /```sh\n([^`]+)```\s+```text\n([^`]+)```/.exec(page) ?? [];
-    const script = commands
-      .replace(/127\.0\.0\.1:740\d/g, address)
-      .replace(/^etcdctl/gm, `"$0" ${timeouts.join(' ')}`);
+    const script = commands.replace(/127\.0\.0\.1:740\d/g, address).replace(/^etcdctl/gm, `"$0" ${timeouts.join(' ')}`);
     expect(await startProgram('sh', ['-ec', script, program]).result).toMatchObject({ code: 0, stdout });
   });
 

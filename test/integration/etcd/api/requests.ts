@@ -97,10 +97,7 @@ export class Requests {
     return {
       ...this.span(),
       key: this.key(),
-      revision: this.sometimes(
-        0.3,
-        this.pick([this.past(), this.past(), this.past(), this.revision + 1, -1]),
-      ),
+      revision: this.sometimes(0.3, this.pick([this.past(), this.past(), this.past(), this.revision + 1, -1])),
       limit: this.sometimes(0.4, this.rng.integer(-1, 4)),
       sort_order: this.pick(['None', 'None', 'Ascend', 'Descend']),
       sort_target: this.pick(['Key', 'Key', 'Key', 'Version', 'Create', 'Mod', 'Value']),
