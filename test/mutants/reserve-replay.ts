@@ -18,4 +18,19 @@ export const reserveReplayMutants: readonly Mutant[] = [
       name: 'a follower has a reserve once it leads, even if the previous leader had a higher quota',
     },
   },
+  {
+    id: 'RQ2',
+    name: 'a failed replay of a skipped log is not retried',
+    edits: [
+      {
+        file: 'storage/leveldb/database.ts',
+        find: "new Descriptors().retryAsync('replay the logs', () => openAndReplay(database, logs))",
+        replace: 'openAndReplay(database, logs)',
+      },
+    ],
+    test: {
+      file: 'test/storage/leveldb-pages.e2e.test.ts',
+      name: 'keeps those batches if descriptors are also short while they are written again',
+    },
+  },
 ];

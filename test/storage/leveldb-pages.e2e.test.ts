@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { StoreRange } from '../../src/kv/store.js';
+import { Descriptors } from '../../src/storage/disk/descriptors.js';
 import { openDatabase, type Database } from '../../src/storage/leveldb/database.js';
 import { readPage, readPages } from '../../src/storage/leveldb/pages.js';
 
-type Internals = Record<'_open' | '_iterator', (...parameters: unknown[]) => Promise<unknown>>;
+type Internals = Record<'_open' | '_iterator' | '_write', (...parameters: unknown[]) => Promise<unknown>>;
 const internals = ClassicLevel.prototype as unknown as Internals;
 
 let directory: string;
@@ -130,6 +131,23 @@ describe('opening a database', () => {
     });
     await reopen();
     expect(readFileSync(join(directory, 'LOG'), 'utf8')).toMatch(/ignoring error/i);
+    expect(await keysIn({})).toEqual(['c', 'e']);
+  });
+
+  test('keeps those batches if descriptors are also short while they are written again', async () => {
+    const shortage = new Error(`IO error: ${directory}/000009.ldb: Too many open files`);
+    vi.spyOn(internals, '_open').mockImplementationOnce(function (this: unknown, ...parameters) {
+      const [log = ''] = filesEndingIn('.log');
+      rmSync(log);
+      symlinkSync('missing', log);
+      return internals._open.apply(this, parameters);
+    });
+    const batch = database.batch();
+    vi.spyOn(Object.getPrototypeOf(batch) as Internals, '_write').mockRejectedValueOnce(
+      Object.assign(shortage, { code: 'LEVEL_IO_ERROR' }),
+    );
+    await database.close();
+    database = await new Descriptors().retryAsync('open', () => openDatabase(directory));
     expect(await keysIn({})).toEqual(['c', 'e']);
   });
 

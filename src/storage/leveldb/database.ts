@@ -9,6 +9,8 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel, type DatabaseOptions } from 'classic-level';
+import { KvorumError } from '../../base/errors.js';
+import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { logsInUse } from './check.js';
 import { decodeLogBatch, splitRecords } from './log-records.js';
 import { readManifest } from './manifest.js';
@@ -45,8 +47,24 @@ export async function reopenDatabase(database: Database): Promise<void> {
 
 async function recover(database: Database, logs: readonly Log[]): Promise<void> {
   await database.open();
+  if (logs.length === 0 || (await hasRecovered(database.location, logs))) return;
+  // `logs` may now be the only copy of these batches. A caller's retry would find no log and succeed without
+  // them, so a lack of descriptors is retried here, and the final error is not one that callers retry.
   try {
-    if (logs.length > 0 && !(await hasRecovered(database.location, logs))) await replay(database, logs);
+    await new Descriptors().retryAsync('replay the logs', () => openAndReplay(database, logs));
+  } catch (error) {
+    if (!isOutOfDescriptors(error)) throw error;
+    const { location: path } = database;
+    const message = `LevelDB may have dropped a log of ${path}, and writing its batches again failed: ${String(error)}`;
+    throw new KvorumError('DISK', message, { details: { path } });
+  }
+}
+
+/** Closes the database after a failure, because LevelDB may reject all writes until it is opened again. */
+async function openAndReplay(database: Database, logs: readonly Log[]): Promise<void> {
+  await database.open();
+  try {
+    await replay(database, logs);
   } catch (error) {
     await database.close().catch(() => undefined);
     throw error;
