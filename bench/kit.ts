@@ -19,8 +19,8 @@ import { CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { Kvorum } from '../src/client/index.js';
-import { formatOf, schemaless } from '../src/kit/common/values.js';
-import { retrySettingsOf } from '../src/kit/task/settings.js';
+import { createFormat, schemalessFormat } from '../src/kit/common/values.js';
+import { parseRetryOptions } from '../src/kit/task/settings.js';
 import { OpenTask } from '../src/kit/task/task.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, kvorumLoads, Payload, payload, repeat, type KitLoad } from './kit-loads.js';
@@ -114,8 +114,8 @@ function describeSpace(dataDirectory: string): string {
 
 async function runLong(kv: Kvorum, nodes: readonly NodeProcess[], total: number, dataDirectory: string): Promise<void> {
   // `keepMs` is below the public minimum, so that the rate includes sweeping.
-  const settings = { ...retrySettingsOf({}), keepMs: 5_000 };
-  const jobs = new OpenTask(kv, 'long/', { input: formatOf(Payload, 'input'), output: schemaless }, settings);
+  const settings = { ...parseRetryOptions({}), keepMs: 5_000 };
+  const jobs = new OpenTask(kv, 'long/', { input: createFormat(Payload, 'input'), output: schemalessFormat }, settings);
   let ticks = countdown(0);
   const worker = jobs.work(() => ticks.tick(), { parallel: inFlight });
   const load: KitLoad = {

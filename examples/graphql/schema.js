@@ -21,7 +21,7 @@ const Page = z.object({ first: z.int().min(1).max(100), after: Id.nullish() });
 const User = z.object({ id: Id, name: z.string().max(256), spentCents: z.int() });
 const Order = z.object({ id: Id, user: Id, cents: z.int().min(1) });
 
-function positionOf(cursor) {
+function parseCursor(cursor) {
   if (cursor === undefined || cursor === null) return undefined;
   if (!/^\d+(\.\d+)?$/.test(cursor)) throw new Error('after must be the cursor of an earlier result');
   const [revision, sub] = cursor.split('.').map(Number);
@@ -103,7 +103,7 @@ export function resolvers(kv) {
         return (await latest()).toOrder(order);
       },
       async placed({ after }) {
-        const watch = orders.watch({ startAfter: positionOf(after), filter: 'puts', resync: false, signal });
+        const watch = orders.watch({ startAfter: parseCursor(after), filter: 'puts', resync: false, signal });
         await watch.started;
         return placedIn(watch);
       },

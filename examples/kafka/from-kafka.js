@@ -20,7 +20,7 @@ const admin = kafka.admin();
 /** For each partition, the offset of a seek whose first batch has not arrived yet. */
 const seeks = new Map();
 
-function eventOf(partition, { offset, value }) {
+function toEvent(partition, { offset, value }) {
   try {
     return { type: 'Scanned', data: { ...Scan.parse(JSON.parse(value)), partition, offset } };
   } catch (error) {
@@ -32,7 +32,7 @@ function eventOf(partition, { offset, value }) {
 function commit(partition, expected, messages) {
   return kv.transact(async (tx) => {
     if ((await offsets.in(tx).get(`${partition}`))?.value !== expected) return undefined;
-    for (const message of messages) scans.in(tx).publish(eventOf(partition, message));
+    for (const message of messages) scans.in(tx).publish(toEvent(partition, message));
     const next = `${BigInt(messages.at(-1).offset) + 1n}`;
     offsets.in(tx).put(`${partition}`, next);
     return next;

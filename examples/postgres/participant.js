@@ -8,7 +8,7 @@ import { pool } from './common.js';
 const idBytesMax = 199;
 const undefinedObject = '42704';
 
-const stateOf = async (id) =>
+const readState = async (id) =>
   (await pool.query('SELECT state FROM steps WHERE id = $1', [id])).rows[0]?.state;
 
 /** The ids of the prepared transactions that begin with `prefix`. */
@@ -23,7 +23,7 @@ export async function prepare(id, work) {
   if (Buffer.byteLength(id) > idBytesMax)
     throw new Fatal(`${id} exceeds ${idBytesMax} bytes: use a shorter task id`);
   if ((await preparedIds(id)).includes(id)) return;
-  const state = await stateOf(id);
+  const state = await readState(id);
   if (state === 'applied') return;
   if (state === 'undone') throw new Fatal(`${id} was already rolled back`);
 
@@ -44,14 +44,14 @@ export async function prepare(id, work) {
 
 export async function commit(id) {
   await finish('COMMIT', id);
-  if ((await stateOf(id)) !== 'applied') throw new Fatal(`${id} cannot be committed: it was rolled back`);
+  if ((await readState(id)) !== 'applied') throw new Fatal(`${id} cannot be committed: it was rolled back`);
 }
 
 export async function rollBack(id) {
   await finish('ROLLBACK', id);
   // This row refuses a late `prepare`. If one is under way, the insert waits for it and fails; the retry rolls it back.
   await pool.query("INSERT INTO steps VALUES ($1, 'undone') ON CONFLICT DO NOTHING", [id]);
-  if ((await stateOf(id)) !== 'undone') throw new Fatal(`${id} cannot be rolled back: it was committed`);
+  if ((await readState(id)) !== 'undone') throw new Fatal(`${id} cannot be rolled back: it was committed`);
 }
 
 async function finish(verb, id) {

@@ -5,7 +5,7 @@ import type { Kvorum } from '../../src/client/index.js';
 import type { Log } from '../../src/kit/index.js';
 import { EventFormats } from '../../src/kit/log/formats.js';
 import { LogKeys } from '../../src/kit/log/layout.js';
-import { logOf } from '../../src/kit/log/log.js';
+import { createLog } from '../../src/kit/log/log.js';
 import { LogStore } from '../../src/kit/log/store.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 
@@ -17,7 +17,7 @@ export const fresh = { expected: 0 };
 
 /** The log `bus/`, with a `keepMs` below the public minimum so that it is trimmed within seconds. */
 export function shortLivedBus(kv: Kvorum): Log<typeof schemas> {
-  return logOf(new LogStore(kv, new LogKeys('bus/'), new EventFormats('bus/', schemas, undefined), 2_000));
+  return createLog(new LogStore(kv, new LogKeys('bus/'), new EventFormats('bus/', schemas, undefined), 2_000));
 }
 
 /** Runs a test on a cluster of one node, which is the cheapest to simulate. */

@@ -229,14 +229,14 @@ describe('opening', () => {
       await kv.put(`log/e/${ahead}`, '{"id":"1","type":"Added","timeMs":0}\n{"n":1}');
       await kv.put('other/c/a/cursor', JSON.stringify({ kind: 'follow', position: ahead, types: ['Added'] }));
       const events = log(kv, 'log/', schemas);
-      const refusal = {
+      const rejection = {
         code: 'FUTURE_REVISION',
         message: expect.stringContaining('kvorum raise-revision 5000'),
       };
-      expect(await errorOf(events.publish(added(2)))).toMatchObject(refusal);
+      expect(await errorOf(events.publish(added(2)))).toMatchObject(rejection);
       const follower = log(kv, 'other/', schemas).follow('a', { Added: () => 1 });
       follower.on('error', () => undefined);
-      expect(await errorOf(follower.reached('f'.repeat(20), { timeoutMs: 2_000 }))).toMatchObject(refusal);
+      expect(await errorOf(follower.reached('f'.repeat(20), { timeoutMs: 2_000 }))).toMatchObject(rejection);
       await kv.raiseRevision(5_000);
       expect((await events.publish(added(2))).position > ahead).toBe(true);
     }));

@@ -109,7 +109,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT16',
     'a handle does not compare where the task is',
     ['races', 'of a ready task that is claimed meanwhile goes through its worker'],
-    ['admin', '{ key: found.place.key, modRevision: found.place.modRevision },', ''],
+    ['admin', '{ key: found.location.key, modRevision: found.location.modRevision },', ''],
   ),
   mutant(
     'KT17',

@@ -4,7 +4,7 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fatal } from 'kvorum/kit';
-import { clientOf } from '../services/rpc.js';
+import { createRpcClient } from '../services/rpc.js';
 
 const priceCents = { tea: 450, mug: 1_200, pot: 3_100 };
 const countries = { u1: 'NO', u2: 'JP', u3: 'BR', remote: 'AQ', broke: 'DE' };
@@ -30,7 +30,7 @@ export class Customers {
   /** Registers the users, and fills their accounts and the shelves. */
   async prepare(kv) {
     for (const name of ['user', 'order', 'inventory', 'payment']) {
-      this.#services[name] = await clientOf(kv, name);
+      this.#services[name] = await createRpcClient(kv, name);
     }
     await Promise.all([
       ...Object.keys(priceCents).map((sku) => this.#deliver(sku, 20)),

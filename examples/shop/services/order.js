@@ -4,7 +4,7 @@ import { Fatal, once, task } from 'kvorum/kit';
 import { z } from 'zod';
 import { Amount, Id, orderEvents, ttlMs } from './contracts.js';
 import { callOutside } from './outside.js';
-import { clientOf } from './rpc.js';
+import { createRpcClient } from './rpc.js';
 
 const Order = z.object({ order: Id, user: Id, sku: Id, count: Amount });
 
@@ -17,7 +17,7 @@ const holdAt = (call, item, amount) => ({
 
 export async function start(kv, supervise) {
   const [users, inventory, payment] = await Promise.all(
-    ['user', 'inventory', 'payment'].map((name) => clientOf(kv, name)),
+    ['user', 'inventory', 'payment'].map((name) => createRpcClient(kv, name)),
   );
   const orders = kv.collection('order/orders/', Order.extend({ paidCents: z.int().optional() }));
   const events = orderEvents(kv);

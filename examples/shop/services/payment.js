@@ -20,7 +20,7 @@ export function start(kv, supervise) {
   };
   supervise(userEvents(kv).follow('accounts', accounts, { ttlMs }));
 
-  async function balanceOf(tx, user) {
+  async function readBalance(tx, user) {
     const entry = await balances.in(tx).get(user);
     // Not fatal: the follower may be behind the user service.
     if (entry === undefined) throw new Error(`${user} has no account yet`);
@@ -31,13 +31,13 @@ export function start(kv, supervise) {
     deposit(input) {
       const deposit = Deposit.parse(input);
       return requests(deposit.id, deposit, async (tx) => {
-        balances.in(tx).put(deposit.user, (await balanceOf(tx, deposit.user)) + deposit.cents);
+        balances.in(tx).put(deposit.user, (await readBalance(tx, deposit.user)) + deposit.cents);
       });
     },
 
     ...holdMethods(kv, 'payment/holds/', {
       async hold(tx, user, cents) {
-        const balance = await balanceOf(tx, user);
+        const balance = await readBalance(tx, user);
         if (balance < cents) throw new Fatal('insufficient funds');
         balances.in(tx).put(user, balance - cents);
       },

@@ -35,7 +35,7 @@ function isFinal(error) {
 }
 
 /** Returns a function that calls a live instance of the service once. It throws `Fatal` if it is refused. */
-export async function clientOf(kv, name) {
+export async function createRpcClient(kv, name) {
   const instances = await registry(kv, name).discover();
   return async (method, input) => {
     const instance = instances.pick();

@@ -42,7 +42,7 @@ export async function task(kv: KvorumClient, prefix: string, id: string, options
   if (details === undefined) throw new HttpError(404, 'NOT_FOUND', noTask(prefix, id));
   const { input, result, eventType, steps: stepReports, ...status } = details;
   const steps: object[] = [];
-  for await (const entry of kv.range({ prefix: new Layout(prefix).journalOf(id), limit: keysMax })) {
+  for await (const entry of kv.range({ prefix: new Layout(prefix).journalPrefix(id), limit: keysMax })) {
     const { kind, step, name } = parseJournalEntry(entry).header;
     steps.push({ kind, step, name });
   }

@@ -6,7 +6,7 @@ import { copyOptions, describeArgument, invalid } from '../../client/internal.js
 import { kitLimits } from './limits.js';
 
 const loneSurrogate = /\p{Surrogate}/u;
-const endsInWord = /[\p{L}\p{N}]$/u;
+const endsInAlphanumeric = /[\p{L}\p{N}]$/u;
 
 /** Validates a name, id or ordering key. NUL is reserved because it separates the parts of a key. */
 export function checkName(value: unknown, what: string, bytesMax: number = kitLimits.nameBytesMax): string {
@@ -24,7 +24,7 @@ export function checkName(value: unknown, what: string, bytesMax: number = kitLi
 
 export function checkPrefix(value: unknown): string {
   const prefix = checkName(value, 'prefix');
-  if (!endsInWord.test(prefix)) return prefix;
+  if (!endsInAlphanumeric.test(prefix)) return prefix;
   throw invalid(
     `prefix must end in a separator, such as 'orders/', not ${describeArgument(prefix)}; otherwise it would also match unrelated keys`,
   );

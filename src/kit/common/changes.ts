@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, RangeSelection } from '../../client/index.js';
 
-export const onlyKey = (key: string): RangeSelection => ({ start: key, end: `${key}\0` });
+export const singleKeyRange = (key: string): RangeSelection => ({ start: key, end: `${key}\0` });
 
 /**
  * Resolves once a key in `ranges` may have changed after `revision`, or after `timeoutMs`. Fails with ABORTED,

@@ -12,7 +12,7 @@ import { backoffMs } from './backoff.js';
  */
 const retryMsMax = 60_000;
 
-export interface Sent<Response> {
+export interface SendResult<Response> {
   readonly response: Response;
   /**
    * An earlier attempt may have been applied. If the compares failed, read the state to learn whether it was.
@@ -32,11 +32,11 @@ export function isTransient(error: unknown): boolean {
  * Calls `send` until it has a response. An error with the outcome `none` on the first try is thrown at once.
  * After a minute, or when `signal` aborts, it throws the first error, whose outcome is not `none`.
  */
-export async function sendUntilKnown<Response>(
+export async function retryUntilKnown<Response>(
   kv: Pick<Kvorum, 'clock'>,
   send: () => Promise<Response>,
   signal?: AbortSignal,
-): Promise<Sent<Response>> {
+): Promise<SendResult<Response>> {
   const deadlineMs = kv.clock.nowMs() + retryMsMax;
   let uncertain: KvorumError | undefined;
   for (let failures = 1; ; failures++) {

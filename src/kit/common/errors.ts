@@ -39,7 +39,7 @@ export interface ErrorRecord {
 }
 
 /** Describes any thrown value. Never throws. */
-export function errorRecordOf(error: unknown): ErrorRecord {
+export function toErrorRecord(error: unknown): ErrorRecord {
   try {
     const { name, message, code } = Object(error) as Record<string, unknown>;
     const text = typeof message === 'string' ? message : String(error);
@@ -63,9 +63,9 @@ export interface ErrorDetails extends ErrorRecord {
 
 const causesMax = 3;
 
-/** Like `errorRecordOf`, with the stack and the causes. Never throws. */
+/** Like `toErrorRecord`, with the stack and the causes. Never throws. */
 export function describeError(error: unknown, depth = 0): ErrorDetails {
-  const record = errorRecordOf(error);
+  const record = toErrorRecord(error);
   try {
     const { stack, cause } = Object(error) as Record<string, unknown>;
     // A stack begins with the message, which could otherwise leave no space for the frames.

@@ -14,19 +14,19 @@ interface IdSource {
   stored?: Promise<void> | undefined;
 }
 
-const sources = new WeakMap<TransactionScope, IdSource>();
+const idSources = new WeakMap<TransactionScope, IdSource>();
 
 /**
  * Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler.
  * `onUse` is called for each id, and may begin a write that later runs need to derive the same ids.
  */
 export function deriveIdsFrom(tx: TransactionScope, parentId: string, onUse?: IdSource['onUse']): void {
-  sources.set(tx, { parentId, onUse, count: 0 });
+  idSources.set(tx, { parentId, onUse, count: 0 });
 }
 
 /** Returns 32 hexadecimal digits. */
 export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string {
-  const source = tx === undefined ? undefined : sources.get(tx);
+  const source = tx === undefined ? undefined : idSources.get(tx);
   if (source === undefined) return timeOrderedId(kv.clock);
   source.stored = source.onUse?.();
   return digest(`${source.parentId}\0${source.count++}`);
@@ -34,7 +34,7 @@ export function newId(kv: Pick<Kvorum, 'clock'>, tx?: TransactionScope): string 
 
 /** Resolves once every later run is certain to derive the ids that `tx` has generated. */
 export function untilIdsAreStable(tx: TransactionScope): Promise<void> | undefined {
-  return sources.get(tx)?.stored;
+  return idSources.get(tx)?.stored;
 }
 
 /** Whether `id` is a generated id from the minute before `timeMs`, and so too young to have been reused. */
@@ -77,7 +77,7 @@ function randomSuffix(clock: Kvorum['clock']): string {
 
 /** A hash of a value that does not depend on the order of its fields. Throws INVALID_ARGUMENT. */
 export function fingerprint(value: unknown): string {
-  return digest(canonical(value, 0));
+  return digest(canonicalText(value, 0));
 }
 
 function digest(text: string): string {
@@ -86,7 +86,7 @@ function digest(text: string): string {
 
 const depthMax = 100;
 
-function canonical(value: unknown, depth: number): string {
+function canonicalText(value: unknown, depth: number): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value === 'function' || typeof value === 'symbol') {
@@ -94,7 +94,7 @@ function canonical(value: unknown, depth: number): string {
   }
   if (typeof value !== 'object' || value === null) return String(value);
   if (depth > depthMax) throw invalid(`the input is circular or nested more than ${depthMax} levels deep`);
-  const child = (part: unknown): string => canonical(part, depth + 1);
+  const child = (part: unknown): string => canonicalText(part, depth + 1);
   if (Array.isArray(value)) return `[${value.map(child).join()}]`;
   if (value instanceof ArrayBuffer) return child(new Uint8Array(value));
   if (ArrayBuffer.isView(value)) {

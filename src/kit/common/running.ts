@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, listenersMax, platform } from '../../client/internal.js';
 import { checkFunction, checkInteger, checkOptions } from './arguments.js';
-import { errorRecordOf } from './errors.js';
+import { toErrorRecord } from './errors.js';
 import { kitLimits } from './limits.js';
 
 /** The options of `close` on a worker, follower or subscription. */
@@ -70,10 +70,10 @@ export class ErrorListeners {
   /** Never throws. */
   emit(thrown: unknown): void {
     const error =
-      thrown instanceof Error ? thrown : new Error(errorRecordOf(thrown).message, { cause: thrown });
-    if (this.#listeners.size === 0) this.#warn(errorRecordOf(error).message);
+      thrown instanceof Error ? thrown : new Error(toErrorRecord(thrown).message, { cause: thrown });
+    if (this.#listeners.size === 0) this.#warn(toErrorRecord(error).message);
     const failed = (cause: unknown): void =>
-      this.#warn(`an error listener failed: ${errorRecordOf(cause).message}`);
+      this.#warn(`an error listener failed: ${toErrorRecord(cause).message}`);
     for (const listener of [...this.#listeners]) {
       try {
         const result = listener(error);

@@ -14,7 +14,7 @@ export function stampOf(key: string): string {
   return key.slice(-stampLength);
 }
 
-export function revisionOf(stamp: string): number {
+export function stampRevision(stamp: string): number {
   return Number.parseInt(stamp.slice(0, revisionDigits), 16);
 }
 
@@ -28,7 +28,7 @@ export function stampAfter(revision: number): string {
  * stamp, where a reader that has passed it never sees them. `what` names the owner of the stamp.
  */
 export function checkNotAhead(what: string, stamp: string, storeRevision: number): void {
-  const revision = isStamp(stamp) ? revisionOf(stamp) : 0;
+  const revision = isStamp(stamp) ? stampRevision(stamp) : 0;
   if (revision <= storeRevision) return;
   const message = `${what} has a position from revision ${revision}, but the store is only at ${storeRevision}; its keys were copied from another cluster, so run: kvorum raise-revision ${revision}`;
   throw new KvorumError('FUTURE_REVISION', message, { details: { revision, storeRevision } });

@@ -49,7 +49,7 @@ export interface Format<Value = unknown> {
 }
 
 /** Validates a spec. `defaults` apply where the spec has no such field. `what` names it in errors. */
-export function formatOf<Value = unknown>(
+export function createFormat<Value = unknown>(
   spec: ValueSpec,
   what: string,
   defaults: Omit<VersionedSchema, 'schema'> = {},
@@ -66,7 +66,7 @@ export function formatOf<Value = unknown>(
       encode: (operation, key, value) =>
         withinLimit(operation, toBytes(format.encode(operation, key, value))),
       decode: (key, value) => format.decode({ key: toBytes(key), value } as Entry) as Value,
-      isNewer: (bytes) => versionOf(bytes) > version,
+      isNewer: (bytes) => readVersionMarker(bytes) > version,
     };
   } catch (error) {
     throw KvorumError.is(error) ? invalid(`${what}: ${error.message}`, error.cause) : error;
@@ -74,13 +74,13 @@ export function formatOf<Value = unknown>(
 }
 
 /** Reads the marker that `ValueFormat` writes before values of version 2 and above: NUL, "kv", version. */
-function versionOf(bytes: Uint8Array): number {
+function readVersionMarker(bytes: Uint8Array): number {
   return hasVersionMarker(bytes) ? (bytes[3] ?? 1) : 1;
 }
 
 /** Separates a stored value from its version marker. */
 export function splitVersion(bytes: Uint8Array): { readonly version: number; readonly body: Uint8Array } {
-  return { version: versionOf(bytes), body: hasVersionMarker(bytes) ? bytes.subarray(4) : bytes };
+  return { version: readVersionMarker(bytes), body: hasVersionMarker(bytes) ? bytes.subarray(4) : bytes };
 }
 
 function hasVersionMarker(bytes: Uint8Array): boolean {
@@ -94,11 +94,11 @@ function withinLimit(operation: string, bytes: Uint8Array): Uint8Array {
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax } });
 }
 
-const anything: StandardSchema = {
+const anySchema: StandardSchema = {
   '~standard': { version: 1, vendor: 'kvorum', validate: (value) => ({ value }) },
 };
-const anyJson = formatOf(anything, 'JSON');
-const anyMsgpack = formatOf(anything, 'MessagePack', { codec: 'msgpack' });
+const anyJson = createFormat(anySchema, 'JSON');
+const anyMsgpack = createFormat(anySchema, 'MessagePack', { codec: 'msgpack' });
 /** No JSON text starts with this byte. */
 export const msgpackTag = 1;
 
@@ -106,7 +106,7 @@ export const msgpackTag = 1;
  * The format of a result that has no schema. `undefined` is stored as no bytes, and other values as JSON or,
  * where JSON would change them (dates, bytes, bigints), as MessagePack.
  */
-export const schemaless: Format = {
+export const schemalessFormat: Format = {
   encode(operation, key, value) {
     if (value === undefined) return new Uint8Array(0);
     try {

@@ -5,17 +5,17 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { requireScopeControl, type DetachedCommit } from '../../client/internal.js';
-import { isTransient, sendUntilKnown } from '../common/commit.js';
+import { isTransient, retryUntilKnown } from '../common/commit.js';
 import type { HandlerContext } from '../common/context.js';
-import { errorRecordOf } from '../common/errors.js';
+import { toErrorRecord } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { cursorMove, isOnlyAnnotated, readCursor, writeCursor, type CursorState } from './cursors.js';
+import { cursorMove, isSamePosition, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 import { HandlerScope, unawaitedError } from './handler-scope.js';
 import type { Cursor, EventRecord } from './layout.js';
 import type { Shutdown } from './shutdown.js';
-import { isOverTimeLimit, runLimited } from './time-limit.js';
+import { isOverTimeLimit, runWithTimeLimit } from './time-limit.js';
 import type { FollowOptions } from './types.js';
 
 const batchOperationsMax = 5_000;
@@ -65,7 +65,7 @@ export function blockedCursor(cursor: Cursor, { event, error }: Failure, nowMs: 
   const { id, type, position } = event;
   const earlier = cursor.blocked?.position === position ? cursor.blocked : undefined;
   const [attempts, sinceMs] = [(earlier?.attempts ?? 0) + 1, earlier?.sinceMs ?? Math.floor(nowMs)];
-  const blocked = { id, type, position, error: errorRecordOf(error), attempts, sinceMs };
+  const blocked = { id, type, position, error: toErrorRecord(error), attempts, sinceMs };
   return { kind: cursor.kind, position: cursor.position, types: cursor.types, blocked };
 }
 
@@ -107,14 +107,14 @@ export class Batch {
       commit = await kv.transact((tx) => this.#handleAll(tx), options);
     } catch (error) {
       // The revision that the handlers read was compacted meanwhile.
-      return KvorumError.is(error, 'CONFLICT') ? this.#conflicted(error) : this.#rejected(error);
+      return KvorumError.is(error, 'CONFLICT') ? this.#onConflict(error) : this.#rejected(error);
     }
     if (this.#count === 0 && this.#failure !== undefined) return this.#block(this.#failure.error);
     if (this.#count === 0) return { kind: 'stalled', outage: this.#outage };
     const limit = { clock: kv.clock, what: 'flush', timeoutMs, signal };
     try {
       if (flush !== undefined && this.#scopes.size > 0)
-        await runLimited(limit, (controller) => flush({ signal: controller.signal }));
+        await runWithTimeLimit(limit, (controller) => flush({ signal: controller.signal }));
     } catch (error) {
       signal.throwIfAborted();
       return this.#count > 1 ? { kind: 'retry', size: 1 } : this.#block(error);
@@ -166,7 +166,7 @@ export class Batch {
     const { shutdown, isStalledTooLong } = this.#conditions;
     const limit = { clock: kv.clock, what: 'the handler', timeoutMs, signal: shutdown.overdue };
     try {
-      await runLimited(limit, (controller) =>
+      await runWithTimeLimit(limit, (controller) =>
         this.#work.handle(record, position, {
           tx,
           id,
@@ -203,7 +203,7 @@ export class Batch {
     if (result !== 'stale') return result;
     const reads = this.#scopes.get(0)?.describeReads() ?? '';
     const message = `the handler cannot commit, because others keep changing what it reads through tx (${reads}); read such keys with kv.get, or update them with tx.increment`;
-    return this.#conflicted(new KvorumError('CONFLICT', message));
+    return this.#onConflict(new KvorumError('CONFLICT', message));
   }
 
   async #send(commit: DetachedCommit): Promise<BatchOutcome | 'unmet' | 'stale'> {
@@ -214,12 +214,12 @@ export class Batch {
       const moved = { kind, types, position: this.#events[this.#count - 1]?.position ?? position };
       const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
       const move = cursorMove(state, cursor);
-      const { response } = await sendUntilKnown(kv, () => commit(move), signal);
+      const { response } = await retryUntilKnown(kv, () => commit(move), signal);
       if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
       if (response.unmet) return 'unmet';
       // A new release registers its types while this batch runs. That must not make the handlers run again.
       const latest = await readCursor(kv, state.key, { signal });
-      if (!isOnlyAnnotated(state, latest)) return 'stale';
+      if (!isSamePosition(state, latest)) return 'stale';
       state = latest;
     }
   }
@@ -229,16 +229,16 @@ export class Batch {
     this.#signal.throwIfAborted();
     const isUnknown = KvorumError.is(error) && error.outcome !== 'none';
     if (isUnknown || isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
-    return this.#count > 1 ? this.#halved() : this.#block(error);
+    return this.#count > 1 ? this.#halveBatch() : this.#block(error);
   }
 
   /** What the handlers read has changed. `error` is recorded if that keeps happening to one event. */
-  async #conflicted(error: unknown): Promise<BatchOutcome> {
-    if (this.#count > 1) return this.#halved();
+  async #onConflict(error: unknown): Promise<BatchOutcome> {
+    if (this.#count > 1) return this.#halveBatch();
     return this.#conditions.isStalledTooLong ? this.#block(error) : { kind: 'stalled' };
   }
 
-  #halved(): BatchOutcome {
+  #halveBatch(): BatchOutcome {
     return { kind: 'retry', size: Math.max(1, Math.floor(this.#count / 2)) };
   }
 

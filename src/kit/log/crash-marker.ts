@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { blockedCursor } from './batch.js';
 import { cursorMove, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
@@ -13,12 +13,12 @@ import type { PageEvent } from './event-reader.js';
  * How many times in a row a lost lock is blamed on the cluster. After that, the likely cause is a handler that blocks
  * the event loop.
  */
-const excusedLossesMax = 2;
+const lockLossesForgivenMax = 2;
 
 export class CrashMarker {
   readonly #kv: Kvorum;
   /** The cursor as it was before this process counted itself, with the `modRevision` of that write. */
-  #unmarked: CursorState | undefined;
+  #cursorBeforeMark: CursorState | undefined;
   #losses = 0;
 
   constructor(kv: Kvorum) {
@@ -33,25 +33,25 @@ export class CrashMarker {
     const failure = { event, error: new KvorumError('LOCK_LOST', message) };
     const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
     const move = cursorMove(state, { ...cursor, starts: starts + 1 });
-    const { response } = await sendUntilKnown(kv, () => kv.txn(move, { signal }), signal);
-    if (response.succeeded) this.#unmarked = { ...state, modRevision: response.revision };
+    const { response } = await retryUntilKnown(kv, () => kv.txn(move, { signal }), signal);
+    if (response.succeeded) this.#cursorBeforeMark = { ...state, modRevision: response.revision };
   }
 
   /** Called after a commit that has cleared the count. */
-  noteProgress(): void {
-    this.#unmarked = undefined;
+  onProgress(): void {
+    this.#cursorBeforeMark = undefined;
     this.#losses = 0;
   }
 
-  noteLostLock(): void {
-    if (this.#unmarked !== undefined && ++this.#losses > excusedLossesMax) this.#unmarked = undefined;
+  onLockLost(): void {
+    if (this.#cursorBeforeMark !== undefined && ++this.#losses > lockLossesForgivenMax) this.#cursorBeforeMark = undefined;
   }
 
   /** Takes the count back, unless the cursor has changed since. It may be called again after an error. */
   async withdraw(options: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<void> {
-    const state = this.#unmarked;
+    const state = this.#cursorBeforeMark;
     if (state === undefined) return;
     await this.#kv.txn(cursorMove(state, state.cursor), options);
-    if (this.#unmarked === state) this.#unmarked = undefined;
+    if (this.#cursorBeforeMark === state) this.#cursorBeforeMark = undefined;
   }
 }

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { CallOptions, Entry, Kvorum, Transaction } from '../../client/index.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { parseCursor, type Cursor, type LogKeys } from './layout.js';
 
 /** A cursor as it was read at `revision`. */
@@ -39,7 +39,7 @@ export function cursorState(
  * Whether the cursor was rewritten at the same position, so that the events after it are still unhandled. After a
  * restore they may no longer exist.
  */
-export function isOnlyAnnotated(
+export function isSamePosition(
   before: CursorState,
   after: CursorState<Cursor | undefined>,
 ): after is CursorState {
@@ -63,7 +63,7 @@ export async function writeCursor(
   next: Cursor,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const { response } = await sendUntilKnown(kv, () => kv.txn(cursorMove(state, next), { signal }), signal);
+  const { response } = await retryUntilKnown(kv, () => kv.txn(cursorMove(state, next), { signal }), signal);
   return response.succeeded;
 }
 

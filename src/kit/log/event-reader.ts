@@ -6,7 +6,7 @@ import type { Entry } from '../../client/index.js';
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import { cursorState, type CursorState } from './cursors.js';
 import {
-  parseAbout,
+  parseLogSettings,
   parseCursor,
   parseEvent,
   type Cursor,
@@ -40,7 +40,7 @@ export class EventReader {
   /** Where the next page is expected to start. Each read verifies it against the cursor. */
   #after: string | undefined;
   /** How many events are expected to fit the size limit of a read. */
-  #fitting = Infinity;
+  #eventsPerRead = Infinity;
 
   constructor(store: LogStore, name: string) {
     this.#store = store;
@@ -54,17 +54,17 @@ export class EventReader {
 
   async read(limit: number, signal: AbortSignal): Promise<Page> {
     for (;;) {
-      const count = Math.min(limit, this.#fitting);
+      const count = Math.min(limit, this.#eventsPerRead);
       try {
         const page = await this.#tryRead(count, signal);
         if (page === undefined) continue;
-        this.#fitting += Math.ceil(this.#fitting / 8);
+        this.#eventsPerRead += Math.ceil(this.#eventsPerRead / 8);
         return page;
       } catch (error) {
         // The page's revision was compacted between its two reads.
         if (KvorumError.is(error, 'COMPACTED') && !('floor' in error.details)) continue;
         if (!KvorumError.is(error, 'TOO_LARGE') || count === 1) throw error;
-        this.#fitting = Math.floor(count / 2);
+        this.#eventsPerRead = Math.floor(count / 2);
       }
     }
   }
@@ -80,9 +80,9 @@ export class EventReader {
     try {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
       const [cursor, about] = results.map(({ entry }) => entry);
-      if (cursor === undefined || (about !== undefined && parseAbout(about).floor > position))
+      if (cursor === undefined || (about !== undefined && parseLogSettings(about).floor > position))
         return undefined;
-      const events = await this.#eventsOf(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
+      const events = await this.#resolveEvents(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
       return { cursorRevision: cursor.modRevision, events };
     } catch {
       return undefined;
@@ -101,14 +101,14 @@ export class EventReader {
     const state = cursorState(key, cursorEntry, revision);
     const { cursor } = state;
     if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
-    const about = aboutEntry && parseAbout(aboutEntry);
+    const about = aboutEntry && parseLogSettings(aboutEntry);
     if (about !== undefined) this.#store.checkKeepMs(about);
-    this.#after = this.#startOf(cursor.position, about?.floor ?? '', revision);
+    this.#after = this.#resolveStart(cursor.position, about?.floor ?? '', revision);
     if (this.#after !== expected) return undefined;
-    return { state, events: await this.#eventsOf(results[2]?.entries ?? [], cursor, revision, signal) };
+    return { state, events: await this.#resolveEvents(results[2]?.entries ?? [], cursor, revision, signal) };
   }
 
-  #startOf(position: string, floor: string, revision: number): string {
+  #resolveStart(position: string, floor: string, revision: number): string {
     const what = `the follower ${this.#name} of the log ${this.#store.keys.prefix}`;
     checkNotAhead(what, position, revision);
     if (position === '') return floor;
@@ -121,7 +121,7 @@ export class EventReader {
    * Turns the log's entries into events. The entry of an event that was appended to a stream holds only a
    * header, so its data is fetched from that stream.
    */
-  async #eventsOf(
+  async #resolveEvents(
     entries: readonly Entry[],
     { types }: Cursor,
     revision: number,

@@ -4,8 +4,8 @@
 
 import type { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
-import { onlyKey, waitForChange } from '../common/changes.js';
-import { errorRecordOf } from '../common/errors.js';
+import { singleKeyRange, waitForChange } from '../common/changes.js';
+import { toErrorRecord } from '../common/errors.js';
 import { Batch, type BatchOutcome } from './batch.js';
 import type { CrashMarker } from './crash-marker.js';
 import { writeCursor, type CursorState } from './cursors.js';
@@ -45,7 +45,7 @@ export class FollowLoop {
    * How many more batches are limited to one event. After a crash, this isolates an event that kills the
    * process.
    */
-  #singles = 0;
+  #singleEventBatches = 0;
   #hasStarted = false;
   #hasReportedMismatch = false;
   /** Consecutive batches that committed nothing. */
@@ -67,7 +67,7 @@ export class FollowLoop {
     const { kv, keys } = store;
     const signal = this.#signal;
     for (let next: Page | undefined; !signal.aborted;) {
-      const page: Page = next ?? (await this.#reader.read(this.#singles > 0 ? 1 : this.#size, signal));
+      const page: Page = next ?? (await this.#reader.read(this.#singleEventBatches > 0 ? 1 : this.#size, signal));
       next = undefined;
       const { cursor } = page.state;
       if (cursor?.kind !== kind) break;
@@ -85,7 +85,7 @@ export class FollowLoop {
         return mismatch;
       } else if (first === undefined) {
         this.#host.onProgress();
-        const ranges = [keys.eventsAfter(cursor.position), onlyKey(state.key)];
+        const ranges = [keys.eventsAfter(cursor.position), singleKeyRange(state.key)];
         await waitForChange(kv, ranges, state.revision, signal);
       } else if (!this.#hasStarted) {
         await this.#start(state, first);
@@ -120,7 +120,7 @@ export class FollowLoop {
     // This keeps the error of a handler that has tried the event, which says more.
     if (state.cursor.blocked?.position === position) return;
     const sinceMs = Math.floor(kv.clock.wallMs());
-    const blocked = { id, type, position, error: errorRecordOf(error), attempts: 0, sinceMs };
+    const blocked = { id, type, position, error: toErrorRecord(error), attempts: 0, sinceMs };
     await writeCursor(kv, state, { ...state.cursor, blocked }, this.#signal);
   }
 
@@ -159,7 +159,7 @@ export class FollowLoop {
     if (keepMs !== undefined && position === '') await fenceTrims(kv, keys, this.#signal);
     // A close waits for this write, because only a write that is known to have happened can be withdrawn.
     await this.#host.marker.mark(state, event, this.#host.shutdown.ended);
-    if (starts > 0) this.#singles = this.#plan.batch;
+    if (starts > 0) this.#singleEventBatches = this.#plan.batch;
     if (blocked !== undefined) this.#size = 1;
     this.#hasStarted = true;
   }
@@ -177,13 +177,13 @@ export class FollowLoop {
         await pause(kv.clock, backoffMs(kv.clock, this.#retries, 1, 200), this.#signal);
       return;
     }
-    this.#host.marker.noteProgress();
+    this.#host.marker.onProgress();
     this.#host.onProgress();
     this.#stalls = undefined;
     const { cursor, failure } = outcome;
     this.#reader.expectCursorAt(cursor.position);
     this.#retries = 0;
-    this.#singles = Math.max(0, this.#singles - 1);
+    this.#singleEventBatches = Math.max(0, this.#singleEventBatches - 1);
     this.#size = failure === undefined ? Math.min(this.#size * 2, this.#plan.batch) : 1;
     if (failure === undefined) return;
     this.#host.report(failure.error);
@@ -191,6 +191,6 @@ export class FollowLoop {
     const { entry, revision } = await kv.getWithRevision(key, { signal: this.#signal });
     if (entry?.text() !== JSON.stringify(cursor)) return;
     const delayMs = backoffMs(kv.clock, cursor.blocked?.attempts ?? 1, retryMsFirst, retryMsMax);
-    await waitForChange(kv, [onlyKey(key)], revision, this.#signal, delayMs);
+    await waitForChange(kv, [singleKeyRange(key)], revision, this.#signal, delayMs);
   }
 }

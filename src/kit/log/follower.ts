@@ -7,15 +7,15 @@ import type { CallOptions } from '../../client/index.js';
 import { describeArgument, invalid, checkSignal, checkTimeout } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { checkName, checkOptions } from '../common/arguments.js';
-import { onlyKey, waitForChange } from '../common/changes.js';
+import { singleKeyRange, waitForChange } from '../common/changes.js';
 import { isTransient } from '../common/commit.js';
-import { errorRecordOf, type ErrorRecord } from '../common/errors.js';
+import { toErrorRecord, type ErrorRecord } from '../common/errors.js';
 import { kitLimits } from '../common/limits.js';
 import { ErrorListeners, parseGraceMs, type CloseOptions } from '../common/running.js';
 import { isStamp, stampAfter } from '../common/stamps.js';
 import { CrashMarker } from './crash-marker.js';
 import { readCursor, skipEvent, writeCursor } from './cursors.js';
-import { reportOf } from './inspect.js';
+import { readFollowerReport } from './inspect.js';
 import type { FollowerPlan } from './plan.js';
 import { FollowLoop, type Mismatch } from './follow-loop.js';
 import { Shutdown } from './shutdown.js';
@@ -42,11 +42,11 @@ export class OpenFollower implements Follower {
   readonly #firstAttempt: Promise<void>;
   #onStarted: () => void = () => undefined;
   /** The revision that `from: 'now'` means. It is kept in case a restore removes the cursor. */
-  #nowRevision = Infinity;
+  #startRevision = Infinity;
   #isFollowing = false;
   #error: ErrorRecord | undefined;
   /** The position of the last event that was reported as needing other software. */
-  #mismatchAt = '';
+  #reportedMismatchPosition = '';
 
   constructor(plan: FollowerPlan) {
     this.#plan = plan;
@@ -72,7 +72,7 @@ export class OpenFollower implements Follower {
     const { store, name, kind, types } = this.#plan;
     await this.#firstAttempt;
     const { cursor = { kind, position: '', types } } = await readCursor(store.kv, this.#key);
-    const report = await reportOf(store.kv, store.keys, name, { ...cursor, kind });
+    const report = await readFollowerReport(store.kv, store.keys, name, { ...cursor, kind });
     const active = report.blocked === undefined ? 'following' : 'blocked';
     return {
       ...report,
@@ -117,7 +117,7 @@ export class OpenFollower implements Follower {
         const { cursor, revision } = await readCursor(kv, this.#key, { signal });
         if (cursor?.kind === 'forgotten') throw this.#forgottenError();
         if (cursor !== undefined && cursor.position >= position) return;
-        await waitForChange(kv, [onlyKey(this.#key)], revision, signal);
+        await waitForChange(kv, [singleKeyRange(this.#key)], revision, signal);
       } catch (error) {
         signal.throwIfAborted();
         if (!isTransient(error)) throw error;
@@ -180,8 +180,8 @@ export class OpenFollower implements Follower {
     await store.check(signal);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
-      this.#nowRevision = Math.min(this.#nowRevision, state.revision);
-      const position = from === 'now' ? stampAfter(this.#nowRevision) : '';
+      this.#startRevision = Math.min(this.#startRevision, state.revision);
+      const position = from === 'now' ? stampAfter(this.#startRevision) : '';
       const { cursor = { kind, types: [], position } } = state;
       const all = [...new Set([...cursor.types, ...types])].sort();
       const isKnown = state.cursor !== undefined && all.length === cursor.types.length;
@@ -193,9 +193,9 @@ export class OpenFollower implements Follower {
   /** Leaves the lock to other processes until the event is done or its type is dropped. */
   async #standBy({ event, error }: Mismatch): Promise<void> {
     const { kv } = this.#plan.store;
-    if (this.#mismatchAt !== event.position) this.#errors.emit(error);
-    this.#mismatchAt = event.position;
-    this.#error = errorRecordOf(error);
+    if (this.#reportedMismatchPosition !== event.position) this.#errors.emit(error);
+    this.#reportedMismatchPosition = event.position;
+    this.#error = toErrorRecord(error);
     const endMs = kv.clock.nowMs() + standByMsMax;
     for (let leftMs = standByMsMax; leftMs > 0; leftMs = endMs - kv.clock.nowMs()) {
       const { cursor, revision } = await this.#readOwnCursor();
@@ -203,7 +203,7 @@ export class OpenFollower implements Follower {
         this.#error = undefined;
         return;
       }
-      await waitForChange(kv, [onlyKey(this.#key)], revision, this.#shutdown.draining, leftMs);
+      await waitForChange(kv, [singleKeyRange(this.#key)], revision, this.#shutdown.draining, leftMs);
     }
   }
 
@@ -217,7 +217,7 @@ export class OpenFollower implements Follower {
     const withdraw = (): Promise<void> =>
       (withdrawing ??= marker.withdraw({ timeoutMs: releaseMsMax }).catch(() => undefined));
     const onLost = (): void => {
-      if (!KvorumError.is(lock.signal.reason, 'CLOSED')) marker.noteLostLock();
+      if (!KvorumError.is(lock.signal.reason, 'CLOSED')) marker.onLockLost();
       // A closing client accepts requests only until it has revoked its leases, so this cannot wait.
       void withdraw();
       shutdown.end(lock.signal.reason);
@@ -270,7 +270,7 @@ export class OpenFollower implements Follower {
   }
 
   #report(error: unknown): void {
-    this.#error = errorRecordOf(error);
+    this.#error = toErrorRecord(error);
     this.#errors.emit(error);
   }
 

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkFunction, checkName } from '../common/arguments.js';
-import { formatOf, type Format } from '../common/values.js';
+import { createFormat, type Format } from '../common/values.js';
 import type { EventRecord } from './layout.js';
 import type { EventSchemas, LogEvent, LogOptions } from './types.js';
 
@@ -26,7 +26,7 @@ export class EventFormats {
     for (const [type, spec] of Object.entries(schemas)) {
       this.#formats.set(
         checkName(type, 'an event type'),
-        formatOf(spec, `the event type ${type}`, { codec }),
+        createFormat(spec, `the event type ${type}`, { codec }),
       );
     }
   }
@@ -46,7 +46,7 @@ export class EventFormats {
     throw new KvorumError('INVALID_VALUE', `event ${id}: ${this.#unknown(type)}`, { details: { id, type } });
   }
 
-  eventOf(record: EventRecord, position: string): LogEvent {
+  decodeEvent(record: EventRecord, position: string): LogEvent {
     const { id, type, stream, version, timeMs } = record.header;
     return { id, type, data: this.decode(record), stream, version, timeMs, position };
   }
@@ -57,7 +57,7 @@ export class EventFormats {
   }
 
   /** Validates handlers. A type that is given as `undefined` needs no schema. */
-  handlersOf<Context>(given: unknown): Map<string, Handler<Context> | undefined> {
+  checkHandlers<Context>(given: unknown): Map<string, Handler<Context> | undefined> {
     if (!isObject(given)) {
       throw invalid(
         `the handlers must be an object with a function for each type, not ${describeArgument(given)}`,

@@ -72,10 +72,10 @@ export class HandlerScope extends ForwardingScope {
     this.#reads.add(read);
     await Promise.allSettled([read]);
     this.#reads.delete(read);
-    return this.#hasReturned ? never() : read;
+    return this.#hasReturned ? neverSettles() : read;
   }
 }
 
-function never(): Promise<never> {
+function neverSettles(): Promise<never> {
   return new Promise(() => undefined);
 }

@@ -2,10 +2,10 @@
 // and other tools. This file has no Node imports.
 
 import type { CallOptions, Kvorum } from '../../client/index.js';
-import { pagesOf } from '../common/pages.js';
+import { readPages } from '../common/pages.js';
 import { stampOf } from '../common/stamps.js';
 import { listCursors } from './cursors.js';
-import { LogKeys, parseAbout, parseEvent, type Cursor, type EventHeader } from './layout.js';
+import { LogKeys, parseLogSettings, parseEvent, type Cursor, type EventHeader } from './layout.js';
 import type { FollowerReport } from './types.js';
 
 export interface StoredEvent extends EventHeader {
@@ -32,15 +32,15 @@ export async function* listEvents(
   { stream, after = '', reverse, pageSize, ...call }: EventSelection = {},
 ): AsyncGenerator<StoredEvent, void> {
   const keys = new LogKeys(prefix);
-  const floor = await floorOf(kv, keys, call);
+  const floor = await readFloor(kv, keys, call);
   const range =
     stream === undefined ? keys.eventsAfter(after > floor ? after : floor) : { prefix: keys.stream(stream) };
-  for await (const page of pagesOf(kv, { ...range, reverse, limit: pageSize, ...call })) {
+  for await (const page of readPages(kv, { ...range, reverse, limit: pageSize, ...call })) {
     for (const entry of page) {
       const found = parseEvent(entry);
-      const { stream: home, version = 0 } = found.header;
-      const isHeaderOnly = stream === undefined && home !== undefined;
-      const stored = isHeaderOnly ? await kv.get(keys.streamEvent(home, version), call) : undefined;
+      const { stream: homeStream, version = 0 } = found.header;
+      const isHeaderOnly = stream === undefined && homeStream !== undefined;
+      const stored = isHeaderOnly ? await kv.get(keys.streamEvent(homeStream, version), call) : undefined;
       const { header, body } = stored === undefined ? found : parseEvent(stored);
       yield { position: stream === undefined ? stampOf(entry.keyText) : undefined, ...header, body };
     }
@@ -56,19 +56,19 @@ export async function listFollowers(
   const keys = new LogKeys(prefix);
   const reports: FollowerReport[] = [];
   for (const [name, { kind, ...cursor }] of await listCursors(kv, keys, call)) {
-    if (kind !== 'forgotten') reports.push(await reportOf(kv, keys, name, { kind, ...cursor }, call));
+    if (kind !== 'forgotten') reports.push(await readFollowerReport(kv, keys, name, { kind, ...cursor }, call));
   }
   return reports;
 }
 
-export async function reportOf(
+export async function readFollowerReport(
   kv: Kvorum,
   keys: LogKeys,
   name: string,
   { kind, position, types, blocked }: Cursor & Pick<FollowerReport, 'kind'>,
   call: CallOptions = {},
 ): Promise<FollowerReport> {
-  const after = position === '' ? await floorOf(kv, keys, call) : position;
+  const after = position === '' ? await readFloor(kv, keys, call) : position;
   const [lag, contenders] = await Promise.all([
     kv.count({ ...keys.eventsAfter(after), ...call }),
     kv.count({ prefix: `${keys.lock(name)}/`, ...call }),
@@ -76,7 +76,7 @@ export async function reportOf(
   return { name, kind, position, lag, types, isActive: contenders > 0, blocked };
 }
 
-async function floorOf(kv: Kvorum, keys: LogKeys, call: CallOptions): Promise<string> {
+async function readFloor(kv: Kvorum, keys: LogKeys, call: CallOptions): Promise<string> {
   const entry = await kv.get(keys.about, call);
-  return entry === undefined ? '' : parseAbout(entry).floor;
+  return entry === undefined ? '' : parseLogSettings(entry).floor;
 }

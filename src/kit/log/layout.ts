@@ -9,7 +9,7 @@ export const streamVersionMax = 16 ** versionDigits - 2;
 
 export class LogKeys {
   readonly prefix: string;
-  /** The key of the log's settings record (`About`). */
+  /** The key of the log's settings record (`LogSettings`). */
   readonly about: string;
   /**
    * The prefix of the event keys, which end in the event's position. The value is a published event, or only
@@ -53,7 +53,7 @@ export class LogKeys {
   }
 }
 
-export function streamVersionOf(key: string): number {
+export function parseStreamVersion(key: string): number {
   return Number.parseInt(key.slice(-versionDigits), 16);
 }
 
@@ -62,7 +62,7 @@ interface Stored {
   readonly value: Uint8Array;
 }
 
-export interface About {
+export interface LogSettings {
   /** Absent if events are kept forever. */
   readonly keepMs?: number | undefined;
   /** The last position that was trimmed; empty if none was. */
@@ -71,7 +71,7 @@ export interface About {
   readonly seen?: { readonly position: string; readonly timeMs: number } | undefined;
 }
 
-export function parseAbout(entry: Stored): About {
+export function parseLogSettings(entry: Stored): LogSettings {
   return parseRecord(entry, 'the settings of a log', { floor: 'string' });
 }
 

@@ -9,7 +9,7 @@ import { forgetFollower } from './cursors.js';
 import { OpenFollower } from './follower.js';
 import { EventFormats } from './formats.js';
 import { LogKeys } from './layout.js';
-import { checkFollowerName, planOf } from './plan.js';
+import { checkFollowerName, createFollowerPlan } from './plan.js';
 import { LogStore } from './store.js';
 import { eraseStream, readStream } from './streams.js';
 import { eventTasks, OpenSubscription } from './subscription.js';
@@ -22,7 +22,7 @@ import type {
   LogOptions,
   Recorded,
 } from './types.js';
-import { append, appendIn, publish, publishIn } from './writes.js';
+import { append, appendInScope, publish, publishInScope } from './writes.js';
 
 const handlerTimeoutMsDefault = 60_000;
 
@@ -51,11 +51,11 @@ export function log<Schemas extends EventSchemas>(
   const keys = new LogKeys(checkPrefix(prefix));
   const { codec, keepMs } = checkOptions(options, 'log', ['codec', 'keepMs']);
   const formats = new EventFormats(prefix, schemas, codec);
-  return logOf(new LogStore(kv, keys, formats, keepMs === undefined ? undefined : checkKeepMs(keepMs)));
+  return createLog(new LogStore(kv, keys, formats, keepMs === undefined ? undefined : checkKeepMs(keepMs)));
 }
 
 /** Binds the methods of a log to validated settings. */
-export function logOf<Schemas extends EventSchemas>(store: LogStore): Log<Schemas> {
+export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Schemas> {
   const { kv, keys } = store;
   return {
     prefix: keys.prefix,
@@ -65,8 +65,8 @@ export function logOf<Schemas extends EventSchemas>(store: LogStore): Log<Schema
     erase: (stream) => eraseStream(store, stream),
     forget: async (name) => forgetFollower(kv, keys.cursor(checkFollowerName(name))),
     in: (tx) => ({
-      publish: (event) => publishIn(store, tx, event),
-      append: (stream, events, given) => appendIn(store, tx, stream, events, given),
+      publish: (event) => publishInScope(store, tx, event),
+      append: (stream, events, given) => appendInScope(store, tx, stream, events, given),
     }),
     follow: (name, handlers, given = {}) => follow(store, name, handlers, given),
     on: (name, handlers, given = {}) => new OpenSubscription(store, name, handlers, given),
@@ -77,7 +77,7 @@ export function logOf<Schemas extends EventSchemas>(store: LogStore): Log<Schema
 function follow(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {
   const { kv, keys, formats } = store;
   const idPrefix = keys.follower(checkFollowerName(name));
-  const handlers = formats.handlersOf<HandlerContext>(given);
+  const handlers = formats.checkHandlers<HandlerContext>(given);
   const { flush, timeoutMs, ...rest } = checkOptions(options, 'follow', [
     'from',
     'batch',
@@ -85,13 +85,13 @@ function follow(store: LogStore, name: string, given: unknown, options: FollowOp
     'timeoutMs',
     'ttlMs',
   ]);
-  const plan = planOf(store, 'follow', name, handlers, rest, {
+  const plan = createFollowerPlan(store, 'follow', name, handlers, rest, {
     kv,
     idPrefix,
     timeoutMs: checkTimeout(timeoutMs, handlerTimeoutMsDefault),
     flush: flush === undefined ? undefined : checkFunction(flush, 'flush'),
     handle: (record, position, context) =>
-      handlers.get(record.header.type)?.(formats.eventOf(record, position), context),
+      handlers.get(record.header.type)?.(formats.decodeEvent(record, position), context),
   });
   return new OpenFollower(plan);
 }

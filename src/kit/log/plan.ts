@@ -57,7 +57,7 @@ export function checkFollowerName(name: unknown): string {
   throw invalid(`a follower's name must not contain a slash, but it is ${describeArgument(name)}`);
 }
 
-export function planOf(
+export function createFollowerPlan(
   store: LogStore,
   kind: FollowerPlan['kind'],
   name: string,

@@ -6,10 +6,10 @@ import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
 import { pause } from '../common/backoff.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { pagesOf } from '../common/pages.js';
+import { readPages } from '../common/pages.js';
 import { stampAfter, stampOf } from '../common/stamps.js';
 import { listCursors } from './cursors.js';
-import { parseAbout, parseEvent, type About, type LogKeys } from './layout.js';
+import { parseLogSettings, parseEvent, type LogSettings, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
 
 const intervalMsMax = 60_000;
@@ -19,14 +19,14 @@ const trimEventsMax = 5_000;
 const aheadMsMax = 60_000;
 
 /** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
-const trimming = new WeakMap<Kvorum, Map<string, boolean>>();
+const trimmedPrefixes = new WeakMap<Kvorum, Map<string, boolean>>();
 
 /** Trims the log in the background, until it is empty and unused or the client is closed. */
 export function startTrimming(store: LogStore): void {
   const { kv, keys, keepMs } = store;
   if (keepMs === undefined) return;
-  const logs = trimming.get(kv) ?? new Map<string, boolean>();
-  trimming.set(kv, logs);
+  const logs = trimmedPrefixes.get(kv) ?? new Map<string, boolean>();
+  trimmedPrefixes.set(kv, logs);
   const isRunning = logs.has(keys.prefix);
   logs.set(keys.prefix, true);
   if (!isRunning) void keepTrimming(store, logs);
@@ -58,7 +58,7 @@ type TrimOutcome = 'trimmed' | 'waiting' | 'empty' | 'unconfigured';
 /** Deletes one batch of the events that are old enough and that every follower has passed. */
 export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   const { entry, revision } = await kv.getWithRevision(keys.about);
-  const about = entry && parseAbout(entry);
+  const about = entry && parseLogSettings(entry);
   const range = keys.eventsAfter(about?.floor ?? '');
   const [oldest] = await kv.range({ ...range, limit: 1 }).all();
   if (oldest === undefined) return 'empty';
@@ -68,10 +68,10 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   await clock.sync();
   const nowMs = clock.wallMs();
   const oldMs = nowMs - about.keepMs;
-  const oldestMs = timeOf(oldest, about) ?? -Infinity;
+  const oldestMs = readEventTime(oldest, about) ?? -Infinity;
   if (oldestMs > nowMs + aheadMsMax) {
     const seen = { position: stampAfter(revision), timeMs: nowMs };
-    const value = JSON.stringify({ ...about, seen } satisfies About);
+    const value = JSON.stringify({ ...about, seen } satisfies LogSettings);
     await kv.txn({
       compare: [{ key: entry.key, modRevision: entry.modRevision }],
       success: [{ put: entry.key, value }],
@@ -94,7 +94,7 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
     compare: [{ key: keys.about, modRevision: entry.modRevision }],
     success: [
       { delete: { start: range.start, end: keys.eventsAfter(floor).start } },
-      { put: keys.about, value: JSON.stringify({ ...about, floor } satisfies About) },
+      { put: keys.about, value: JSON.stringify({ ...about, floor } satisfies LogSettings) },
     ],
   });
   return succeeded ? 'trimmed' : 'waiting';
@@ -103,14 +103,14 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
 async function lastOlderThan(
   kv: Kvorum,
   range: { readonly start: string; readonly end: string },
-  about: About,
+  about: LogSettings,
   oldMs: number,
 ): Promise<string | undefined> {
   let last: string | undefined;
   let count = 0;
-  for await (const page of pagesOf(kv, range)) {
+  for await (const page of readPages(kv, range)) {
     for (const entry of page) {
-      const timeMs = timeOf(entry, about);
+      const timeMs = readEventTime(entry, about);
       if ((timeMs ?? -Infinity) > oldMs || count++ === trimEventsMax) return last;
       if (timeMs !== undefined) last = stampOf(entry.keyText);
     }
@@ -119,7 +119,7 @@ async function lastOlderThan(
 }
 
 /** A corrupt record has no time. It must not stop retention, so it is deleted with the next event. */
-function timeOf(entry: Entry, { seen }: About): number | undefined {
+function readEventTime(entry: Entry, { seen }: LogSettings): number | undefined {
   const latestMs = seen !== undefined && stampOf(entry.keyText) <= seen.position ? seen.timeMs : Infinity;
   try {
     return Math.min(parseEvent(entry).header.timeMs, latestMs);

@@ -3,10 +3,10 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import type { EventFormats } from './formats.js';
-import { parseAbout, type About, type LogKeys } from './layout.js';
+import { parseLogSettings, type LogSettings, type LogKeys } from './layout.js';
 
 export class LogStore {
   readonly kv: Kvorum;
@@ -27,10 +27,10 @@ export class LogStore {
   }
 
   /** Verifies `keepMs` and the newest position. It only reads, because a follower may lack write permission. */
-  async check(signal?: AbortSignal): Promise<About | undefined> {
+  async check(signal?: AbortSignal): Promise<LogSettings | undefined> {
     const { kv, keys } = this;
     const entry = await kv.get(keys.about, { signal });
-    const about = entry === undefined ? undefined : parseAbout(entry);
+    const about = entry === undefined ? undefined : parseLogSettings(entry);
     if (about !== undefined) this.checkKeepMs(about);
     const floor = about?.floor ?? '';
     const range = kv.range({ ...keys.eventsAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
@@ -43,7 +43,7 @@ export class LogStore {
     return about;
   }
 
-  checkKeepMs({ keepMs }: About): void {
+  checkKeepMs({ keepMs }: LogSettings): void {
     if (keepMs === this.keepMs) return;
     const describe = (ms: number | undefined): string => (ms === undefined ? 'no keepMs' : `keepMs ${ms}`);
     const message = `the log ${this.keys.prefix} was created with ${describe(keepMs)}, but is opened with ${describe(this.keepMs)}; pass the same value, or use a new prefix`;
@@ -79,9 +79,9 @@ export class LogStore {
     while ((await this.check()) === undefined) {
       const create = {
         compare: [{ key: keys.about, exists: false }],
-        success: [{ put: keys.about, value: JSON.stringify({ keepMs, floor: '' } satisfies About) }],
+        success: [{ put: keys.about, value: JSON.stringify({ keepMs, floor: '' } satisfies LogSettings) }],
       };
-      if ((await sendUntilKnown(kv, () => kv.txn(create))).response.succeeded) return;
+      if ((await retryUntilKnown(kv, () => kv.txn(create))).response.succeeded) return;
     }
   }
 }

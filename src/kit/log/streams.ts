@@ -1,9 +1,9 @@
 // Reads and erases the events of one stream, a versioned sequence of events within an event log.
 
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
-import { sendUntilKnown } from '../common/commit.js';
-import { pagesOf } from '../common/pages.js';
-import { encodeEvent, parseEvent, streamVersionMax, streamVersionOf } from './layout.js';
+import { retryUntilKnown } from '../common/commit.js';
+import { readPages } from '../common/pages.js';
+import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import type { LogStore } from './store.js';
 import type { ReadStreamOptions, Recorded } from './types.js';
 
@@ -25,13 +25,13 @@ export function readStream(
   const end = keys.streamEvent(stream, streamVersionMax + 1);
   return {
     async *[Symbol.asyncIterator]() {
-      for await (const page of pagesOf(kv, { start, end, ...call })) {
+      for await (const page of readPages(kv, { start, end, ...call })) {
         for (const entry of page) {
           const record = parseEvent(entry);
           const { id, type, timeMs, erased } = record.header;
-          const place = { stream, version: streamVersionOf(entry.keyText), timeMs };
-          if (erased === true) yield { id, type: undefined, data: undefined, ...place, erased };
-          else yield { id, type, data: formats.decode(record), ...place };
+          const location = { stream, version: parseStreamVersion(entry.keyText), timeMs };
+          if (erased === true) yield { id, type: undefined, data: undefined, ...location, erased };
+          else yield { id, type, data: formats.decode(record), ...location };
         }
       }
     },
@@ -43,7 +43,7 @@ export async function eraseStream({ kv, keys }: LogStore, stream: string): Promi
   let count = 0;
   for (let isDone = false; !isDone;) {
     isDone = true;
-    for await (const page of pagesOf(kv, range)) {
+    for await (const page of readPages(kv, range)) {
       const entries = page.filter((entry) => parseEvent(entry).header.erased !== true);
       if (entries.length === 0) continue;
       // After a restore, the same version may belong to another event, whose header must not be replaced.
@@ -54,7 +54,7 @@ export async function eraseStream({ kv, keys }: LogStore, stream: string): Promi
           value: encodeEvent({ ...parseEvent(entry).header, erased: true }),
         })),
       };
-      const { response, isRepeat } = await sendUntilKnown(kv, () => kv.txn(erase));
+      const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(erase));
       if (response.succeeded || isRepeat) count += entries.length;
       isDone &&= response.succeeded;
     }

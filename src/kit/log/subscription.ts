@@ -5,15 +5,15 @@
 
 import { checkOptions } from '../common/arguments.js';
 import { parseGraceMs, type CloseOptions, type Running } from '../common/running.js';
-import { schemaless, type Format } from '../common/values.js';
+import { schemalessFormat, type Format } from '../common/values.js';
 import { Layout } from '../task/layout.js';
-import { retryOptionNames, retrySettingsOf } from '../task/settings.js';
+import { retryOptionNames, parseRetryOptions } from '../task/settings.js';
 import { OpenTask } from '../task/task.js';
 import type { RetryOptions, TaskContext, WorkerStatus } from '../task/types.js';
 import type { BatchWork } from './batch.js';
 import { OpenFollower } from './follower.js';
 import { encodeEvent, parseEvent, type EventHeader } from './layout.js';
-import { checkFollowerName, planOf } from './plan.js';
+import { checkFollowerName, createFollowerPlan } from './plan.js';
 import type { LogStore } from './store.js';
 import type { EventTasks, LogEvent, OnOptions, Subscription, SubscriptionStatus } from './types.js';
 
@@ -29,7 +29,7 @@ const startTimeoutMs = 60_000;
  * Opens the task queue of the subscription `name`. `isKnown` says whether this process can handle an event
  * type. Events of other types wait for a process that can.
  */
-function taskOf(
+function openEventTask(
   store: LogStore,
   name: string,
   { code, ...options }: RetryOptions & Pick<OnOptions, 'code'>,
@@ -43,18 +43,18 @@ function taskOf(
     },
     decode(keyText, value) {
       const record = parseEvent({ keyText, value });
-      return formats.eventOf(record, (record.header as InputHeader).position);
+      return formats.decodeEvent(record, (record.header as InputHeader).position);
     },
     isNewer(value) {
       const record = parseEvent({ keyText: prefix, value });
       return !isKnown(record.header.type) || formats.isNewer(record);
     },
   };
-  return new OpenTask(kv, prefix, { input, output: schemaless }, retrySettingsOf(options), code);
+  return new OpenTask(kv, prefix, { input, output: schemalessFormat }, parseRetryOptions(options), code);
 }
 
 export function eventTasks(store: LogStore, name: string): EventTasks {
-  const tasks = taskOf(store, name, {}, () => false);
+  const tasks = openEventTask(store, name, {}, () => false);
   return {
     prefix: tasks.prefix,
     handle: (id) => tasks.handle(id),
@@ -71,7 +71,7 @@ export function eventTasks(store: LogStore, name: string): EventTasks {
  * event's task then gets the event's position as a suffix. Only the active follower creates these tasks, so
  * the lookup needs no compare.
  */
-function startingWork({ kv }: LogStore, tasks: EventTask): BatchWork {
+function createTasksWork({ kv }: LogStore, tasks: EventTask): BatchWork {
   const { records } = new Layout(tasks.prefix);
   let taken = new Set<string>();
   return {
@@ -108,9 +108,9 @@ export class OpenSubscription implements Subscription {
   constructor(store: LogStore, name: string, given: unknown, options: OnOptions) {
     const known = ['from', 'parallel', 'ttlMs', 'code', ...retryOptionNames] as const;
     const { from, parallel, ttlMs, ...retry } = checkOptions(options, 'on', known);
-    const handlers = store.formats.handlersOf<TaskContext>(given);
-    const tasks = taskOf(store, name, retry, (type) => handlers.has(type));
-    const plan = planOf(store, 'on', name, handlers, { from, ttlMs }, startingWork(store, tasks));
+    const handlers = store.formats.checkHandlers<TaskContext>(given);
+    const tasks = openEventTask(store, name, retry, (type) => handlers.has(type));
+    const plan = createFollowerPlan(store, 'on', name, handlers, { from, ttlMs }, createTasksWork(store, tasks));
     this.#worker = tasks.work((event, context) => handlers.get(event.type)?.(event, context), {
       parallel,
       ttlMs,

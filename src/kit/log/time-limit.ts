@@ -13,13 +13,13 @@ export interface TimeLimit {
 
 const timeouts = new WeakSet<object>();
 
-/** Tells the TIMEOUT of `runLimited` from one that the function threw. */
+/** Tells the TIMEOUT of `runWithTimeLimit` from one that the function threw. */
 export function isOverTimeLimit(error: unknown): boolean {
   return error instanceof KvorumError && timeouts.has(error);
 }
 
 /** Calls `fn`, and stops waiting for it at the time limit or when `signal` aborts. */
-export async function runLimited(
+export async function runWithTimeLimit(
   { clock, what, timeoutMs, signal }: TimeLimit,
   fn: (controller: AbortController) => unknown,
 ): Promise<void> {

@@ -6,11 +6,11 @@ import { KvorumError } from '../../base/errors.js';
 import type { CompareOptions, TransactionScope } from '../../client/index.js';
 import { requireScopeControl, describeArgument, invalid, isArray } from '../../client/internal.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { newId } from '../common/ids.js';
-import { pagesOf } from '../common/pages.js';
+import { readPages } from '../common/pages.js';
 import { stampAfter, stampOf } from '../common/stamps.js';
-import { encodeEvent, parseEvent, streamVersionMax, streamVersionOf } from './layout.js';
+import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import { startTrimming } from './retention.js';
 import type { LogStore } from './store.js';
 import type { AppendOptions, Log, LogScope } from './types.js';
@@ -25,7 +25,7 @@ export async function publish(store: LogStore, event: unknown): ReturnType<Log['
   return { id, position: stampOf(defined(results[0]?.entry, 'the published event').keyText) };
 }
 
-export function publishIn(
+export function publishInScope(
   store: LogStore,
   tx: TransactionScope,
   event: unknown,
@@ -116,10 +116,10 @@ export async function append(store: LogStore, ...given: AppendArguments): Return
     { put: key, value },
     { putStamped: keys.events, value: header },
   ]);
-  const { response, isRepeat } = await sendUntilKnown(kv, () => kv.txn({ compare, success }));
+  const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn({ compare, success }));
   const position = response.succeeded
     ? stampOf(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
-    : isRepeat && (await positionOfEarlierCopy(store, prepared).catch(stillUnknown));
+    : isRepeat && (await positionOfEarlierCopy(store, prepared).catch(throwUnknownOutcome));
   if (typeof position === 'string') return { version, position, ids };
   const newest = { prefix: keys.stream(prepared.stream), reverse: true, limit: 1, keysOnly: true };
   const [last] = await kv.range(newest).all();
@@ -134,14 +134,14 @@ async function positionOfEarlierCopy({ kv, keys }: LogStore, sent: Append): Prom
   // An event's position starts with the revision of its commit. That is normally `createRevision`, but a
   // restore renumbers the key to a higher revision, so search backwards from there.
   const range = { start: keys.events, end: keys.events + stampAfter(entry.createRevision), reverse: true };
-  for await (const page of pagesOf(kv, range)) {
+  for await (const page of readPages(kv, range)) {
     const found = page.find((stored) => parseEvent(stored).header.id === id);
     if (found !== undefined) return stampOf(found.keyText);
   }
   return undefined;
 }
 
-function stillUnknown(cause: unknown): never {
+function throwUnknownOutcome(cause: unknown): never {
   const message = 'append: the response was lost, and the stream could not be read to learn the outcome';
   throw new KvorumError(KvorumError.is(cause) ? cause.code : 'INTERNAL', message, {
     outcome: 'unknown',
@@ -149,7 +149,7 @@ function stillUnknown(cause: unknown): never {
   });
 }
 
-export async function appendIn(
+export async function appendInScope(
   store: LogStore,
   tx: TransactionScope,
   ...given: AppendArguments
@@ -176,7 +176,7 @@ export async function appendIn(
 }
 
 function versionConflict({ stream, expected }: Append, newestKey: string | undefined): KvorumError {
-  const version = newestKey === undefined ? 0 : streamVersionOf(newestKey);
+  const version = newestKey === undefined ? 0 : parseStreamVersion(newestKey);
   const message = `append: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expected} was expected; read it again and retry`;
   return new KvorumError('CONFLICT', message, { details: { stream, expected, version } });
 }

@@ -6,8 +6,8 @@ import type { Kvorum, Lock } from '../../client/index.js';
 import { describeArgument, checkFlag, invalid, isArray, checkSignal, checkTtl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { pause } from '../common/backoff.js';
-import { onlyKey, waitForChange } from '../common/changes.js';
-import { errorRecordOf } from '../common/errors.js';
+import { singleKeyRange, waitForChange } from '../common/changes.js';
+import { toErrorRecord } from '../common/errors.js';
 import { MigrationKeys, migrationStatus, type MigrationFailure, type MigrationStatus } from './layout.js';
 import { changedChecksumError, hasOtherChecksum } from './progress.js';
 import { MigrationRun } from './run.js';
@@ -109,7 +109,7 @@ async function untilExists(kv: Kvorum, key: string, signal: AbortSignal): Promis
     try {
       const { entry, revision } = await kv.getWithRevision(key, { signal });
       if (entry !== undefined) return true;
-      await waitForChange(kv, [onlyKey(key)], revision, signal);
+      await waitForChange(kv, [singleKeyRange(key)], revision, signal);
     } catch {
       // The wait for the lock reports whatever is wrong with the cluster.
       if (!(await pause(kv.clock, 1_000, signal))) return false;
@@ -160,7 +160,7 @@ function isInterruption(error: unknown, lock: Lock): boolean {
 async function recordFailure({ kv, keys, lock }: Holder, id: string, error: unknown): Promise<void> {
   const failure: MigrationFailure = {
     id,
-    error: errorRecordOf(error),
+    error: toErrorRecord(error),
     timeMs: Math.floor(kv.clock.wallMs()),
   };
   await kv.put(keys.failure, JSON.stringify(failure), { guard: lock }).catch(() => undefined);

@@ -51,7 +51,7 @@ export class MigrationRun {
   /** The latest call of `each` in this run of `up`. */
   #lastCall: CallIdentity | undefined;
   /** The stored progress, if it made the latest call of `each` return without any work. */
-  #skippedBy: Progress | undefined;
+  #skippingProgress: Progress | undefined;
   /** Whether the stored progress was found to belong to other code. */
   #hasChanged = false;
   /** Whether `up` has returned, so that a later error is one of the final commit. */
@@ -102,7 +102,7 @@ export class MigrationRun {
     const tx = new ForwardingScope(() => this.#page ?? own);
     deriveIdsFrom(tx, id);
     this.#lastCall = undefined;
-    this.#skippedBy = undefined;
+    this.#skippingProgress = undefined;
     let failure: { readonly error: unknown } | undefined;
     const each: MigrationContext['each'] = async (range, fn) => {
       // The stored cursor is that of the call that failed, so no later call may run.
@@ -126,7 +126,7 @@ export class MigrationRun {
 
   /** A call that does work verifies the calls before it. This covers a run that ends with skipped calls. */
   #verifySkippedCalls(): void {
-    const [progress, call] = [this.#skippedBy, this.#lastCall];
+    const [progress, call] = [this.#skippingProgress, this.#lastCall];
     if (progress === undefined || call === undefined) return;
     if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.through)) this.#refuse();
   }
@@ -149,7 +149,7 @@ export class MigrationRun {
       for (let limit = pageEntriesMax, isDone = false; !isDone;) {
         try {
           const options = { ...this.#options, ...(limit > 1 ? { attemptsMax: 1 } : {}) };
-          isDone = await this.#kv.transact((tx) => this.#doPage(call, limit, tx, outer), options);
+          isDone = await this.#kv.transact((tx) => this.#processPage(call, limit, tx, outer), options);
           limit = Math.min(limit * 2, pageEntriesMax);
         } catch (error) {
           const isTooMuch =
@@ -165,7 +165,7 @@ export class MigrationRun {
   }
 
   /** Returns true once the call has nothing left to do. */
-  async #doPage(
+  async #processPage(
     call: EachCall,
     limit: number,
     tx: TransactionScope,
@@ -176,10 +176,10 @@ export class MigrationRun {
     const stored = await tx.get(keys.progress);
     const progress: Progress = stored === undefined ? { id, calls: 0, entries: 0 } : parseProgress(stored);
     if (ifChanged === 'restart' && hasOtherChecksum(progress, this.#migration)) this.#refuse();
-    this.#skippedBy = progress.calls > call.index ? progress : undefined;
+    this.#skippingProgress = progress.calls > call.index ? progress : undefined;
     if (progress.calls > call.index) return true;
     if (!canContinue(progress, call)) this.#refuse();
-    const rest = remainderOf(call.range, progress.after);
+    const rest = rangeAfter(call.range, progress.after);
     const page = rest === undefined ? [] : await tx.range({ ...rest, limit });
     let { entries } = progress;
     let last: Entry | undefined;
@@ -215,7 +215,7 @@ export class MigrationRun {
 }
 
 /** The part of a range after the key `after`, which is in hexadecimal; `undefined` if nothing is left. */
-function remainderOf(range: RangeSelection, after: string | undefined): RangeSelection | undefined {
+function rangeAfter(range: RangeSelection, after: string | undefined): RangeSelection | undefined {
   if (after === undefined) return range;
   const rest = remainingRange(
     parseRangeStep(range, 'the range of each'),

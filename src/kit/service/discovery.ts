@@ -13,7 +13,7 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
   readonly #prefix: string;
   readonly #watch: Watch;
   /** By key. */
-  readonly #known = new Map<string, Instance<Meta>>();
+  readonly #instancesByKey = new Map<string, Instance<Meta>>();
   /** For each key that a resync has not confirmed, cancels its removal. */
   readonly #removals = new Map<string, () => void>();
   #instances: readonly Instance<Meta>[] = [];
@@ -83,7 +83,7 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
 
   #apply({ kind, isFirst, events, more }: WatchBatch): void {
     if (kind === 'resync' && isFirst) {
-      for (const [key, { ttlMs }] of this.#known) if (!this.#removals.has(key)) this.#removeLater(key, ttlMs);
+      for (const [key, { ttlMs }] of this.#instancesByKey) if (!this.#removals.has(key)) this.#removeLater(key, ttlMs);
     }
     for (const { keyText, entry } of events) this.#set(keyText, entry);
     if (!more) this.#publish();
@@ -103,16 +103,16 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
     this.#removals.delete(key);
     const found = entry && parseInstance(entry);
     if (found?.service !== this.#prefix) {
-      this.#known.delete(key);
+      this.#instancesByKey.delete(key);
       return;
     }
     const { id, address, meta, ttlMs } = found;
     const instance = { id, address, meta: meta as Meta, ttlMs };
-    if (JSON.stringify(instance) !== JSON.stringify(this.#known.get(key))) this.#known.set(key, instance);
+    if (JSON.stringify(instance) !== JSON.stringify(this.#instancesByKey.get(key))) this.#instancesByKey.set(key, instance);
   }
 
   #publish(): void {
-    const instances = [...this.#known.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+    const instances = [...this.#instancesByKey.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     if (instances.length === this.size && instances.every((one, at) => one === this.#instances[at])) return;
     this.#instances = Object.freeze(instances);
     this.#wake();

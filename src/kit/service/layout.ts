@@ -3,7 +3,7 @@
 
 import type { CallOptions, Entry, Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
-import { pagesOf } from '../common/pages.js';
+import { readPages } from '../common/pages.js';
 import type { Instance } from './types.js';
 
 const instanceKey = /^(.+)([0-9a-f]{32})$/s;
@@ -35,7 +35,7 @@ export async function listInstances(
   call: CallOptions = {},
 ): Promise<ListedInstance[]> {
   const instances: ListedInstance[] = [];
-  for await (const page of pagesOf(kv, { prefix, ...call })) {
+  for await (const page of readPages(kv, { prefix, ...call })) {
     instances.push(...page.flatMap((entry) => parseInstance(entry) ?? []));
   }
   return instances;

@@ -7,7 +7,7 @@ import type { RegisterOptions, ServiceRegistration } from './types.js';
 
 const checkIntervalMsMax = 5_000;
 
-export interface Announcement {
+export interface InstanceRecord {
   readonly id: string;
   readonly key: string;
   readonly value: string;
@@ -18,16 +18,16 @@ export interface Announcement {
 export class OpenRegistration implements ServiceRegistration {
   readonly id: string;
   readonly #kv: Kvorum;
-  readonly #announcement: Announcement;
+  readonly #record: InstanceRecord;
   readonly #intervalMs: number;
   readonly #stop = new AbortController();
-  #kept: Registration | undefined;
+  #registration: Registration | undefined;
   #isHealthy = true;
 
-  constructor(kv: Kvorum, announcement: Announcement) {
+  constructor(kv: Kvorum, announcement: InstanceRecord) {
     this.id = announcement.id;
     this.#kv = kv;
-    this.#announcement = announcement;
+    this.#record = announcement;
     this.#intervalMs = Math.min(announcement.ttlMs / 3, checkIntervalMsMax);
   }
 
@@ -36,9 +36,9 @@ export class OpenRegistration implements ServiceRegistration {
   }
 
   async start(call: CallOptions): Promise<void> {
-    const { key, value, ttlMs, healthy } = this.#announcement;
+    const { key, value, ttlMs, healthy } = this.#record;
     this.#isHealthy = await this.#check();
-    this.#kept = await this.#kv.keepAlive(
+    this.#registration = await this.#kv.keepAlive(
       (lease) => (this.#isHealthy ? this.#kv.put(key, value, { lease }) : undefined),
       { ttlMs, ...call },
     );
@@ -47,7 +47,7 @@ export class OpenRegistration implements ServiceRegistration {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    await this.#kept?.close();
+    await this.#registration?.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -64,17 +64,17 @@ export class OpenRegistration implements ServiceRegistration {
 
   /** Reads the key every time, because a write with an unknown outcome may take effect late. */
   async #reconcile(): Promise<void> {
-    const { key, value, ttlMs } = this.#announcement;
+    const { key, value, ttlMs } = this.#record;
     const call = { signal: this.#stop.signal, timeoutMs: Math.min(ttlMs, 10_000) };
     const isListed = (await this.#kv.get(key, call)) !== undefined;
-    const lease = this.#kept?.lease;
+    const lease = this.#registration?.lease;
     if (isListed && !this.#isHealthy) await this.#kv.delete(key, call);
     if (!isListed && this.#isHealthy && lease !== undefined)
       await this.#kv.put(key, value, { lease, ...call });
   }
 
   async #check(): Promise<boolean> {
-    const { healthy } = this.#announcement;
+    const { healthy } = this.#record;
     if (healthy === undefined) return true;
     const answered = new AbortController();
     try {

@@ -4,7 +4,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { invalid, checkTtl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
-import { errorRecordOf } from '../common/errors.js';
+import { toErrorRecord } from '../common/errors.js';
 import { randomId } from '../common/ids.js';
 import { OpenDiscovery } from './discovery.js';
 import { OpenRegistration } from './registration.js';
@@ -56,7 +56,7 @@ function encodeInstance(instance: InstanceDescription, ttlMs: number): string {
   try {
     bytes = meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(meta));
   } catch (cause) {
-    throw invalid(`meta must be a JSON value: ${errorRecordOf(cause).message}`, cause);
+    throw invalid(`meta must be a JSON value: ${toErrorRecord(cause).message}`, cause);
   }
   if (bytes <= metaBytesMax) return JSON.stringify({ address, meta, ttlMs });
   throw new KvorumError('TOO_LARGE', `meta has ${bytes} bytes as JSON, but the limit is ${metaBytesMax}`, {

@@ -6,7 +6,7 @@ import type { Entry, Kvorum, Step } from '../../client/index.js';
 import { describeArgument, invalid } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { unwrap } from './envelope.js';
@@ -14,7 +14,7 @@ import { hasNeverRun } from './first-run.js';
 import { currentHistory } from './history.js';
 import { firstDependentStep } from './journal.js';
 import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
-import { locate, placeOf, statusOf, type Located, type Place, type TaskReader } from './locate.js';
+import { locate, findLocation, buildStatus, type Located, type TaskLocation, type TaskReader } from './locate.js';
 import { planRelease, toDelayed, toEnd, toReady, type Move } from './moves.js';
 import { encodeStored, noPayload, parseHistoryEntry, parseRecord, type HistoryEntry } from './records.js';
 import { checkTime } from './settings.js';
@@ -37,18 +37,18 @@ export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock' | 'a
  * The number of tasks in each state. A saga whose undo or confirm step keeps failing ("stuck") has no count of
  * its own: it counts as delayed, ready or running.
  */
-export type TaskCounts = Readonly<Record<Place['state'] | 'ended' | 'workers', number>>;
+export type TaskCounts = Readonly<Record<TaskLocation['state'] | 'ended' | 'workers', number>>;
 
 /**
  * The next step of a retry, cancel or discard: either its result, or a transaction to commit (`Move`).
  * `isLast` is set if that transaction completes the operation.
  */
-type Plan = boolean | (Move & { readonly isLast: boolean });
+type AdminStep = boolean | (Move & { readonly isLast: boolean });
 
 /** How many records `list` reads at once. */
 const pageSize = 32;
 /** A call gives up after losing this many races with workers. */
-const racesMax = 100;
+const conflictRetriesMax = 100;
 
 export class TaskAdmin {
   readonly #kv: TaskStore;
@@ -61,7 +61,7 @@ export class TaskAdmin {
 
   async status(id: string): Promise<TaskStatus | undefined> {
     const found = await locate(this.#kv, this.#layout, id);
-    return found && statusOf(id, found.record, found.place);
+    return found && buildStatus(id, found.record, found.location);
   }
 
   inspect(id: string, options: InspectOptions = {}): Promise<TaskDetails | undefined> {
@@ -129,15 +129,15 @@ export class TaskAdmin {
   cancel(id: string): Promise<boolean> {
     const layout = this.#layout;
     const request = { put: layout.cancels + id, value: '' };
-    return this.#apply(id, async ({ record, place }) => {
-      if (place === undefined) return record.header.outcome === 'cancelled';
-      if (place.state === 'dead' || record.header.decision === 'confirm') return false;
-      if (place.state === 'running') return { compare: [], success: [request], isLast: true };
+    return this.#apply(id, async ({ record, location }) => {
+      if (location === undefined) return record.header.outcome === 'cancelled';
+      if (location.state === 'dead' || record.header.decision === 'confirm') return false;
+      if (location.state === 'running') return { compare: [], success: [request], isLast: true };
       const hasJournal = (await this.#kv.get(layout.journalEntry(id, 0))) !== undefined;
-      if (!hasJournal) return this.#end(record, place, 'cancelled', [request]);
+      if (!hasJournal) return this.#end(record, location, 'cancelled', [request]);
       // Only a worker can undo the steps.
-      const hurry = place.state === 'delayed' ? [{ delete: place.key }, toReady(layout, place.ticket)] : [];
-      return { compare: [], success: [request, ...hurry], isLast: true };
+      const makeReady = location.state === 'delayed' ? [{ delete: location.key }, toReady(layout, location.ticket)] : [];
+      return { compare: [], success: [request, ...makeReady], isLast: true };
     });
   }
 
@@ -152,28 +152,28 @@ export class TaskAdmin {
   async reschedule(id: string, at: Date | number): Promise<boolean> {
     const layout = this.#layout;
     const dueMs = checkTime(at);
-    const plan = ({ record, place }: Located): Plan => {
-      if (place?.state !== 'delayed' || !hasNeverRun(place.ticket, record.header)) return false;
-      if (place.key === timedKey(layout.delayed, dueMs, id)) return true;
-      const success = [{ delete: place.key }, ...toDelayed(layout, place.ticket, record, dueMs)];
+    const plan = ({ record, location }: Located): AdminStep => {
+      if (location?.state !== 'delayed' || !hasNeverRun(location.ticket, record.header)) return false;
+      if (location.key === timedKey(layout.delayed, dueMs, id)) return true;
+      const success = [{ delete: location.key }, ...toDelayed(layout, location.ticket, record, dueMs)];
       return { compare: [], success, isLast: true };
     };
     return this.#apply(id, plan, ({ record }) => record.header.dueMs === dueMs);
   }
 
-  #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: Place) => boolean): Promise<boolean> {
-    const plan = ({ record, place }: Located): Plan | Promise<Plan> => {
-      if (place === undefined || !applies(place)) return false;
-      if (place.state === 'dead') return this.#revive(record, place, steps);
-      if (place.state !== 'delayed') return true;
-      const success = [{ delete: place.key }, toReady(this.#layout, place.ticket)];
+  #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: TaskLocation) => boolean): Promise<boolean> {
+    const plan = ({ record, location }: Located): AdminStep | Promise<AdminStep> => {
+      if (location === undefined || !applies(location)) return false;
+      if (location.state === 'dead') return this.#planRetry(record, location, steps);
+      if (location.state !== 'delayed') return true;
+      const success = [{ delete: location.key }, toReady(this.#layout, location.ticket)];
       return { compare: [], success, isLast: true };
     };
     return this.#apply(id, plan, ({ record }) => record.header.outcome !== 'discarded');
   }
 
   /** Plans the next round of a dead letter. */
-  async #revive(record: Located['record'], place: Place, steps: RetryTaskOptions['steps']): Promise<Plan> {
+  async #planRetry(record: Located['record'], place: TaskLocation, steps: RetryTaskOptions['steps']): Promise<AdminStep> {
     const layout = this.#layout;
     const { id, holdsKey, waitedAt, code } = place.ticket;
     const { hash, key, createdMs, decision, round = 0 } = record.header;
@@ -209,11 +209,11 @@ export class TaskAdmin {
     throw new KvorumError('CONFLICT', message, { details: { id, step } });
   }
 
-  #discard(id: string, applies: (place: Place) => boolean): Promise<boolean> {
+  #discard(id: string, applies: (place: TaskLocation) => boolean): Promise<boolean> {
     return this.#apply(
       id,
-      ({ record, place }) =>
-        place !== undefined && applies(place) && this.#end(record, place, 'discarded', []),
+      ({ record, location }) =>
+        location !== undefined && applies(location) && this.#end(record, location, 'discarded', []),
       ({ record }) => record.header.outcome === 'discarded',
     );
   }
@@ -224,10 +224,10 @@ export class TaskAdmin {
    */
   async #end(
     record: Located['record'],
-    { state, key, ticket }: Place,
+    { state, key, ticket }: TaskLocation,
     outcome: 'cancelled' | 'discarded',
     ifDeferred: readonly Step[],
-  ): Promise<Plan> {
+  ): Promise<AdminStep> {
     const layout = this.#layout;
     const clock = ClusterClock.for(this.#kv);
     await clock.sync();
@@ -246,7 +246,7 @@ export class TaskAdmin {
       ...release.success,
     ];
     if (state === 'waiting') success.push({ increment: `${layout.keys}${ticket.key}`, by: -1 });
-    if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalOf(ticket.id) } });
+    if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalPrefix(ticket.id) } });
     if (currentHistory(layout, ticket.id, record.header, unwrap(record).envelope) !== undefined) {
       success.push({ delete: { prefix: layout.historiesPrefix(ticket.id) } });
     }
@@ -260,27 +260,27 @@ export class TaskAdmin {
    */
   async #apply(
     id: string,
-    plan: (found: Located) => Plan | Promise<Plan>,
+    plan: (found: Located) => AdminStep | Promise<AdminStep>,
     showsEffect: (found: Located) => boolean = () => false,
   ): Promise<boolean> {
     let isUncertain = false;
-    for (let races = 0; races < racesMax; races++) {
+    for (let races = 0; races < conflictRetriesMax; races++) {
       const found = await locate(this.#kv, this.#layout, id);
       if (found === undefined) return false;
       if (isUncertain && showsEffect(found)) return true;
       const move = await plan(found);
-      if (typeof move === 'boolean' || found.place === undefined) return move === true;
+      if (typeof move === 'boolean' || found.location === undefined) return move === true;
       const compare = [
         { key: this.#layout.records + id, modRevision: found.recordRevision },
-        { key: found.place.key, modRevision: found.place.modRevision },
+        { key: found.location.key, modRevision: found.location.modRevision },
         ...move.compare,
       ];
       const transaction = { compare, success: move.success };
-      const { response, isRepeat } = await sendUntilKnown(this.#kv, () => this.#kv.txn(transaction));
+      const { response, isRepeat } = await retryUntilKnown(this.#kv, () => this.#kv.txn(transaction));
       if (response.succeeded && move.isLast) return true;
       isUncertain ||= isRepeat;
     }
-    const message = `task ${this.#layout.prefix}${id} changed state ${racesMax} times during the call; retry the call`;
+    const message = `task ${this.#layout.prefix}${id} changed state ${conflictRetriesMax} times during the call; retry the call`;
     throw new KvorumError('CONFLICT', message);
   }
 
@@ -288,7 +288,7 @@ export class TaskAdmin {
     state: TaskState,
     scan = { keysMax: Infinity, isCutShort: false },
   ): AsyncGenerator<TaskStatus> {
-    for (const source of sourcesOf(state)) {
+    for (const source of sourcesForState(state)) {
       let page: Entry[] = [];
       let scanned = 0;
       for await (const entry of this.#kv.range({ prefix: this.#layout[source] })) {
@@ -307,27 +307,27 @@ export class TaskAdmin {
   async #describe(page: readonly Entry[], source: Source, state: TaskState): Promise<TaskStatus[]> {
     const layout = this.#layout;
     const describe = async (entry: Entry): Promise<TaskStatus[]> => {
-      const place = source === 'ended' ? undefined : await placeOf(this.#kv, layout, source, entry);
+      const place = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
       if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
       const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
       const record = await this.#kv.get(layout.records + id);
-      return record === undefined ? [] : [statusOf(id, parseRecord(record), place)];
+      return record === undefined ? [] : [buildStatus(id, parseRecord(record), place)];
     };
     return (await Promise.all(page.map(describe))).flat();
   }
 }
 
-const isDead = ({ state }: Place): boolean => state === 'dead';
-const isDeadOrStuck = (place: Place): boolean => isDead(place) || place.isStuck;
+const isDead = ({ state }: TaskLocation): boolean => state === 'dead';
+const isDeadOrStuck = (place: TaskLocation): boolean => isDead(place) || place.isStuck;
 
 function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
   if (steps === undefined || steps === 'keep' || steps === 'repeat') return steps;
   throw invalid(`steps must be 'keep' or 'repeat', not ${describeArgument(steps)}`);
 }
 
-type Source = Place['state'] | 'ended';
+type Source = TaskLocation['state'] | 'ended';
 
-function sourcesOf(state: TaskState): readonly Source[] {
+function sourcesForState(state: TaskState): readonly Source[] {
   if (state === 'stuck') return ['delayed', 'ready', 'running'];
   return state === 'succeeded' || state === 'cancelled' || state === 'discarded' ? ['ended'] : [state];
 }

@@ -10,11 +10,11 @@ import { backoffMs, pause } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { wasGeneratedAt } from '../common/ids.js';
 import { taskFormat, unwrap, wrap, type Envelope } from './envelope.js';
-import { interruption } from './errors.js';
+import { interruptedError } from './errors.js';
 import { currentHistory, historyWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import type { Members } from './members.js';
-import { planRelease, releaseUnwanted, toDelayed, toEnd, toReady, type Move } from './moves.js';
+import { planRelease, releaseIfNoWaiters, toDelayed, toEnd, toReady, type Move } from './moves.js';
 import {
   encodeStored,
   noPayload,
@@ -34,7 +34,7 @@ import type { Queue } from './settings.js';
  */
 const singleDeletesMax = 64;
 /** How long a task waits when no worker can run it, before one of them checks again. */
-const otherCodeDelayMs = 5_000;
+const incompatibleDelayMs = 5_000;
 /** A cluster that does not serve a read within this time counts as unreachable. */
 const probeTimeoutMs = 1_000;
 
@@ -61,7 +61,7 @@ interface Write extends Move {
   /** Fail if a cancellation request exists. */
   readonly unlessCancelled: boolean;
   /** A key that the write creates, which shows afterwards whether it was applied. */
-  readonly proof?: { readonly put: string; readonly value: string | Uint8Array };
+  readonly marker?: { readonly put: string; readonly value: string | Uint8Array };
 }
 
 /**
@@ -87,7 +87,7 @@ export class Claim {
   /** What follows the record's header: the input, in its envelope if it has one. */
   #payload: Uint8Array;
   /** The write of the envelope while it is under way. Other writes wait for it. */
-  #wrapping: Promise<void> | undefined;
+  #envelopeWrite: Promise<void> | undefined;
 
   constructor(queue: Queue, members: Members, claimed: Claimed, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
@@ -150,7 +150,7 @@ export class Claim {
       prefix === undefined ? Promise.resolve([]) : this.#retrying(() => kv.range({ prefix }).all());
     const [history, entries] = await Promise.all([
       read(currentHistory(layout, this.ticket.id, this.record, this.#envelope)),
-      read(layout.journalOf(this.ticket.id)),
+      read(layout.journalPrefix(this.ticket.id)),
     ]);
     for (const { header, payload } of history.map(parseHistoryEntry)) this.journal.inherit(header, payload);
     for (const { header, payload } of entries.map(parseJournalEntry)) this.journal.add(header, payload);
@@ -158,7 +158,7 @@ export class Claim {
 
   /** Stores the task's `code` and `nonce` in an envelope, unless it has one. Later writes wait for it. */
   ensureEnvelope(): Promise<void> | undefined {
-    if (this.#envelope !== undefined) return this.#wrapping;
+    if (this.#envelope !== undefined) return this.#envelopeWrite;
     const { layout } = this.#queue;
     const { id } = this.ticket;
     this.#setEnvelope(undefined);
@@ -168,14 +168,14 @@ export class Claim {
       success: [{ put: layout.records + id, value: encodeStored(this.record, this.#payload) }],
       unlessCancelled: false,
     });
-    const wrapping = written.then(() => void (this.#wrapping = undefined));
+    const wrapping = written.then(() => void (this.#envelopeWrite = undefined));
     // The next write reports the failure.
     wrapping.catch(() => undefined);
-    return (this.#wrapping = wrapping);
+    return (this.#envelopeWrite = wrapping);
   }
 
   /** Whether the cluster is out of reach now. */
-  async isCutOff(): Promise<boolean> {
+  async isClusterUnreachable(): Promise<boolean> {
     const { kv, layout } = this.#queue;
     return kv.get(layout.running + this.ticket.id, { timeoutMs: probeTimeoutMs }).then(
       () => false,
@@ -188,15 +188,15 @@ export class Claim {
     entry: Omit<JournalEntry, 'attempt'>,
     payload: Uint8Array,
     draft?: DetachedCommit,
-    also: readonly Step[] = [],
+    extraSteps: readonly Step[] = [],
     unlessCancelled = this.record.decision === undefined,
   ): Promise<boolean> {
     const attempt = entry.kind === 'begin' ? this.journal.firstAttempt : this.ticket.attempt;
     const header = { ...entry, attempt };
     const key = this.#queue.layout.journalEntry(this.ticket.id, this.journal.length);
-    const proof = { put: key, value: encodeStored(header, payload) };
+    const marker = { put: key, value: encodeStored(header, payload) };
     const compare = [{ key, exists: false }];
-    if (!(await this.#commit({ compare, success: [proof, ...also], draft, unlessCancelled, proof })))
+    if (!(await this.#commit({ compare, success: [marker, ...extraSteps], draft, unlessCancelled, marker })))
       return false;
     this.journal.add(header, payload);
     return true;
@@ -222,7 +222,7 @@ export class Claim {
   }
 
   /** Makes the task a dead letter, which keeps its input and its ordering key, and `steps` as its history. */
-  async bury(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
+  async moveToDeadLetters(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
     const { layout, time } = this.#queue;
     const { id } = this.ticket;
     const { createdMs, round = 0 } = this.record;
@@ -236,7 +236,7 @@ export class Claim {
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
     const ticket = { ...this.#nextTicket(true), isResumed: undefined };
-    await this.#leave([...toEnd(layout, ticket, record, 'dead', time.wallMs()), ...success], true);
+    await this.#releaseWith([...toEnd(layout, ticket, record, 'dead', time.wallMs()), ...success], true);
   }
 
   /** Schedules the next attempt. The task keeps its ordering key. */
@@ -258,12 +258,12 @@ export class Claim {
       declinedBy: this.ticket.declinedBy,
     });
     const declined = { ...ticket, declinedBy, stuckAt: this.#stuckAt(isStuck) };
-    await this.#wait(declined, error, isHandedOn ? undefined : otherCodeDelayMs);
+    await this.#wait(declined, error, isHandedOn ? undefined : incompatibleDelayMs);
   }
 
   /** Returns the task to the ready queue without counting the attempt. */
-  async giveBack(): Promise<void> {
-    await this.#leave([toReady(this.#queue.layout, this.#nextTicket(false))], false);
+  async requeue(): Promise<void> {
+    await this.#releaseWith([toReady(this.#queue.layout, this.#nextTicket(false))], false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
@@ -274,7 +274,7 @@ export class Claim {
       delayMs === undefined
         ? [{ put: layout.records + ticket.id, value: encodeStored(header, payload) }, toReady(layout, ticket)]
         : toDelayed(layout, ticket, { header, payload }, time.wallMs() + 1 + delayMs);
-    await this.#leave(steps, !this.isCancelled && this.record.decision === undefined);
+    await this.#releaseWith(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
   #stuckAt(isStuck: boolean): number | undefined {
@@ -295,11 +295,11 @@ export class Claim {
   #journalDeletes(): Step[] {
     const { layout } = this.#queue;
     const { id } = this.ticket;
-    if (this.journal.length > singleDeletesMax) return [{ delete: { prefix: layout.journalOf(id) } }];
+    if (this.journal.length > singleDeletesMax) return [{ delete: { prefix: layout.journalPrefix(id) } }];
     return Array.from({ length: this.journal.length }, (_, at) => ({ delete: layout.journalEntry(id, at) }));
   }
 
-  async #leave(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {
+  async #releaseWith(steps: readonly Step[], unlessCancelled: boolean): Promise<void> {
     const success = [{ delete: this.#queue.layout.running + this.ticket.id }, ...steps];
     await this.#commit({ compare: [], success, unlessCancelled });
   }
@@ -321,20 +321,20 @@ export class Claim {
     ];
     const plan = (): ReturnType<typeof planRelease> => this.#retrying(() => planRelease(kv, layout, ticket));
     // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
-    let release = ticket.waitedAt === undefined ? releaseUnwanted(layout, ticket) : await plan();
+    let release = ticket.waitedAt === undefined ? releaseIfNoWaiters(layout, ticket) : await plan();
     for (;;) {
-      const { compare, success, basis } = release;
+      const { compare, success, expectedState } = release;
       const unlessCancelled = outcome === 'succeeded';
       if (await this.#commit({ compare, success: [...steps, ...success], draft, unlessCancelled }))
         return true;
       release = await plan();
-      if (draft !== undefined && release.basis === basis) return false;
+      if (draft !== undefined && release.expectedState === expectedState) return false;
     }
   }
 
-  async #commit({ compare, success, draft, unlessCancelled, proof }: Write): Promise<boolean> {
+  async #commit({ compare, success, draft, unlessCancelled, marker }: Write): Promise<boolean> {
     const { kv, layout } = this.#queue;
-    if (this.#wrapping !== undefined) await this.#wrapping;
+    if (this.#envelopeWrite !== undefined) await this.#envelopeWrite;
     const [claimKey, cancelKey] = [layout.running + this.ticket.id, layout.cancels + this.ticket.id];
     const transaction = {
       compare: [
@@ -348,11 +348,11 @@ export class Claim {
       draft === undefined ? kv.txn(transaction) : draft(transaction),
     );
     if (response.succeeded) return true;
-    const keys = [claimKey, cancelKey, ...(proof === undefined ? [] : [proof.put])];
+    const keys = [claimKey, cancelKey, ...(marker === undefined ? [] : [marker.put])];
     const [claim, cancel, written] = await this.#retrying(() => kv.getMany(keys));
-    if (claim?.modRevision !== this.revision) throw this.#lose();
-    if (proof !== undefined && written !== undefined) {
-      if (isSameBytes(written.value, toBytes(proof.value))) return true;
+    if (claim?.modRevision !== this.revision) throw this.#markLost();
+    if (marker !== undefined && written !== undefined) {
+      if (isSameBytes(written.value, toBytes(marker.value))) return true;
       throw new KvorumError(
         'INTERNAL',
         `the journal of task ${layout.prefix}${this.ticket.id} grew unexpectedly`,
@@ -360,7 +360,7 @@ export class Claim {
     }
     if (unlessCancelled && cancel !== undefined) {
       this.isCancelled = true;
-      throw interruption('the task was cancelled');
+      throw interruptedError('the task was cancelled');
     }
     if ('unmet' in response && response.unmet === true) {
       throw new KvorumError('CONFLICT', 'a compare given to tx.expect does not hold', {
@@ -377,15 +377,15 @@ export class Claim {
       try {
         return await call();
       } catch (error) {
-        if (KvorumError.is(error, 'CLOSED')) throw this.#lose();
+        if (KvorumError.is(error, 'CLOSED')) throw this.#markLost();
         if (!isTransient(error)) throw error;
       }
-      if (!(await pause(clock, backoffMs(clock, failures, 20, 1_000), this.#signal))) throw this.#lose();
+      if (!(await pause(clock, backoffMs(clock, failures, 20, 1_000), this.#signal))) throw this.#markLost();
     }
   }
 
-  #lose(): KvorumError {
+  #markLost(): KvorumError {
     this.isLost = true;
-    return interruption('this worker no longer has the claim of the task');
+    return interruptedError('this worker no longer has the claim of the task');
   }
 }

@@ -21,7 +21,7 @@ import type { Slots } from './slots.js';
  */
 const stealDelayMs = 50;
 /** How often a busy worker considers all lanes, so that those of a stalled worker do not starve. */
-const surveyIntervalMs = 1_000;
+const allLanesScanIntervalMs = 1_000;
 /** The most claim transactions that a worker sends at once. */
 const transactionsMax = 8;
 
@@ -45,7 +45,7 @@ export class Claimer {
   /** The most tasks in one transaction. It is lowered while their inputs are large. */
   #countMax = batchMax;
   #idleSinceMs: number | undefined;
-  #surveyAtMs = 0;
+  #nextScanAtMs = 0;
   #haveMembersChanged = false;
   /** The cancellation requests that arrive during a claim, which the claim itself may not have seen. */
   #cancelled: Map<string, number> | undefined;
@@ -59,8 +59,8 @@ export class Claimer {
   noteMembers(): void {
     const [rank, workers] = this.#host.members.rank;
     this.#haveMembersChanged = true;
-    const sharers = Math.min(workers, allLanes.length);
-    this.#ownLanes = allLanes.filter((lane) => lane % sharers === rank % sharers);
+    const workerCount = Math.min(workers, allLanes.length);
+    this.#ownLanes = allLanes.filter((lane) => lane % workerCount === rank % workerCount);
   }
 
   noteCancel(id: string, revision: number): void {
@@ -89,7 +89,7 @@ export class Claimer {
     let lanes = this.#ownLanes;
     if (this.lanes.mayHaveWork(lanes)) {
       this.#idleSinceMs = undefined;
-      if (nowMs >= this.#surveyAtMs) [lanes, this.#surveyAtMs] = [allLanes, nowMs + surveyIntervalMs];
+      if (nowMs >= this.#nextScanAtMs) [lanes, this.#nextScanAtMs] = [allLanes, nowMs + allLanesScanIntervalMs];
     } else if (this.lanes.mayHaveWork(allLanes)) {
       const waitMs = (this.#idleSinceMs ??= nowMs) + stealDelayMs - nowMs;
       if (waitMs > 0) return waitMs;
@@ -104,12 +104,12 @@ export class Claimer {
     if (first === undefined) return 0;
     // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
     const isSelective = ({ ticket }: Claimable): boolean =>
-      ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.members.lowestCode;
-    if (lanes === allLanes && batch.some(isSelective)) this.#surveyAtMs = 0;
+      ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.members.lowestCodeVersion;
+    if (lanes === allLanes && batch.some(isSelective)) this.#nextScanAtMs = 0;
     const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
     if (suspectAt === 0 && slots.active.size > 0) {
       this.lanes.reread(first);
-      return surveyIntervalMs;
+      return allLanesScanIntervalMs;
     }
     await this.#claimAll(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0);
     return 0;
@@ -142,7 +142,7 @@ export class Claimer {
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
         compare: [{ key: queue.layout.workers + workerId, exists: true }],
-        success: batch.map((entry, at) => this.#stepOf(entry, followers[at] ?? [])),
+        success: batch.map((entry, at) => this.#buildClaimStep(entry, followers[at] ?? [])),
       });
       if (!succeeded) {
         fail(leaseLostError());
@@ -155,7 +155,7 @@ export class Claimer {
         // If a follower had left, the entry itself may still be in its lane.
         if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.lanes.remove(gone);
         if (outcome?.succeeded !== true) return !hasMoved;
-        const claimed = this.#claimedOf(entry.ticket, outcome.results, revision);
+        const claimed = this.#toClaimed(entry.ticket, outcome.results, revision);
         const isCancelled = claimed.isCancelled || (this.#cancelled?.get(entry.ticket.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
         return false;
@@ -178,7 +178,7 @@ export class Claimer {
    * the step parks the task instead: it moves it to the wait queue of that key. Either way it parks the
    * `followers`, so that a long run of one key leaves its lane in a few round trips.
    */
-  #stepOf({ key, ticket }: Claimable, followers: readonly Claimable[]): Step {
+  #buildClaimStep({ key, ticket }: Claimable, followers: readonly Claimable[]): Step {
     const { queue, members } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
@@ -195,7 +195,7 @@ export class Claimer {
     ];
     if (!needsKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
     const counter = layout.keys + ticket.key;
-    const waiters = layout.waitersOf(ticket.key);
+    const waiters = layout.waitersPrefix(ticket.key);
     const toWaiters = (entries: readonly Claimable[]): Step[] =>
       entries.flatMap((entry) => [
         { delete: entry.key },
@@ -213,7 +213,7 @@ export class Claimer {
     };
   }
 
-  #claimedOf(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): Claimed {
+  #toClaimed(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): Claimed {
     const { code, layout } = this.#host.queue;
     const claimed = {
       ticket: claimedTicket(ticket, code),
@@ -247,12 +247,12 @@ function splitClaims(entries: readonly Claimable[], countMax: number): Claimable
 }
 
 /** The attempt is counted at the claim, so that a task that kills its process runs out of attempts too. */
-function claimedTicket(ticket: Ticket, ownCode: number): Claimed['ticket'] {
+function claimedTicket(ticket: Ticket, ownCodeVersion: number): Claimed['ticket'] {
   return {
     ...ticket,
     attempt: (ticket.attempt ?? 0) + 1,
     holdsKey: ticket.key === undefined ? undefined : true,
-    code: isUnclaimed(ticket) ? ownCode : ticket.code,
+    code: isUnclaimed(ticket) ? ownCodeVersion : ticket.code,
   };
 }
 

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { checkFunction, checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import type { Layout } from './layout.js';
-import { placeOf, statusOf, type TaskReader } from './locate.js';
+import { findLocation, buildStatus, type TaskReader } from './locate.js';
 import { parseRecord } from './records.js';
 import type {
   DeadLetterChanges,
@@ -33,10 +33,10 @@ export async function readDeadLetters(
   const tasks: TaskStatus[] = [];
   for (let at = 0; at < page.length; at += concurrency) {
     const described = page.slice(at, at + concurrency).map(async (entry) => {
-      const place = await placeOf(kv, layout, 'dead', entry);
+      const place = await findLocation(kv, layout, 'dead', entry);
       const stored = await kv.get(layout.records + place.ticket.id);
       const record = stored && parseRecord(stored);
-      return record?.header.outcome === 'dead' ? [statusOf(place.ticket.id, record, place)] : [];
+      return record?.header.outcome === 'dead' ? [buildStatus(place.ticket.id, record, place)] : [];
     });
     tasks.push(...(await Promise.all(described)).flat());
   }

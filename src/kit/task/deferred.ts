@@ -1,7 +1,7 @@
 // Finds the tasks that a worker of 0.2.0 has delayed because it cannot run them. Such a worker would claim them
 // again each time that they return to its lanes, so a newer worker claims them while they are delayed.
 
-import { waitsForOtherCode } from './first-run.js';
+import { needsOtherCodeVersion } from './first-run.js';
 import type { Claimable } from './lanes.js';
 import type { Members } from './members.js';
 import { parseRecord, parseTicket } from './records.js';
@@ -25,7 +25,7 @@ export class DeferredTasks {
     return this.#keys.size === 0;
   }
 
-  noteDelayed(key: string): void {
+  onDelayed(key: string): void {
     if (this.#members.hasLegacyWorker && this.#keys.size < keysMax) this.#keys.add(key);
   }
 
@@ -39,7 +39,7 @@ export class DeferredTasks {
       const ticket = parseTicket(entry);
       if (ticket.isResumed !== true || ticket.declinedBy?.includes(this.#members.ownId) === true) return [];
       const record = this.#members.accepts(ticket) ? await kv.get(layout.records + ticket.id) : undefined;
-      return record && waitsForOtherCode(parseRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
+      return record && needsOtherCodeVersion(parseRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
     });
     return (await Promise.all(examined)).flat();
   }

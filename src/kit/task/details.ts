@@ -8,7 +8,7 @@ import { unwrap, valueOffset } from './envelope.js';
 import { currentHistory } from './history.js';
 import { Journal, stepId } from './journal.js';
 import type { Layout } from './layout.js';
-import { locate, statusOf, type Located, type TaskReader } from './locate.js';
+import { locate, buildStatus, type Located, type TaskReader } from './locate.js';
 import { parseHistoryEntry, parseJournalEntry } from './records.js';
 import type { InspectOptions, StepReport, TaskDetails, ValuePreview } from './types.js';
 
@@ -27,8 +27,8 @@ export async function inspectTask(
   if (found === undefined) return undefined;
   const { header, payload } = found.record;
   const { step: _, ...error } = header.error ?? { name: '', message: '' };
-  const status = { ...statusOf(id, found.record, found.place), ...(header.error && { error }) };
-  if (found.place === undefined) {
+  const status = { ...buildStatus(id, found.record, found.location), ...(header.error && { error }) };
+  if (found.location === undefined) {
     return { ...status, ...(payload.length > 0 && { result: preview(payload, charactersMax) }), steps: [] };
   }
   const { input } = unwrap(found.record);
@@ -57,7 +57,7 @@ async function readSteps(
     const { header, payload } = parseHistoryEntry(entry);
     journal.inherit(header, shorten(payload));
   }
-  for await (const entry of kv.range({ prefix: layout.journalOf(id), revision })) {
+  for await (const entry of kv.range({ prefix: layout.journalPrefix(id), revision })) {
     const { header, payload } = parseJournalEntry(entry);
     journal.add(header, shorten(payload));
   }

@@ -18,7 +18,7 @@ export interface Envelope {
   readonly history?: number | undefined;
 }
 
-export interface Unwrapped {
+export interface EnvelopeContent {
   readonly envelope: Envelope | undefined;
   readonly input: Uint8Array;
 }
@@ -35,7 +35,7 @@ export function valueOffset({ header, payload }: Stored<TaskRecord>): number {
 }
 
 /** An envelope that cannot be parsed counts as one of a later format. */
-export function unwrap(record: Stored<TaskRecord>): Unwrapped {
+export function unwrap(record: Stored<TaskRecord>): EnvelopeContent {
   const { payload } = record;
   const start = valueOffset(record);
   if (marker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };

@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
-import { errorRecordOf, isFatal, type ErrorRecord } from '../common/errors.js';
+import { toErrorRecord, isFatal, type ErrorRecord } from '../common/errors.js';
 
 /** The error of `result` for a task that did not succeed. */
 export class TaskError extends Error {
@@ -70,7 +70,7 @@ const mismatchAdvice = 'run the earlier code until this task ends, and use the o
 export class JournalMismatch extends Error {
   override readonly name: string = 'JournalMismatch';
 
-  static ofNames(step: number, recorded: string | undefined, called: string | undefined): JournalMismatch {
+  static forStepNames(step: number, recorded: string | undefined, called: string | undefined): JournalMismatch {
     const show = (name: string | undefined): string => (name === undefined ? 'none' : JSON.stringify(name));
     return new JournalMismatch(
       `step ${step + 1} is ${show(recorded)} in the journal, but ${show(called)} in the handler; ${mismatchAdvice}`,
@@ -79,13 +79,13 @@ export class JournalMismatch extends Error {
 
   static causedBy(cause: unknown): JournalMismatch {
     if (cause instanceof JournalMismatch) return cause;
-    const reason = errorRecordOf(cause).message.slice(0, 1_000);
+    const reason = toErrorRecord(cause).message.slice(0, 1_000);
     const message = `the handler or a schema does not fit the steps in the journal: ${reason}; ${mismatchAdvice}`;
     return new JournalMismatch(message, { cause });
   }
 }
 
-export function interruption(reason: string): KvorumError {
+export function interruptedError(reason: string): KvorumError {
   return new KvorumError('ABORTED', reason);
 }
 

@@ -7,15 +7,15 @@ import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { describeError } from '../common/errors.js';
-import { schemaless } from '../common/values.js';
+import { schemalessFormat } from '../common/values.js';
 import type { Claim } from './claim.js';
-import { interruption, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
+import { interruptedError, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
 import { newerInputMessage } from './first-run.js';
 import type { StepState } from './journal.js';
 import { noPayload, type Failure } from './records.js';
-import { Run, type Calls } from './run.js';
+import { Run, type RunningCalls } from './run.js';
 import type { Queue } from './settings.js';
-import { checkOrFatal, Steps, type Reached } from './steps.js';
+import { checkOrFatal, Steps, type ReachedStep } from './steps.js';
 import type { TaskHandler, UndoContext } from './types.js';
 
 const backoffMsMax = 60_000;
@@ -30,16 +30,16 @@ export interface ExecutionHost {
 export class Execution {
   readonly claim: Claim;
   readonly #host: ExecutionHost;
-  readonly #calls: Calls;
+  readonly #calls: RunningCalls;
   readonly #id: string;
   #run: Run | undefined;
   /** The steps to confirm or undo, if a run of the handler has reached all of them. */
-  #steps: readonly Reached[] | undefined;
+  #steps: readonly ReachedStep[] | undefined;
   /** No further step, undo or confirm begins. */
   #isDraining = false;
   #isStopping = false;
 
-  constructor(host: ExecutionHost, claim: Claim, calls: Calls) {
+  constructor(host: ExecutionHost, claim: Claim, calls: RunningCalls) {
     this.claim = claim;
     this.#host = host;
     this.#calls = calls;
@@ -49,7 +49,7 @@ export class Execution {
   /** Has no effect on an undo, which must finish. */
   cancel(): void {
     this.claim.isCancelled = true;
-    if (this.claim.record.decision === undefined) this.#run?.abort(interruption('the task was cancelled'));
+    if (this.claim.record.decision === undefined) this.#run?.abort(interruptedError('the task was cancelled'));
   }
 
   /** Lets the running handler or step finish. If the task has more to do then, it is given back. */
@@ -60,7 +60,7 @@ export class Execution {
   /** Aborts the handler. The task is given back, unless its claim is lost. */
   stop(reason = 'the worker is stopping'): void {
     this.#isStopping = true;
-    this.#run?.abort(interruption(reason));
+    this.#run?.abort(interruptedError(reason));
   }
 
   /** Resolves when the task has left this worker. Fails only if the store refuses to move it. */
@@ -83,10 +83,10 @@ export class Execution {
       if (claim.isCancelled) return await this.#giveUp(claim.record.error);
       if (claim.corruption !== undefined) return await this.#giveUp(this.#report(claim.corruption));
       if (this.#hasNewerInput()) return await this.#declineNewerInput().then(() => false);
-      if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#exhaustion());
+      if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#attemptsExhaustedError());
       // Workers of 0.2.0 know no `code`, so only the envelope keeps them from continuing the task.
       if (claim.code > 1) await claim.ensureEnvelope();
-      return await this.#forward().catch((error: unknown) => this.#afterFailure(error));
+      return await this.#runForward().catch((error: unknown) => this.#afterFailure(error));
     } catch (error) {
       // The last transaction found a cancellation request.
       if (claim.isCancelled && !claim.isLost) return this.#giveUp(claim.record.error);
@@ -94,10 +94,10 @@ export class Execution {
     }
   }
 
-  async #forward(): Promise<boolean> {
+  async #runForward(): Promise<boolean> {
     const { claim } = this;
     const run = this.#begin('the handler');
-    const steps = new Steps(claim, run, this.#id, () => this.#throwIfLeaving());
+    const steps = new Steps(claim, run, this.#id, () => this.#throwIfStopping());
     const isContinued = claim.journal.length > 0;
     const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
       steps.checkReturn();
@@ -141,7 +141,7 @@ export class Execution {
       try {
         return output.encode('the result of task', this.#id, value);
       } catch (error) {
-        const isMismatch = isContinued && output !== schemaless && KvorumError.is(error, 'INVALID_ARGUMENT');
+        const isMismatch = isContinued && output !== schemalessFormat && KvorumError.is(error, 'INVALID_ARGUMENT');
         throw isMismatch ? JournalMismatch.causedBy(error) : error;
       }
     });
@@ -185,14 +185,14 @@ export class Execution {
       await this.#endWithoutResult(error, []);
       return false;
     }
-    await claim.decide('undo', schemaless.encode('undo', this.#id, error), error);
+    await claim.decide('undo', schemalessFormat.encode('undo', this.#id, error), error);
     return true;
   }
 
   async #endWithoutResult(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
     const { claim } = this;
     try {
-      if (!claim.isCancelled) return await claim.bury(error, steps);
+      if (!claim.isCancelled) return await claim.moveToDeadLetters(error, steps);
     } catch (cause) {
       if (!claim.isCancelled || claim.isLost) throw cause;
     }
@@ -207,11 +207,11 @@ export class Execution {
     if (claim.ticket.isOrphan === true && claim.attempt > attempts) {
       // The worker died during the last attempt. Back off, so that an undo that kills its process does not
       // cause a tight crash loop.
-      return claim.delay(this.#backoffMs(), this.#exhaustion(), { isCounted: false, isStuck: true });
+      return claim.delay(this.#backoffMs(), this.#attemptsExhaustedError(), { isCounted: false, isStuck: true });
     }
     const kind = claim.record.decision ?? 'undo';
     const settled = kind === 'undo' ? 'undone' : 'confirmed';
-    let current: Reached | undefined;
+    let current: ReachedStep | undefined;
     try {
       const steps = [...(this.#steps ??= await this.#replay()).entries()];
       for (const [index, step] of kind === 'undo' ? steps.reverse() : steps) {
@@ -228,11 +228,11 @@ export class Execution {
     }
     const { decision = noPayload } = claim.journal;
     if (kind === 'confirm') await claim.succeed(decision);
-    else await this.#endWithoutResult(causeOf(decision), this.#history(this.#steps));
+    else await this.#endWithoutResult(decodeUndoCause(decision), this.#history(this.#steps));
   }
 
   /** The steps that the dead letter of an undone saga keeps. */
-  #history(reached: readonly Reached[]): StepState[] {
+  #history(reached: readonly ReachedStep[]): StepState[] {
     const { journal, ticket } = this.claim;
     const steps = journal.all();
     // A worker of 0.2.0 may have begun the next step without recording that.
@@ -242,9 +242,9 @@ export class Execution {
   }
 
   /** Runs the handler only to learn its steps. It stops at the first step that is not recorded. */
-  async #replay(): Promise<readonly Reached[]> {
+  async #replay(): Promise<readonly ReachedStep[]> {
     const run = this.#begin('the handler');
-    const steps = new Steps(this.claim, run, this.#id, () => this.#throwIfLeaving());
+    const steps = new Steps(this.claim, run, this.#id, () => this.#throwIfStopping());
     try {
       await run.draft(this.#id, (tx) => this.#callHandler(tx, run, steps));
       steps.checkReturn();
@@ -259,14 +259,14 @@ export class Execution {
     return steps.reached;
   }
 
-  async #settleStep(kind: 'undo' | 'confirm', index: number, step: Reached): Promise<void> {
+  async #settleStep(kind: 'undo' | 'confirm', index: number, step: ReachedStep): Promise<void> {
     const { claim } = this;
     const { id, name } = step;
     const recorded = claim.journal.step(index)?.result;
     const done = recorded !== undefined;
     const run = this.#begin(`the ${kind} of step ${JSON.stringify(name)}`);
     const call = (tx: TransactionScope): unknown => {
-      const result = schemaless.decode(id, recorded ?? noPayload);
+      const result = schemalessFormat.decode(id, recorded ?? noPayload);
       const context = { tx, id, attempt: claim.attempt, signal: run.signal, done, result };
       return step[kind]?.(context as UndoContext<unknown>);
     };
@@ -283,15 +283,15 @@ export class Execution {
   }
 
   #begin(what: string): Run {
-    this.#throwIfLeaving();
+    this.#throwIfStopping();
     this.#run = new Run(this.#host.queue, this.#calls, this.claim);
     this.#run.startTimer(what);
     return this.#run;
   }
 
-  #throwIfLeaving(): void {
+  #throwIfStopping(): void {
     this.#isStopping ||= this.#isDraining;
-    if (this.#isStopping) throw interruption('the worker is stopping');
+    if (this.#isStopping) throw interruptedError('the worker is stopping');
   }
 
   /** Returns true if the failure is the worker's or the cluster's, and not the task's. */
@@ -299,8 +299,8 @@ export class Execution {
     const { claim } = this;
     if (claim.isLost) return true;
     const mayBeOutage = isTransient(error) || (error instanceof Error && isTransient(error.cause));
-    if (!this.#isStopping && (claim.isCancelled || !mayBeOutage || !(await claim.isCutOff()))) return false;
-    await claim.giveBack();
+    if (!this.#isStopping && (claim.isCancelled || !mayBeOutage || !(await claim.isClusterUnreachable()))) return false;
+    await claim.requeue();
     return true;
   }
 
@@ -326,7 +326,7 @@ export class Execution {
   }
 
   /** The error to record for a task that has no attempts left, and whose last attempt recorded no error. */
-  #exhaustion(): Failure {
+  #attemptsExhaustedError(): Failure {
     const { deaths = 0, attempt } = this.claim.ticket;
     const message = `no attempts are left: its worker died or lost its lease in ${deaths} of ${attempt - 1} attempts`;
     return this.#report(new Error(message), this.claim.journal.openStep);
@@ -347,6 +347,6 @@ export class Execution {
 }
 
 /** The error that caused an undo. The record's own error may be that of a later, failed undo. */
-function causeOf(payload: Uint8Array): Failure | undefined {
-  return schemaless.decode('', payload) as Failure | undefined;
+function decodeUndoCause(payload: Uint8Array): Failure | undefined {
+  return schemalessFormat.decode('', payload) as Failure | undefined;
 }

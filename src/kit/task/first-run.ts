@@ -22,6 +22,6 @@ export function hasNeverRun(ticket: Ticket, { error }: TaskRecord): boolean {
 }
 
 /** Whether the task's last worker could not run it. */
-export function waitsForOtherCode({ error }: TaskRecord): boolean {
+export function needsOtherCodeVersion({ error }: TaskRecord): boolean {
   return error?.name === 'JournalMismatch' || error?.message === newerInputMessage;
 }

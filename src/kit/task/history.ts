@@ -3,10 +3,10 @@
 // to them. This file has no Node imports.
 
 import type { Kvorum, PutStep } from '../../client/index.js';
-import { pagesOf } from '../common/pages.js';
+import { readPages } from '../common/pages.js';
 import type { Envelope } from './envelope.js';
 import type { StepState } from './journal.js';
-import { endOf, type Layout } from './layout.js';
+import { prefixRangeEnd, type Layout } from './layout.js';
 import { encodeStored, noPayload, parseRecord, type TaskRecord } from './records.js';
 
 /** Leaves space in a transaction for the record and the deletion of the journal. */
@@ -48,8 +48,8 @@ export function historyWrites(layout: Layout, history: string, steps: readonly S
 
 /** Deletes the histories of tasks that have ended or are gone. A `discard` or `retry` of 0.2.0 leaves them. */
 export async function sweepHistories(kv: Kvorum, layout: Layout, signal: AbortSignal): Promise<void> {
-  const range = { start: layout.histories, end: endOf(layout.histories), keysOnly: true, limit: 64, signal };
-  for await (const page of pagesOf(kv, range)) {
+  const range = { start: layout.histories, end: prefixRangeEnd(layout.histories), keysOnly: true, limit: 64, signal };
+  for await (const page of readPages(kv, range)) {
     const keys = page.map(({ keyText }) => keyText).filter((key) => key.includes('\0'));
     const ids = [...new Set(keys.map((key) => key.slice(layout.histories.length, key.indexOf('\0'))))];
     const deadLetters = ids.length === 0 ? [] : await kv.getMany(ids.map((id) => layout.dead + id));

@@ -2,13 +2,13 @@
 // and up to two buffered pages for each lane. The position advances only past tasks that have left the lane,
 // so reads do not scan the keys that earlier claims deleted.
 
-import { endOf, laneCount, stampDigits } from './layout.js';
+import { prefixRangeEnd, laneCount, stampDigits } from './layout.js';
 import { parseTicket, type Ticket } from './records.js';
 import type { Queue } from './settings.js';
 
 const pageSize = 64;
 /** With this many buffered tasks behind its first, an ordering key is busy. */
-const followersMin = 8;
+const busyKeyBacklogMin = 8;
 
 interface Lane {
   readonly prefix: string;
@@ -18,7 +18,7 @@ interface Lane {
   /** The lane may have entries from `from` on. */
   mayHaveMore: boolean;
   /** The first key that was passed over because its task is left to other workers. */
-  skippedFrom?: string | undefined;
+  firstSkippedKey?: string | undefined;
 }
 
 /** A task, and the key from which a claim takes it. */
@@ -111,7 +111,7 @@ export class Lanes {
     const later = lane.buffer.filter(
       (other) => other.ticket.key === ticket.key && needsKey(other.ticket) && other.key > key,
     );
-    return later.length < followersMin ? [] : later;
+    return later.length < busyKeyBacklogMin ? [] : later;
   }
 
   /** Forgets an entry that has left its lane. */
@@ -123,12 +123,12 @@ export class Lanes {
   /** Reads the entries again that were passed over. It must not be called during a read or a claim. */
   rewind(): void {
     for (const lane of this.#lanes) {
-      if (lane.skippedFrom === undefined) continue;
+      if (lane.firstSkippedKey === undefined) continue;
       const first = lane.buffer[0]?.key ?? lane.from;
-      lane.from = first < lane.skippedFrom ? first : lane.skippedFrom;
+      lane.from = first < lane.firstSkippedKey ? first : lane.firstSkippedKey;
       lane.buffer = [];
       lane.mayHaveMore = true;
-      lane.skippedFrom = undefined;
+      lane.firstSkippedKey = undefined;
     }
   }
 
@@ -148,7 +148,7 @@ export class Lanes {
 
   async #read(lane: Lane): Promise<void> {
     lane.mayHaveMore = false;
-    const range = this.#queue.kv.range({ start: lane.from, end: endOf(lane.prefix), limit: pageSize });
+    const range = this.#queue.kv.range({ start: lane.from, end: prefixRangeEnd(lane.prefix), limit: pageSize });
     const entries = await range.all().catch((error: unknown) => {
       lane.mayHaveMore = true;
       throw error;
@@ -162,7 +162,7 @@ export class Lanes {
       try {
         const ticket = parseTicket(entry);
         if (this.#accepts(ticket)) lane.buffer.push({ key, stamp: key.slice(-stampDigits), ticket, lane });
-        else lane.skippedFrom ??= key;
+        else lane.firstSkippedKey ??= key;
         last = key;
       } catch (error) {
         this.#report(error);

@@ -47,7 +47,7 @@ export function firstStampOf(revision: number): string {
 }
 
 /** The exclusive end of the keys below a prefix that ends in an ASCII character. */
-export function endOf(prefix: string): string {
+export function prefixRangeEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }
 
@@ -103,16 +103,16 @@ export class Layout {
     return this.lane(new Hash64().text(key ?? id).lowWord() & (laneCount - 1));
   }
 
-  waitersOf(key: string): string {
+  waitersPrefix(key: string): string {
     return `${this.waiting}${key}\0`;
   }
 
-  journalOf(id: string): string {
+  journalPrefix(id: string): string {
     return `${this.prefix}j/${id}\0`;
   }
 
   journalEntry(id: string, index: number): string {
-    return this.journalOf(id) + hex(index, 4);
+    return this.journalPrefix(id) + hex(index, 4);
   }
 
   /** The prefix of every history under an id. */

@@ -5,14 +5,14 @@ import type { Entry, Kvorum } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
 import { unwrap } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
-import { endOf, firstStampOf, timedKey, type Layout } from './layout.js';
+import { prefixRangeEnd, firstStampOf, timedKey, type Layout } from './layout.js';
 import { parseRecord, parseTicket, type Stored, type TaskRecord, type Ticket } from './records.js';
 import type { TaskStatus } from './types.js';
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
 
 /** The key that holds a task in its current state. */
-export interface Place {
+export interface TaskLocation {
   readonly state: 'ready' | 'delayed' | 'waiting' | 'running' | 'dead';
   readonly key: string;
   readonly modRevision: number;
@@ -26,7 +26,7 @@ export interface Located {
   /** The revision of the reads. */
   readonly revision: number;
   /** `undefined` once the task has ended. */
-  readonly place: Place | undefined;
+  readonly location: TaskLocation | undefined;
 }
 
 /** Reads the record and the place at one revision. Returns `undefined` for an unknown id. */
@@ -36,18 +36,18 @@ export async function locate(kv: TaskReader, layout: Layout, id: string): Promis
   const record = parseRecord(entry);
   const { outcome, dueMs, key } = record.header;
   const found = { record, recordRevision: entry.modRevision, revision };
-  if (outcome !== undefined && outcome !== 'dead') return { ...found, place: undefined };
-  const named: [Place['state'], string][] = [
+  if (outcome !== undefined && outcome !== 'dead') return { ...found, location: undefined };
+  const named: [TaskLocation['state'], string][] = [
     outcome === 'dead' ? ['dead', layout.dead + id] : ['running', layout.running + id],
   ];
   if (dueMs !== undefined) named.push(['delayed', timedKey(layout.delayed, dueMs, id)]);
   for (const [state, name] of named) {
     const held = await kv.get(name, { revision });
-    if (held !== undefined) return { ...found, place: await placeOf(kv, layout, state, held) };
+    if (held !== undefined) return { ...found, location: await findLocation(kv, layout, state, held) };
   }
-  for (const [state, start, end] of spansOf(layout, id, key, entry.modRevision)) {
+  for (const [state, start, end] of spansToSearch(layout, id, key, entry.modRevision)) {
     for await (const held of kv.range({ start, end, revision })) {
-      if (parseTicket(held).id === id) return { ...found, place: await placeOf(kv, layout, state, held) };
+      if (parseTicket(held).id === id) return { ...found, location: await findLocation(kv, layout, state, held) };
     }
   }
   const message = `task ${layout.prefix}${id} has a record but is in no queue; keys below its prefix were deleted or only partly copied`;
@@ -59,36 +59,36 @@ export async function locate(kv: TaskReader, layout: Layout, id: string): Promis
  * not contain its id, but the revision that wrote the key. If the task has not changed state since its record
  * was written, that is the record's `revision`, unless a restore has renumbered the record.
  */
-function spansOf(
+function spansToSearch(
   layout: Layout,
   id: string,
   key: string | undefined,
   revision: number,
-): [Place['state'], string, string][] {
+): [TaskLocation['state'], string, string][] {
   const lane = layout.laneOf({ id, key });
   const [written, later] = [lane + firstStampOf(revision), lane + firstStampOf(revision + 1)];
-  const waiters = key === undefined ? [] : [layout.waitersOf(key)];
+  const waiters = key === undefined ? [] : [layout.waitersPrefix(key)];
   return [
     ['ready', written, later],
-    ...waiters.map((start): [Place['state'], string, string] => ['waiting', start, endOf(start)]),
-    ['ready', later, endOf(lane)],
+    ...waiters.map((start): [TaskLocation['state'], string, string] => ['waiting', start, prefixRangeEnd(start)]),
+    ['ready', later, prefixRangeEnd(lane)],
     ['ready', lane, written],
   ];
 }
 
-export async function placeOf(
+export async function findLocation(
   kv: TaskReader,
   layout: Layout,
-  state: Place['state'],
+  state: TaskLocation['state'],
   entry: Entry,
-): Promise<Place> {
+): Promise<TaskLocation> {
   const ticket = parseTicket(entry);
   const { id, stuckAt } = ticket;
   const isStuck = stuckAt !== undefined && (await kv.get(layout.journalEntry(id, stuckAt))) === undefined;
   return { state, key: entry.keyText, modRevision: entry.modRevision, ticket, isStuck };
 }
 
-export function statusOf(id: string, stored: Stored<TaskRecord>, place: Place | undefined): TaskStatus {
+export function buildStatus(id: string, stored: Stored<TaskRecord>, place: TaskLocation | undefined): TaskStatus {
   const record = stored.header;
   const { key, createdMs, endedMs, decision, error } = record;
   const optional = {
@@ -99,7 +99,7 @@ export function statusOf(id: string, stored: Stored<TaskRecord>, place: Place | 
     decision,
     error: error && summarizeError(error),
     failedStep: error?.step,
-    code: place && taskCode(stored, place.ticket),
+    code: place && taskCodeVersion(stored, place.ticket),
   };
   return {
     id,
@@ -110,6 +110,6 @@ export function statusOf(id: string, stored: Stored<TaskRecord>, place: Place | 
   };
 }
 
-function taskCode(record: Stored<TaskRecord>, ticket: Ticket): number | undefined {
+function taskCodeVersion(record: Stored<TaskRecord>, ticket: Ticket): number | undefined {
   return unwrap(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
 }

@@ -38,22 +38,22 @@ export function longestKeepMs(workers: readonly Member[]): number | undefined {
 
 export class Members {
   readonly ownId: string;
-  readonly #ownCode: number;
-  #lowestCode = 1;
+  readonly #ownCodeVersion: number;
+  #lowestCodeVersion = 1;
   #all: readonly Member[] = [];
   /** Those that claim tasks. */
   #claiming: readonly Member[] = [];
 
-  constructor(ownId: string, ownCode: number) {
+  constructor(ownId: string, ownCodeVersion: number) {
     this.ownId = ownId;
-    this.#ownCode = ownCode;
+    this.#ownCodeVersion = ownCodeVersion;
   }
 
   update(workers: readonly Member[]): void {
     this.#all = workers;
     this.#claiming = workers.filter(({ registration }) => registration?.isClosing !== true);
     const codes = this.#claiming.map(({ registration }) => registration?.code ?? 1);
-    this.#lowestCode = codes.reduce((a, b) => Math.min(a, b), this.#ownCode);
+    this.#lowestCodeVersion = codes.reduce((a, b) => Math.min(a, b), this.#ownCodeVersion);
   }
 
   /** This worker's position among those that claim tasks, and their number. */
@@ -74,8 +74,8 @@ export class Members {
     return this.#all.some(({ registration }) => registration === undefined);
   }
 
-  get lowestCode(): number {
-    return this.#lowestCode;
+  get lowestCodeVersion(): number {
+    return this.#lowestCodeVersion;
   }
 
   get keepMs(): number | undefined {
@@ -88,7 +88,7 @@ export class Members {
    * ordering key and cannot be overtaken.
    */
   accepts({ code = 1, declinedBy }: Ticket): boolean {
-    if (code > this.#ownCode) return false;
+    if (code > this.#ownCodeVersion) return false;
     return declinedBy?.includes(this.ownId) !== true || !this.#hasCandidate(code, declinedBy);
   }
 

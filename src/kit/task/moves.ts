@@ -3,7 +3,7 @@
 // imports.
 
 import type { CompareOptions, Kvorum, PutStampedStep, PutStep, Step } from '../../client/index.js';
-import { endOf, stampDigits, timedKey, type Layout } from './layout.js';
+import { prefixRangeEnd, stampDigits, timedKey, type Layout } from './layout.js';
 import {
   encodeStored,
   encodeTicket,
@@ -63,14 +63,14 @@ export function toEnd(
 
 export interface Release extends Move {
   /** Identifies the state that the compare expects. */
-  readonly basis: string;
+  readonly expectedState: string;
 }
 
 /** Releases the task's ordering key without a read. The compare fails if another task waits for that key. */
-export function releaseUnwanted(layout: Layout, { key, holdsKey }: Ticket): Release {
-  if (key === undefined || holdsKey !== true) return { compare: [], success: [], basis: '' };
+export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): Release {
+  if (key === undefined || holdsKey !== true) return { compare: [], success: [], expectedState: '' };
   const counter = layout.keys + key;
-  return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], basis: '' };
+  return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], expectedState: '' };
 }
 
 /**
@@ -79,10 +79,10 @@ export function releaseUnwanted(layout: Layout, { key, holdsKey }: Ticket): Rele
  */
 export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticket: Ticket): Promise<Release> {
   const { key, holdsKey, waitedAt = '' } = ticket;
-  if (key === undefined || holdsKey !== true) return releaseUnwanted(layout, ticket);
-  const [counter, waiters] = [layout.keys + key, layout.waitersOf(key)];
+  if (key === undefined || holdsKey !== true) return releaseIfNoWaiters(layout, ticket);
+  const [counter, waiters] = [layout.keys + key, layout.waitersPrefix(key)];
   const { results } = await kv.txn({
-    success: [{ get: counter }, { range: { start: waiters + waitedAt, end: endOf(waiters), limit: 1 } }],
+    success: [{ get: counter }, { range: { start: waiters + waitedAt, end: prefixRangeEnd(waiters), limit: 1 } }],
   });
   const waiter = results[1]?.entries?.[0];
   if (waiter === undefined) {
@@ -95,13 +95,13 @@ export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticke
     return {
       compare: [{ key: counter, modRevision }],
       success: [{ delete: counter }],
-      basis: `${modRevision}`,
+      expectedState: `${modRevision}`,
     };
   }
   const next = { ...parseTicket(waiter), holdsKey: true, waitedAt: waiter.keyText.slice(-stampDigits) };
   return {
     compare: [{ key: waiter.keyText, exists: true }],
     success: [{ delete: waiter.keyText }, { increment: counter, by: -1 }, toReady(layout, next)],
-    basis: waiter.keyText,
+    expectedState: waiter.keyText,
   };
 }

@@ -12,14 +12,14 @@ import {
   checkClient,
 } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { schemaless } from '../common/values.js';
+import { schemalessFormat } from '../common/values.js';
 import { Layout } from './layout.js';
 import { toEnd } from './moves.js';
 import { parseRecord } from './records.js';
-import { expiredKeyOf, Sweeper } from './sweeper.js';
+import { expiredIndexKey, Sweeper } from './sweeper.js';
 
 /** The options of `once`. */
 export interface OnceOptions {
@@ -73,7 +73,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const [entry] = await Promise.all([tx.get(layout.records + id), time.sync()]);
     if (entry !== undefined) {
       const { header, payload } = parseRecord(entry);
-      const expiredKey = expiredKeyOf(layout, id, header, time.wallMs() - keepMs);
+      const expiredKey = expiredIndexKey(layout, id, header, time.wallMs() - keepMs);
       if (expiredKey !== undefined) tx.delete(expiredKey);
       else if (header.hash === hash) return payload;
       else {
@@ -81,7 +81,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
         throw new KvorumError('CONFLICT', message, { details: { id } });
       }
     }
-    const payload = schemaless.encode('the result of once', layout.prefix + id, await fn(tx));
+    const payload = schemalessFormat.encode('the result of once', layout.prefix + id, await fn(tx));
     const nowMs = time.wallMs();
     const record = { header: { hash, createdMs: nowMs }, payload };
     for (const { put, value } of toEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
@@ -99,9 +99,9 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const hash = fingerprint(input);
     // A repeat reads the record again, and its commit compares it.
     const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
-    const { response } = await sendUntilKnown(kv, send, given?.signal);
+    const { response } = await retryUntilKnown(kv, send, given?.signal);
     sweepIfDue();
-    return schemaless.decode(layout.records + id, response) as Result;
+    return schemalessFormat.decode(layout.records + id, response) as Result;
   };
 }
 

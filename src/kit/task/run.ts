@@ -14,7 +14,7 @@ import type { Queue } from './settings.js';
  * Counts the calls of user code that have not returned. While there are any, the task counts against the
  * worker's `parallel` limit.
  */
-export interface Calls {
+export interface RunningCalls {
   begin(): void;
   end(): void;
   /** No further call will begin, and the task's last commit has been sent. */
@@ -28,7 +28,7 @@ export interface IdSource {
   ensureEnvelope(): Promise<void> | undefined;
 }
 
-interface Drafted<T> {
+interface DraftedCommit<T> {
   readonly result: T;
   readonly draft: DetachedCommit;
   /** The function has read keys, so its commit fails if one of them has changed. */
@@ -37,7 +37,7 @@ interface Drafted<T> {
 
 export class Run {
   readonly #queue: Queue;
-  readonly #calls: Calls;
+  readonly #calls: RunningCalls;
   readonly #ids: IdSource;
   readonly #controller = new AbortController();
   #what = 'the handler';
@@ -46,7 +46,7 @@ export class Run {
   /** The first reason to abort. */
   failure: { readonly error: unknown } | undefined;
 
-  constructor(queue: Queue, calls: Calls, ids: IdSource) {
+  constructor(queue: Queue, calls: RunningCalls, ids: IdSource) {
     this.#ids = ids;
     this.#queue = queue;
     this.#calls = calls;
@@ -80,8 +80,8 @@ export class Run {
   }
 
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
-  async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<Drafted<T>> {
-    const call = async (tx: TransactionScope): Promise<Drafted<T>> => {
+  async draft<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
+    const call = async (tx: TransactionScope): Promise<DraftedCommit<T>> => {
       const { nonce } = this.#ids;
       if (nonce === undefined) deriveIdsFrom(tx, id);
       else

@@ -2,7 +2,7 @@
 // task, so it does not scan the keys that it has already deleted.
 
 import type { Entry, Step } from '../../client/index.js';
-import { endOf, parseTimedKey, timedKey } from './layout.js';
+import { prefixRangeEnd, parseTimedKey, timedKey } from './layout.js';
 import { batchMax } from './moves.js';
 import { parseTicket } from './records.js';
 import type { Queue } from './settings.js';
@@ -46,14 +46,14 @@ export class Scheduler {
   async #move(fromMs: number, nowMs: number): Promise<number> {
     const { kv, layout } = this.#queue;
     const start = timedKey(layout.delayed, fromMs);
-    const entries = await kv.range({ start, end: endOf(layout.delayed), limit: batchMax }).all();
+    const entries = await kv.range({ start, end: prefixRangeEnd(layout.delayed), limit: batchMax }).all();
     const times = entries.map(({ keyText }) => parseTimedKey(layout.delayed, keyText).timeMs);
     const due = entries.filter((_, at) => (times[at] ?? 0) <= nowMs);
-    if (due.length > 0) await kv.txn({ success: due.map((entry) => this.#stepOf(entry)) });
+    if (due.length > 0) await kv.txn({ success: due.map((entry) => this.#buildMoveStep(entry)) });
     return times[Math.min(due.length, batchMax - 1)] ?? Infinity;
   }
 
-  #stepOf(entry: Entry): Step {
+  #buildMoveStep(entry: Entry): Step {
     const { keyText: key, modRevision, value } = entry;
     const success = [{ delete: key }, { putStamped: this.#laneOf(entry), value }];
     return { transaction: { compare: [{ key, modRevision }], success } };

@@ -24,7 +24,7 @@ import { StallDetector } from './stalls.js';
 import { Sweeper } from './sweeper.js';
 
 /** How long a closing worker tries to give its tasks back. The rest is requeued when its lease ends. */
-const giveBackMs = 3_000;
+const requeueTimeoutMs = 3_000;
 const revokeTimeoutMs = 1_000;
 const clockSyncIntervalMs = 10_000;
 const historySweepIntervalMs = 3_600_000;
@@ -58,8 +58,8 @@ export class Session {
   #claiming: Promise<void> | undefined;
   #needsRecovery = false;
   /** How many times the queue's watch has started. Before each start it may have missed a cancellation request. */
-  #gaps = 0;
-  #gapsChecked = 0;
+  #watchStarts = 0;
+  #watchStartsChecked = 0;
 
   constructor(host: ExecutionHost, slots: Slots, lease: Lease, recoveryDelayMs: number) {
     const { queue, report } = host;
@@ -141,7 +141,7 @@ export class Session {
       execution.claim.isLost ||= isAbandoned;
       execution.stop(isLeaseLost ? 'the worker lost its lease' : undefined);
     }
-    await this.#giveBack(reason);
+    await this.#requeue(reason);
     await lease.revoke({ timeoutMs: revokeTimeoutMs }).catch(() => undefined);
     return reason;
   }
@@ -196,7 +196,7 @@ export class Session {
       histories,
       ifFirst(() => sweepHistories(kv, layout, this.#ending.signal).then(() => historySweepIntervalMs)),
     );
-    const claimNext: Job = () => (this.#gaps > 0 ? this.#claimNext() : undefined);
+    const claimNext: Job = () => (this.#watchStarts > 0 ? this.#claimNext() : undefined);
     this.#claiming = this.#repeat(claim, claimNext, this.#draining.signal);
   }
 
@@ -216,7 +216,7 @@ export class Session {
   }
 
   #onQueueGap(): void {
-    this.#gaps++;
+    this.#watchStarts++;
     this.#claimer.lanes.noteAdded();
     this.#scheduler.noteAdded();
     this.#wakeups.claim.notify();
@@ -231,7 +231,7 @@ export class Session {
     } else if (keyText.startsWith(delayed)) {
       this.#scheduler.noteAdded(keyText);
       this.#wakeups.schedule.notify();
-      this.#claimer.deferred.noteDelayed(keyText);
+      this.#claimer.deferred.onDelayed(keyText);
       if (!this.#claimer.deferred.isEmpty) this.#wakeups.claim.notify();
     } else {
       this.#onCancel(keyText.slice(cancels.length), revision);
@@ -253,14 +253,14 @@ export class Session {
 
   async #claimNext(): Promise<number | undefined> {
     const { kv, layout } = this.#host.queue;
-    const gaps = this.#gaps;
-    if (this.#gapsChecked < gaps && this.#slots.active.size > 0) {
+    const gaps = this.#watchStarts;
+    if (this.#watchStartsChecked < gaps && this.#slots.active.size > 0) {
       const requests = await kv.range({ prefix: layout.cancels, keysOnly: true }).all();
       for (const { keyText, modRevision } of requests) {
         this.#onCancel(keyText.slice(layout.cancels.length), modRevision);
       }
     }
-    this.#gapsChecked = gaps;
+    this.#watchStartsChecked = gaps;
     return this.#claimer.claimNext();
   }
 
@@ -296,17 +296,17 @@ export class Session {
    * Waits until every claim is given back, for as long as an outage lasts unless the worker is closed. The cluster
    * hardly counts time without a leader against a lease, so the claims are normally still there when it returns.
    */
-  async #giveBack(reason: unknown): Promise<void> {
+  async #requeue(reason: unknown): Promise<void> {
     const { queue, report } = this.#host;
     const { signal } = this.#ended;
-    const givenBack = this.#untilIdle().then(() => this.#releaseUnknownClaims());
-    const cancelReport = queue.kv.clock.setTimer(giveBackMs, (isClosed) => {
+    const requeued = this.#untilIdle().then(() => this.#releaseUnknownClaims());
+    const cancelReport = queue.kv.clock.setTimer(requeueTimeoutMs, (isClosed) => {
       if (!isClosed && !this.#closing.signal.aborted) report(reason);
     });
     const timeUp = untilAborted(this.#closing.signal).then(() =>
-      queue.kv.clock.sleep(giveBackMs, { signal }),
+      queue.kv.clock.sleep(requeueTimeoutMs, { signal }),
     );
-    await Promise.race([givenBack, timeUp.catch(() => undefined)]);
+    await Promise.race([requeued, timeUp.catch(() => undefined)]);
     cancelReport();
     this.#ended.abort();
   }

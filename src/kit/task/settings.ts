@@ -28,7 +28,7 @@ export interface Queue extends Formats, RetrySettings {
 export const retryOptionNames = ['attempts', 'timeoutMs', 'backoffMs', 'keepMs'] as const;
 export const workOptionNames = ['parallel', 'ttlMs'] as const;
 
-export function retrySettingsOf(options: RetryOptions): RetrySettings {
+export function parseRetryOptions(options: RetryOptions): RetrySettings {
   const { attempts = 5, timeoutMs = 60_000, backoffMs = 1_000, keepMs = kitLimits.keepMsDefault } = options;
   return {
     attempts: checkInteger(attempts, 'attempts', 1, 1_000_000),
@@ -38,7 +38,7 @@ export function retrySettingsOf(options: RetryOptions): RetrySettings {
   };
 }
 
-export function workSettingsOf({ parallel = 1, ttlMs = 10_000 }: WorkOptions): WorkSettings {
+export function parseWorkOptions({ parallel = 1, ttlMs = 10_000 }: WorkOptions): WorkSettings {
   return {
     parallel: checkInteger(parallel, 'parallel', 1, 10_000),
     ttlMs: checkInteger(ttlMs, 'ttlMs', 1_000, 86_400_000),

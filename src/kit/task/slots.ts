@@ -22,7 +22,7 @@ export class Slots {
   readonly #overdue = new Map<Execution, number>();
   /** Active tasks that have freed their slot early. At most `parallel`. */
   readonly #finishing = new Set<Execution>();
-  #alone: Execution | undefined;
+  #exclusiveExecution: Execution | undefined;
 
   constructor(host: ExecutionHost, parallel: number) {
     this.#host = host;
@@ -34,7 +34,7 @@ export class Slots {
   }
 
   get free(): number {
-    return this.#alone === undefined ? this.#parallel - this.taken : 0;
+    return this.#exclusiveExecution === undefined ? this.#parallel - this.taken : 0;
   }
 
   get overdue(): WorkerStatus['overdue'] {
@@ -62,12 +62,12 @@ export class Slots {
         this.onChange();
       },
     });
-    if (isAlone) this.#alone = execution;
+    if (isAlone) this.#exclusiveExecution = execution;
     if (isStopped) execution.stop();
     const left = (): void => {
       this.active.delete(execution);
       this.#finishing.delete(execution);
-      if (this.#alone === execution) this.#alone = undefined;
+      if (this.#exclusiveExecution === execution) this.#exclusiveExecution = undefined;
       if (calls > 0) cancelReport = this.#markOverdue(execution);
       this.onChange();
     };

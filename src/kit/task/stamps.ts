@@ -3,7 +3,7 @@
 
 import { checkNotAhead, stampOf } from '../common/stamps.js';
 import { allLanes } from './lanes.js';
-import { endOf, firstStampOf } from './layout.js';
+import { prefixRangeEnd, firstStampOf } from './layout.js';
 import type { Queue } from './settings.js';
 
 /** Fails with FUTURE_REVISION. */
@@ -14,7 +14,7 @@ export async function checkStamps({ kv, layout }: Queue, signal?: AbortSignal): 
     const start = lane + firstStampOf(before.revision + 1);
     // Skip keys that are not tasks. A task's key in a partition (lane) of the ready queue starts with a zero,
     // because it starts with a revision, which has at most 53 bits.
-    return { range: { start, end: endOf(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };
+    return { range: { start, end: prefixRangeEnd(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };
   });
   const { results, revision } = await kv.txn({ success: newest }, { signal });
   for (const { keyText } of results.flatMap(({ entries = [] }) => entries)) {

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, PutStampedStep, PutStep, TransactionScope } from '../../client/index.js';
 import { checkName, checkOptions } from '../common/arguments.js';
-import { sendUntilKnown } from '../common/commit.js';
+import { retryUntilKnown } from '../common/commit.js';
 import { fingerprint, newId, untilIdsAreStable } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { longestKeepMs, readWorkers } from './members.js';
@@ -12,7 +12,7 @@ import { toDelayed, toReady } from './moves.js';
 import { encodeStored, parseRecord } from './records.js';
 import { checkTime, type Queue } from './settings.js';
 import { checkStamps } from './stamps.js';
-import { expiredKeyOf } from './sweeper.js';
+import { expiredIndexKey } from './sweeper.js';
 import type { StartOptions } from './types.js';
 
 export interface NewTask {
@@ -52,21 +52,21 @@ export class Starter {
   /** Returns whether it created the task. */
   async start(task: NewTask): Promise<boolean> {
     const { kv, layout } = this.#queue;
-    await this.#getReady(task);
+    await this.#prepareStart(task);
     const key = layout.records + task.id;
     let replaced: { modRevision: number; endedKey: string } | undefined;
     for (;;) {
       const createdMs = Math.floor(kv.clock.wallMs());
-      const steps = this.#stepsOf(task, createdMs);
+      const steps = this.#buildStartSteps(task, createdMs);
       const transaction = {
         compare: [{ key, modRevision: replaced?.modRevision ?? 0 }],
         success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...steps],
         failure: [{ get: key }],
       };
-      const { response, isRepeat } = await sendUntilKnown(kv, () => kv.txn(transaction));
+      const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(transaction));
       if (response.succeeded) return true;
       const existing = response.results[0]?.entry;
-      const endedKey = existing && (await this.#expiredKeyOf(task, existing));
+      const endedKey = existing && (await this.#expiredIndexKey(task, existing));
       if (existing !== undefined && endedKey === undefined) {
         // After a lost response, the record may be the one that this call wrote.
         return isRepeat && parseRecord(existing).header.createdMs === createdMs;
@@ -86,12 +86,12 @@ export class Starter {
     const ready = Promise.all([
       isRepeat ? undefined : tx.get(key),
       starts.last,
-      this.#getReady(task),
+      this.#prepareStart(task),
       untilIdsAreStable(tx),
     ]);
     const started = ready.then(async ([early]) => {
       const existing = isRepeat ? await tx.get(key) : early;
-      const endedKey = existing && (await this.#expiredKeyOf(task, existing));
+      const endedKey = existing && (await this.#expiredIndexKey(task, existing));
       if (existing !== undefined && endedKey === undefined) return false;
       if (endedKey !== undefined) tx.delete(endedKey);
       this.write(tx, task);
@@ -103,7 +103,7 @@ export class Starter {
 
   /** Writes a task whose id the caller knows to be free. */
   write(tx: TransactionScope, task: NewTask): void {
-    for (const step of this.#stepsOf(task, Math.floor(this.#queue.kv.clock.wallMs()))) {
+    for (const step of this.#buildStartSteps(task, Math.floor(this.#queue.kv.clock.wallMs()))) {
       if ('put' in step) tx.put(step.put, step.value);
       else tx.putStamped(step.putStamped, step.value);
     }
@@ -113,12 +113,12 @@ export class Starter {
    * If the record has expired, returns the task's key in the index of ended tasks. Throws CONFLICT if the
    * record is live and has other input.
    */
-  async #expiredKeyOf({ id, hash }: NewTask, existing: Entry): Promise<string | undefined> {
+  async #expiredIndexKey({ id, hash }: NewTask, existing: Entry): Promise<string | undefined> {
     const { kv, layout, time } = this.#queue;
     const { header } = parseRecord(existing);
     if (header.endedMs !== undefined) await time.sync();
     const expiredKeyAfter = (keepMs: number): string | undefined =>
-      expiredKeyOf(layout, id, header, time.wallMs() - keepMs);
+      expiredIndexKey(layout, id, header, time.wallMs() - keepMs);
     if (expiredKeyAfter(Math.min(kitLimits.keepMsMin, this.#queue.keepMs)) !== undefined) {
       // The workers' `keepMs` applies. This process's own serves only if no worker has left one.
       const keepMs = longestKeepMs(await readWorkers(kv, layout)) ?? header.keepMs ?? this.#queue.keepMs;
@@ -130,7 +130,7 @@ export class Starter {
     throw new KvorumError('CONFLICT', message, { details: { id } });
   }
 
-  #stepsOf({ id, key, dueMs, input, hash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
+  #buildStartSteps({ id, key, dueMs, input, hash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
     const { layout, time } = this.#queue;
     const header = { hash, key, createdMs };
     if (dueMs !== undefined && dueMs > time.wallMs()) {
@@ -139,7 +139,7 @@ export class Starter {
     return [{ put: layout.records + id, value: encodeStored(header, input) }, toReady(layout, { id, key })];
   }
 
-  #getReady({ dueMs }: NewTask): Promise<unknown> {
+  #prepareStart({ dueMs }: NewTask): Promise<unknown> {
     const checked = this.#checkStamps();
     return dueMs === undefined ? checked : Promise.all([checked, this.#queue.time.sync()]);
   }

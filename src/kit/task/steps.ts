@@ -6,9 +6,9 @@ import type { TransactionScope } from '../../client/index.js';
 import { requireScopeControl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
-import { schemaless } from '../common/values.js';
+import { schemalessFormat } from '../common/values.js';
 import type { Claim } from './claim.js';
-import { interruption, JournalMismatch } from './errors.js';
+import { interruptedError, JournalMismatch } from './errors.js';
 import { stepId } from './journal.js';
 import { noPayload } from './records.js';
 import type { Run } from './run.js';
@@ -17,7 +17,7 @@ import type { StepDefinition } from './types.js';
 const stepsMax = 1_000;
 
 /** A step that the handler has reached. */
-export interface Reached extends StepDefinition<unknown> {
+export interface ReachedStep extends StepDefinition<unknown> {
   readonly name: string;
   /** The `id` that the step's `run`, `undo` and `confirm` functions receive. */
   readonly id: string;
@@ -34,7 +34,7 @@ export function checkOrFatal<T>(check: () => T): T {
 }
 
 export class Steps {
-  readonly reached: Reached[] = [];
+  readonly reached: ReachedStep[] = [];
   readonly #claim: Claim;
   readonly #run: Run;
   readonly #taskId: string;
@@ -69,7 +69,7 @@ export class Steps {
     if (this.reached.length > 0) this.#checkHandlerTx();
     const count = this.reached.length;
     if (!this.coversJournal)
-      throw JournalMismatch.ofNames(count, this.#claim.journal.nameAt(count), undefined);
+      throw JournalMismatch.forStepNames(count, this.#claim.journal.nameAt(count), undefined);
   }
 
   /** Whether the handler has reached every step that the journal requires. */
@@ -93,9 +93,9 @@ export class Steps {
     if (this.#isClosed) throw new Fatal('step() was called after the handler had returned; await every step');
     try {
       const index = this.reached.length;
-      const step = this.#reach(name, definition);
+      const step = this.#reachStep(name, definition);
       if (this.#resultAt(index) === undefined) {
-        if (this.#claim.record.decision !== undefined) throw interruption('the task is being undone');
+        if (this.#claim.record.decision !== undefined) throw interruptedError('the task is being undone');
         this.#beforeStep();
         // Set before `run` is called, so that a step inside it is rejected.
         this.#pending = Promise.resolve().then(() => this.#execute(index, step));
@@ -103,14 +103,14 @@ export class Steps {
         this.#pending = undefined;
       }
       // Even the first run gets the stored result, so that every run sees the same value.
-      return schemaless.decode(step.id, this.#resultAt(index) ?? noPayload);
+      return schemalessFormat.decode(step.id, this.#resultAt(index) ?? noPayload);
     } catch (error) {
       this.#run.abort(error);
       throw error;
     }
   }
 
-  #reach(name: string, definition: StepDefinition<unknown>): Reached {
+  #reachStep(name: string, definition: StepDefinition<unknown>): ReachedStep {
     const index = this.reached.length;
     if (this.#pending !== undefined) {
       throw new Fatal('steps run one at a time: await each step before the next, and do not nest them');
@@ -122,7 +122,7 @@ export class Steps {
     const { journal, record } = this.#claim;
     const recorded = journal.nameAt(index);
     if (recorded !== name && (recorded !== undefined || record.decision === 'confirm')) {
-      throw JournalMismatch.ofNames(index, recorded, name);
+      throw JournalMismatch.forStepNames(index, recorded, name);
     }
     const step = {
       ...checked,
@@ -133,7 +133,7 @@ export class Steps {
     return step;
   }
 
-  async #execute(index: number, { name, id, run }: Reached): Promise<void> {
+  async #execute(index: number, { name, id, run }: ReachedStep): Promise<void> {
     const claim = this.#claim;
     this.#run.throwIfAborted();
     // The next worker must know that this step may have taken effect, to undo it or to repeat it under this id.
@@ -147,7 +147,7 @@ export class Steps {
       id,
       (tx) => run({ tx, id, attempt: claim.attempt, signal: this.#run.signal }),
       (result, draft) => {
-        const payload = checkOrFatal(() => schemaless.encode('the result of step', id, result));
+        const payload = checkOrFatal(() => schemalessFormat.encode('the result of step', id, result));
         return claim.append({ kind: 'run', step: index, name }, payload, draft);
       },
     );

@@ -2,7 +2,7 @@
 
 import type { Kvorum } from '../../client/index.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { endOf, parseTimedKey, timedKey, type Layout } from './layout.js';
+import { prefixRangeEnd, parseTimedKey, timedKey, type Layout } from './layout.js';
 import type { TaskRecord } from './records.js';
 
 const batchSize = 500;
@@ -13,7 +13,7 @@ const waitMsMax = 60_000;
 const restartIntervalMs = 3_600_000;
 
 /** Returns the task's key in the index of ended tasks if its retention has passed, or else `undefined`. */
-export function expiredKeyOf(
+export function expiredIndexKey(
   layout: Layout,
   id: string,
   { outcome, endedMs }: TaskRecord,
@@ -47,7 +47,7 @@ export class Sweeper {
     const expiredAtMs = time.wallMs() - this.#keepMs();
     const page = {
       start: timedKey(ended, this.#fromMs),
-      end: endOf(ended),
+      end: prefixRangeEnd(ended),
       limit: batchSize,
       keysOnly: true,
     };

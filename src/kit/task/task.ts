@@ -4,7 +4,7 @@ import type { Kvorum, TransactionScope } from '../../client/index.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
-import { formatOf, schemaless, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';
+import { createFormat, schemalessFormat, type SpecInput, type SpecValue, type ValueSpec } from '../common/values.js';
 import { TaskAdmin } from './admin.js';
 import { unwrap } from './envelope.js';
 import { Layout } from './layout.js';
@@ -13,9 +13,9 @@ import { Results } from './results.js';
 import {
   checkCode,
   retryOptionNames,
-  retrySettingsOf,
+  parseRetryOptions,
   workOptionNames,
-  workSettingsOf,
+  parseWorkOptions,
   type Formats,
   type Queue,
   type RetrySettings,
@@ -71,10 +71,10 @@ export function task<Input extends ValueSpec, Output extends ValueSpec | undefin
   const names = ['input', 'output', 'codec', 'version', 'upgrade', 'code', ...retryOptionNames] as const;
   const { input, output, codec, version, upgrade, code, ...retries } = checkOptions(options, 'task', names);
   const formats = {
-    input: formatOf(input, 'input', { codec, version, upgrade }),
-    output: output === undefined ? schemaless : formatOf(output, 'output', { codec }),
+    input: createFormat(input, 'input', { codec, version, upgrade }),
+    output: output === undefined ? schemalessFormat : createFormat(output, 'output', { codec }),
   };
-  return new OpenTask(checkClient(kv, 'task'), checkPrefix(prefix), formats, retrySettingsOf(retries), code);
+  return new OpenTask(checkClient(kv, 'task'), checkPrefix(prefix), formats, parseRetryOptions(retries), code);
 }
 
 export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output = Result> implements Task<
@@ -148,7 +148,7 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
   }
 
   work(handler: TaskHandler<Value, Output>, options: WorkOptions = {}): Running<WorkerStatus> {
-    const settings = workSettingsOf(checkOptions(options, 'work', workOptionNames));
+    const settings = parseWorkOptions(checkOptions(options, 'work', workOptionNames));
     return new Worker(
       this.#queue,
       checkFunction(handler, 'the handler') as TaskHandler<unknown, unknown>,

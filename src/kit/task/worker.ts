@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { backoffMs, pause } from '../common/backoff.js';
-import { errorRecordOf } from '../common/errors.js';
+import { toErrorRecord } from '../common/errors.js';
 import { parseGraceMs, ErrorListeners, type CloseOptions, type Running } from '../common/running.js';
 import type { ExecutionHost } from './execution.js';
 import { Session } from './session.js';
@@ -83,7 +83,7 @@ export class Worker implements Running<WorkerStatus> {
       if (!(await pause(clock, backoffMs(clock, failures, 100, 5_000), this.#closing.signal))) break;
       if (KvorumError.is(reason, 'CLOSED')) break;
       const sinceMs = this.#blocked?.sinceMs ?? Math.floor(clock.wallMs());
-      this.#blocked = { error: errorRecordOf(reason), sinceMs };
+      this.#blocked = { error: toErrorRecord(reason), sinceMs };
       this.#errors.emit(reason);
     }
     this.#state = 'closed';

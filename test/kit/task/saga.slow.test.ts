@@ -184,7 +184,7 @@ describe('a saga', () => {
       for (let n = 0; n < steps; n++) await step('a', { run: () => boom(), confirm: () => boom() });
     });
     await jobs.handle(id).result({ timeoutMs: 1_000 });
-    expect(await f.kv.count({ prefix: layout.journalOf(id) })).toBe(0);
+    expect(await f.kv.count({ prefix: layout.journalPrefix(id) })).toBe(0);
   });
 
   const run = (): void => undefined;

@@ -185,14 +185,14 @@ describe('a task', () => {
     await using f = await setUp({ attempts: 3 });
     const ids = ['a', 'poison', 'b', 'c'];
     await Promise.all(ids.map((id) => f.jobs.start(id, { id })));
-    const startProcess = (life: number): void => {
+    const startProcess = (incarnation: number): void => {
       const handler = async (input: string): Promise<void> => {
         if (input !== 'poison') return f.kv.clock.sleep(100);
-        f.c.pause(`worker${life}`);
-        startProcess(life + 1);
+        f.c.pause(`worker${incarnation}`);
+        startProcess(incarnation + 1);
         return never();
       };
-      f.open(`worker${life}`).work(handler, { parallel: 4 });
+      f.open(`worker${incarnation}`).work(handler, { parallel: 4 });
     };
     startProcess(1);
     await expect(f.jobs.handle('poison').result()).rejects.toThrow(

@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { Prng } from '../../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
-import { formatOf, schemaless } from '../../../src/kit/common/values.js';
+import { createFormat, schemalessFormat } from '../../../src/kit/common/values.js';
 import type { Task, TaskHandler } from '../../../src/kit/index.js';
 import { parseRecord, type TaskRecord } from '../../../src/kit/task/records.js';
 import { OpenTask } from '../../../src/kit/task/task.js';
@@ -88,7 +88,7 @@ export class Workload implements AsyncDisposable {
   }
 
   #open(kv: Kvorum): Task<Job> {
-    const formats = { input: formatOf(Job, 'input'), output: schemaless };
+    const formats = { input: createFormat(Job, 'input'), output: schemalessFormat };
     return new OpenTask(kv, 'jobs/', formats, { attempts: 3, timeoutMs, backoffMs: 40, keepMs });
   }
 
@@ -175,10 +175,10 @@ export class Workload implements AsyncDisposable {
 
   /** Starts one worker after another, and ends each by an orderly stop or by pausing it for good. */
   async #churn(work: (name: string) => AsyncDisposable): Promise<void> {
-    for (let life = 1; !this.#isOver; life++) {
-      const worker = work(`life${life}`);
+    for (let incarnation = 1; !this.#isOver; incarnation++) {
+      const worker = work(`life${incarnation}`);
       await this.kv.clock.sleep(this.random.integer(500, 4_000));
-      if (this.random.chance(0.6)) this.c.pause(`life${life}`);
+      if (this.random.chance(0.6)) this.c.pause(`life${incarnation}`);
       else await worker[Symbol.asyncDispose]();
     }
   }
