@@ -38,8 +38,7 @@ export function resolvers(kv) {
   /** The store at one revision. The schema has a cycle, so the number of reads needs a limit. */
   function snapshot(revision, budget = { reads: 0 }) {
     function options() {
-      if (++budget.reads > readsMax)
-        throw new Error(`the query needs more than ${readsMax} reads: select less`);
+      if (++budget.reads > readsMax) throw new Error(`the query needs more than ${readsMax} reads: select less`);
       return { revision };
     }
     async function page(collection, prefix, args) {

@@ -45,9 +45,7 @@ async function startOffset(partition, next) {
   if (next === undefined) return low;
   if (BigInt(low) <= BigInt(next) && BigInt(next) <= BigInt(high)) return next;
   const key = `${offsets.prefix}${partition}`;
-  fail(
-    new Error(`offset ${next} is out of range (${low} to ${high}): to accept the gap, delete the key ${key}`),
-  );
+  fail(new Error(`offset ${next} is out of range (${low} to ${high}): to accept the gap, delete the key ${key}`));
 }
 
 async function eachBatch({ batch: { partition, messages }, heartbeat }) {

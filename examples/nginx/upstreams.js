@@ -43,10 +43,7 @@ function update() {
   const text = [...views].map(upstream).join('');
   if (text === applied) return;
   writeFileSync('upstreams.next', text, { flush: true });
-  writeFileSync(
-    'nginx.next',
-    readFileSync('nginx.conf', 'utf8').replaceAll('upstreams.conf', 'upstreams.next'),
-  );
+  writeFileSync('nginx.next', readFileSync('nginx.conf', 'utf8').replaceAll('upstreams.conf', 'upstreams.next'));
   nginx('-c', 'nginx.next', '-t');
   renameSync('upstreams.next', 'upstreams.conf');
   nginx('-c', 'nginx.conf', '-s', 'reload');

@@ -13,18 +13,14 @@ export function instrumentKvorum(tracer = trace.getTracer('kvorum')) {
     start(request) {
       // Keys are left out, because they often contain personal data. `request.key` has the key.
       const attributes = { 'db.system.name': 'kvorum', 'db.operation.name': request.operation };
-      spans.set(
-        request,
-        tracer.startSpan(`kvorum ${request.operation}`, { kind: SpanKind.CLIENT, attributes }),
-      );
+      spans.set(request, tracer.startSpan(`kvorum ${request.operation}`, { kind: SpanKind.CLIENT, attributes }));
     },
     error(request) {
       const { code, outcome } = request.error;
       const span = spans.get(request);
       span?.setAttributes({ 'db.response.status_code': code, 'kvorum.outcome': outcome });
       // A failed condition is a normal result of compare-and-swap.
-      if (code !== 'CONFLICT')
-        span?.setAttribute('error.type', code).setStatus({ code: SpanStatusCode.ERROR });
+      if (code !== 'CONFLICT') span?.setAttribute('error.type', code).setStatus({ code: SpanStatusCode.ERROR });
     },
     asyncEnd(request) {
       const span = spans.get(request);

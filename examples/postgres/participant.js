@@ -8,20 +8,17 @@ import { pool } from './common.js';
 const idBytesMax = 199;
 const undefinedObject = '42704';
 
-const readState = async (id) =>
-  (await pool.query('SELECT state FROM steps WHERE id = $1', [id])).rows[0]?.state;
+const readState = async (id) => (await pool.query('SELECT state FROM steps WHERE id = $1', [id])).rows[0]?.state;
 
 /** The ids of the prepared transactions that begin with `prefix`. */
 export async function preparedIds(prefix) {
-  const sql =
-    'SELECT gid FROM pg_prepared_xacts WHERE database = current_database() AND starts_with(gid, $1)';
+  const sql = 'SELECT gid FROM pg_prepared_xacts WHERE database = current_database() AND starts_with(gid, $1)';
   return (await pool.query(sql, [prefix])).rows.map(({ gid }) => gid);
 }
 
 /** Runs `work(client)` in a transaction and prepares it, unless an earlier call has done so. */
 export async function prepare(id, work) {
-  if (Buffer.byteLength(id) > idBytesMax)
-    throw new Fatal(`${id} exceeds ${idBytesMax} bytes: use a shorter task id`);
+  if (Buffer.byteLength(id) > idBytesMax) throw new Fatal(`${id} exceeds ${idBytesMax} bytes: use a shorter task id`);
   if ((await preparedIds(id)).includes(id)) return;
   const state = await readState(id);
   if (state === 'applied') return;

@@ -46,7 +46,6 @@ async function* eventsOf(body) {
   for await (const text of body.pipeThrough(new TextDecoderStream())) {
     const blocks = (rest + text).split('\n\n');
     rest = blocks.pop();
-    for (const block of blocks)
-      yield Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s)));
+    for (const block of blocks) yield Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s)));
   }
 }

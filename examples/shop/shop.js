@@ -12,8 +12,7 @@ import { injectFaults } from './harness/chaos.js';
 import { Customers } from './harness/customers.js';
 import { Deployment } from './harness/deployment.js';
 
-const usage =
-  'usage: node examples/shop/shop.js [--chaos | --restarts N] [--access] [--seconds N] [--verbose]';
+const usage = 'usage: node examples/shop/shop.js [--chaos | --restarts N] [--access] [--seconds N] [--verbose]';
 const secondsMax = 3_600;
 const restartsMax = 1_000;
 /** The time limit for starting, and for finishing the open orders. */

@@ -48,9 +48,7 @@ describe('a follower', () => {
       const { id, position } = await events.publish(added(3));
       const follower = events.follow('f', record);
       await follower.reached(position);
-      expect(
-        new Set((await kv.range({ prefix: 'seen/' }).all()).map(({ modRevision }) => modRevision)).size,
-      ).toBe(1);
+      expect(new Set((await kv.range({ prefix: 'seen/' }).all()).map(({ modRevision }) => modRevision)).size).toBe(1);
       expect(await follower.status()).toMatchObject({
         state: 'following',
         position,
@@ -65,9 +63,7 @@ describe('a follower', () => {
       expect(await seen(kv)).toBe('1 2 3 4');
 
       const calls: unknown[] = [];
-      await events
-        .follow('g', { Added: (event, context) => calls.push({ ...context, event }) })
-        .reached(position);
+      await events.follow('g', { Added: (event, context) => calls.push({ ...context, event }) }).reached(position);
       expect(calls[0]).toMatchObject({ event: { stream: 'a', version: 1 } });
       expect(calls[2]).toMatchObject({
         id: `log/c/g/${id}`,
@@ -154,12 +150,10 @@ describe('a follower', () => {
       const events = log(kv, 'log/', schemas);
       const large = { type: 'Noted', data: 'x'.repeat(450_000) } as const;
       let position = '';
-      for (let expected = 0; expected < 5; expected++)
-        ({ position } = await events.append('a', [large], { expected }));
+      for (let expected = 0; expected < 5; expected++) ({ position } = await events.append('a', [large], { expected }));
       const follower = events.follow('f', {
         Noted({ data, version = 0 }, { tx }) {
-          for (let copy = 0; copy < (version === 2 ? 4 : 1); copy++)
-            tx.put(`copies/${version}/${copy}`, data);
+          for (let copy = 0; copy < (version === 2 ? 4 : 1); copy++) tx.put(`copies/${version}/${copy}`, data);
         },
       });
       await follower.reached(position, soon);
@@ -175,8 +169,7 @@ describe('a follower', () => {
         Added: ({ data }, { tx }) => derived.in(tx).publish(added(data.n)),
       });
       errorsOf(follower);
-      const ids = async (): Promise<string[]> =>
-        (await collect(listEvents(kv, 'derived/'))).map(({ id }) => id);
+      const ids = async (): Promise<string[]> => (await collect(listEvents(kv, 'derived/'))).map(({ id }) => id);
       await follower.reached(position);
       const before = await ids();
       await cluster.restore(backup);
@@ -191,11 +184,7 @@ describe('an event that fails', () => {
     ['hangs', () => new Promise(() => undefined), 'did not finish within 300 ms'],
     ['writes what the store rejects', (_, { tx }) => tx.increment('text'), 'integer'],
     ['expects in vain', (_, { tx }) => tx.expect({ key: 'first', exists: false }), 'does not hold'],
-    [
-      'does not await a read',
-      (_, { tx }) => void tx.get('a').then(() => tx.put('b', '')),
-      'await every call',
-    ],
+    ['does not await a read', (_, { tx }) => void tx.get('a').then(() => tx.put('b', '')), 'await every call'],
     [
       'does not await a write',
       (_, { tx }) =>
@@ -311,8 +300,7 @@ describe('software with other handlers', () => {
   test('stands by while it lacks a type, unless it drops the type', () =>
     withNode(async (kv, cluster) => {
       const events = log(kv, 'log/', schemas);
-      const note = async (data: string): Promise<string> =>
-        (await events.publish({ type: 'Noted', data })).position;
+      const note = async (data: string): Promise<string> => (await events.publish({ type: 'Noted', data })).position;
       const old = events.follow('f', record);
       const errors = errorsOf(old);
       await old.reached(await fill(events, 1));

@@ -42,9 +42,7 @@ export async function textOf(kv: Kvorum, key: string): Promise<string | undefine
 }
 
 /** Collects the errors that a follower reports, which would otherwise be process warnings. */
-export function errorsOf(running: {
-  on(event: 'error', listener: (error: Error) => void): unknown;
-}): string[] {
+export function errorsOf(running: { on(event: 'error', listener: (error: Error) => void): unknown }): string[] {
   const messages: string[] = [];
   running.on('error', ({ message }) => void messages.push(message));
   return messages;
@@ -63,11 +61,7 @@ export class Gate {
 }
 
 /** Runs `call` while its client's requests arrive but the responses are lost, for longer than its timeout. */
-export async function withLostResponses<T>(
-  cluster: TestCluster,
-  client: string,
-  call: () => Promise<T>,
-): Promise<T> {
+export async function withLostResponses<T>(cluster: TestCluster, client: string, call: () => Promise<T>): Promise<T> {
   for (const node of cluster.nodes) cluster.cut(node, client);
   const result = call();
   result.catch(() => undefined);

@@ -31,8 +31,7 @@ const settled = { timeoutMs: 120_000 };
 const streams = ['a', 'b', 'c'];
 
 const victim = (cluster: TestCluster, name: string): Kvorum => cluster.client({ name, timeoutMs: 1_000 });
-const numberOf = ({ body }: StoredEvent): number =>
-  (JSON.parse(Buffer.from(body).toString()) as { n: number }).n;
+const numberOf = ({ body }: StoredEvent): number => (JSON.parse(Buffer.from(body).toString()) as { n: number }).n;
 
 /** Writes events with distinct numbers in all ways, and records the outcome of each call. */
 class Writers {
@@ -147,9 +146,7 @@ describe.for(seeds)('seed %i', (seed) => {
     await copyBus(copier, 'early').started;
     const late = cluster.advance(new Prng(seed).integer(4_000, 16_000)).then(() => copyBus(copier, 'late'));
     const writers = new Writers();
-    const writing = ['w1', 'w2'].map((name, at) =>
-      writers.run(victim(cluster, name), new Prng(seed * 4 + at)),
-    );
+    const writing = ['w1', 'w2'].map((name, at) => writers.run(victim(cluster, name), new Prng(seed * 4 + at)));
     let runs = 0;
     for (const [at, name] of ['f1', 'f2'].entries()) {
       startConsumers(victim(cluster, name), new Prng(seed * 4 + 2 + at), () => runs++);
@@ -177,8 +174,7 @@ describe.for(seeds)('seed %i', (seed) => {
     const numbers = stored.map(numberOf);
     const positions = new Map(stored.map((event) => [numberOf(event), event.position]));
     expect(positions.size).toBe(stored.length);
-    for (const [n, position] of writers.acknowledged)
-      expect(positions.get(n)).toEqual(position ?? expect.any(String));
+    for (const [n, position] of writers.acknowledged) expect(positions.get(n)).toEqual(position ?? expect.any(String));
     expect(writers.refused.filter((n) => positions.has(n))).toEqual([]);
     expect((await valuesBelow(kv, 'outbox/')).filter((n) => !positions.has(Number(n)))).toEqual([]);
 
@@ -194,11 +190,7 @@ describe.for(seeds)('seed %i', (seed) => {
       expect((await valuesBelow(kv, `handled/${stream}/`)).map(Number)).toEqual(own.map(numberOf));
     }
     expect((await valuesBelow(kv, 'handled/')).map(Number).sort()).toEqual(numbers.toSorted());
-    expect([stored.length > 10, writers.acknowledged.size > 0, runs > 2 * stored.length]).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    expect([stored.length > 10, writers.acknowledged.size > 0, runs > 2 * stored.length]).toEqual([true, true, true]);
     cluster.check();
   });
 
@@ -207,11 +199,7 @@ describe.for(seeds)('seed %i', (seed) => {
     ['lose and repeat no write under faults', true],
   ] as const)('deployments and rollbacks %s', async ([, hasFaults]) => {
     await using cluster = await testCluster({ seed, nodes: hasFaults ? 3 : 1 });
-    const [kv, random, calls] = [
-      cluster.client({ name: 'checker', ...settled }),
-      new Prng(seed),
-      [] as string[],
-    ];
+    const [kv, random, calls] = [cluster.client({ name: 'checker', ...settled }), new Prng(seed), [] as string[]];
     const events = log(kv, 'log/', schemas);
     // The new type is recorded before its first event, as in a deployment that updates consumers first.
     const canary = startRelease(kv, true, random, calls);
@@ -235,9 +223,7 @@ describe.for(seeds)('seed %i', (seed) => {
         await events.publish(event).catch((error: unknown) => expect(KvorumError.is(error)).toBe(true));
       }
     })();
-    await (hasFaults
-      ? injectFaults(cluster, { victims: ['p1', 'p2'], faultMsMax })
-      : cluster.advance(12_000));
+    await (hasFaults ? injectFaults(cluster, { victims: ['p1', 'p2'], faultMsMax }) : cluster.advance(12_000));
     isOver = true;
     await Promise.all([...deploying, writing]);
 

@@ -89,9 +89,7 @@ describe('in a transaction', () => {
   test('of two concurrent appends at one version, one fails', () =>
     withNode(async (kv) => {
       const events = log(kv, 'log/', schemas);
-      const both = kv.transact((tx) =>
-        Promise.all([1, 2].map((n) => events.in(tx).append('a', [added(n)], fresh))),
-      );
+      const both = kv.transact((tx) => Promise.all([1, 2].map((n) => events.in(tx).append('a', [added(n)], fresh))));
       expect((await errorOf(both)).code).toBe('CONFLICT');
       const racing = [1, 2].map((n) => kv.transact((tx) => events.in(tx).append('b', [added(n)], fresh)));
       const outcomes = (await Promise.allSettled(racing)).map(({ status }) => status);
@@ -172,12 +170,7 @@ describe('erase', () => {
       await events.append('adam', [added(1)], fresh);
       expect([await events.erase('ada'), await events.erase('ada')]).toEqual([300, 0]);
       expect(
-        (await collect(events.read('ada'))).map(({ id, version, data, erased }) => [
-          id,
-          version,
-          data,
-          erased,
-        ]),
+        (await collect(events.read('ada'))).map(({ id, version, data, erased }) => [id, version, data, erased]),
       ).toEqual(ids.map((id, at) => [id, at + 1, undefined, true]));
       expect((await kv.range().all()).filter((entry) => entry.text().includes('secret'))).toEqual([]);
 
@@ -209,15 +202,11 @@ describe('erase', () => {
 describe('opening', () => {
   test('with another keepMs is refused, also when two processes create the log at once', () =>
     withNode(async (kv) => {
-      const racing = [undefined, 600_000].map((keepMs) =>
-        log(kv, 'log/', schemas, { keepMs }).publish(added(1)),
-      );
+      const racing = [undefined, 600_000].map((keepMs) => log(kv, 'log/', schemas, { keepMs }).publish(added(1)));
       const outcomes = (await Promise.allSettled(racing)).map(({ status }) => status);
       expect(outcomes.sort()).toEqual(['fulfilled', 'rejected']);
       const other = log(kv, 'log/', schemas, { keepMs: 700_000 });
-      await expect(kv.transact((tx) => other.in(tx).publish(added(1)))).rejects.toThrow(
-        'opened with keepMs 700000',
-      );
+      await expect(kv.transact((tx) => other.in(tx).publish(added(1)))).rejects.toThrow('opened with keepMs 700000');
       const follower = other.follow('a', { Added: () => 1 }).on('error', () => undefined);
       await expect(follower.started).rejects.toThrow('opened with keepMs 700000');
       expect(await kv.count({ prefix: 'log/e/' })).toBe(1);

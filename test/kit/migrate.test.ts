@@ -91,10 +91,7 @@ test('each resumes after the last committed page, even if up caught its error', 
     await expect(migrate(kv, 'm/', [step('other')])).rejects.toThrow('count is partly applied');
     failsAt = '';
     await migrate(kv, 'm/', [migration]);
-    expect([new Set(await valuesBelow(kv, 'users/')), await textOf(kv, 'done')]).toEqual([
-      new Set(['11']),
-      '1',
-    ]);
+    expect([new Set(await valuesBelow(kv, 'users/')), await textOf(kv, 'done')]).toEqual([new Set(['11']), '1']);
     expect((await migrationStatus(kv, 'm/')).progress).toBeUndefined();
   }));
 
@@ -231,9 +228,7 @@ describe('a half-done migration that was corrected', () => {
       const corrected = visiting(['a/', 'users/'], { checksum: '2' });
       for (const dryRun of [true, false])
         await expect(migrate(kv, 'm/', [corrected], { dryRun })).rejects.toThrow('partly applied with 1');
-      await expect(migrate(kv, 'm/', [{ ...corrected, ifChanged: 'yes' as never }])).rejects.toThrow(
-        'must be',
-      );
+      await expect(migrate(kv, 'm/', [{ ...corrected, ifChanged: 'yes' as never }])).rejects.toThrow('must be');
       await migrate(kv, 'm/', [{ ...corrected, ifChanged: 'resume' }]);
       expect(await visits(kv)).toBe('1 0 0 1 1');
     }));

@@ -43,11 +43,7 @@ test('a failing or invalid event holds up only its own stream', () =>
   withNode(async (kv) => {
     const events = log(kv, 'log/', schemas);
     const failing = await events.append('a', [added(1), added(2)], fresh);
-    const invalid = await log(kv, 'log/', { Added: z.string() }).append(
-      'b',
-      [{ type: 'Added', data: 'x' }],
-      fresh,
-    );
+    const invalid = await log(kv, 'log/', { Added: z.string() }).append('b', [{ type: 'Added', data: 'x' }], fresh);
     const good = await events.append('c', [added(3), added(4)], fresh);
     let isBroken = true;
     const handlers = events.on(
@@ -61,8 +57,7 @@ test('a failing or invalid event holds up only its own stream', () =>
       { parallel: 4 },
     );
     errorsOf(handlers);
-    const taskOf = ({ ids }: { ids: readonly string[] }, at: number) =>
-      events.tasks('h').handle(ids[at] ?? '');
+    const taskOf = ({ ids }: { ids: readonly string[] }, at: number) => events.tasks('h').handle(ids[at] ?? '');
     await expect(taskOf(failing, 0).result(soon)).rejects.toThrow('out of paper');
     await expect(taskOf(invalid, 0).result(soon)).rejects.toThrow('does not fit the schema');
     await taskOf(good, 1).result(soon);

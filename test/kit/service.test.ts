@@ -25,10 +25,7 @@ test('discovery follows registrations, closes and deaths, and picks round-robin'
       for await (const instances of view.changes()) sizes.push(instances.length);
     })();
     const a = await api.register({ address: 'a', meta: { zone: 'north' } });
-    await service(cluster.client({ name: 'b' }), 'services/api/').register(
-      { address: 'b' },
-      { ttlMs: 1_000 },
-    );
+    await service(cluster.client({ name: 'b' }), 'services/api/').register({ address: 'b' }, { ttlMs: 1_000 });
     await service(kv, 'services/api/v2/').register({ address: 'nested' });
     await kv.put(`services/api/${'0'.repeat(32)}`, '{"address":"imported","ttlMs":1000}');
     await cluster.advance(100);
@@ -55,11 +52,7 @@ test('an instance is withdrawn while its check returns false, throws or hangs', 
     const registration = await api.register({ address: 'a' }, { healthy: () => check(), ttlMs: 1_500 });
     const view = await api.discover();
     expect([view.size, registration.isHealthy]).toEqual([0, false]);
-    for (const failing of [
-      () => false,
-      () => Promise.reject(new Error('down')),
-      () => new Promise<boolean>(() => 0),
-    ]) {
+    for (const failing of [() => false, () => Promise.reject(new Error('down')), () => new Promise<boolean>(() => 0)]) {
       check = () => true;
       await cluster.waitFor(() => view.size === 1, { timeoutMs: 1_500 });
       check = failing;
@@ -100,9 +93,7 @@ test('bad input is refused with its cause', () =>
     await expect(api.register({ address: '' })).rejects.toThrow('address must be');
     await expect(api.register({ address: 'a', port: 1 } as never)).rejects.toThrow('port is not an option');
     await expect(api.register({ address: 'a', meta: 1n })).rejects.toThrow('meta must be a JSON value');
-    await expect(api.register({ address: 'a', meta: 'x'.repeat(65_536) })).rejects.toThrow(
-      'the limit is 65536',
-    );
+    await expect(api.register({ address: 'a', meta: 'x'.repeat(65_536) })).rejects.toThrow('the limit is 65536');
     await expect(api.register({ address: 'a' }, { ttlMs: 5 })).rejects.toThrow('ttlMs must be');
     expect(await kv.leases()).toEqual([]);
   }));

@@ -53,9 +53,7 @@ export class Deployment {
   /** A rolling restart: each service gets a new process, and the old one stops once the new one is registered. */
   async restartServices() {
     this.#leaving = this.services;
-    this.services = this.#leaving.map(
-      ({ name, script, onCrash, onCall }) => new Child(name, script, onCrash, onCall),
-    );
+    this.services = this.#leaving.map(({ name, script, onCrash, onCall }) => new Child(name, script, onCrash, onCall));
     await Promise.all(
       this.#leaving.map(async (old, index) => {
         const service = this.services[index];

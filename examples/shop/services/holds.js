@@ -18,9 +18,7 @@ export function holdMethods(kv, prefix, effects) {
   const holds = kv.collection(prefix, Hold);
   const withRow = (name, schema, change) => async (input) => {
     const request = schema.parse(input);
-    const result = await kv.transact(async (tx) =>
-      change(tx, request, (await holds.in(tx).get(request.id))?.value),
-    );
+    const result = await kv.transact(async (tx) => change(tx, request, (await holds.in(tx).get(request.id))?.value));
     await countCall(name, request.id);
     return result;
   };

@@ -61,9 +61,7 @@ export async function start(kv, supervise) {
       if (entry.value.paidCents !== undefined) return { state: 'completed' };
       // A failed saga becomes a dead letter once all of its steps are undone.
       const saga = await checkouts.handle(entry.id).status();
-      return saga?.state === 'dead'
-        ? { state: 'rejected', reason: saga.error.message }
-        : { state: 'pending' };
+      return saga?.state === 'dead' ? { state: 'rejected', reason: saga.error.message } : { state: 'pending' };
     },
   };
 }

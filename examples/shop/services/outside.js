@@ -6,8 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const responseMs = 300;
 
 /** Reports that the call with the idempotency key `id` has taken effect. */
-export const countCall = (name, id) =>
-  new Promise((resolve) => process.send({ call: `${name} ${id}` }, resolve));
+export const countCall = (name, id) => new Promise((resolve) => process.send({ call: `${name} ${id}` }, resolve));
 
 /** A call to a mail server or a carrier. It takes effect at once, and its response is slow. */
 export async function callOutside(name, id) {

@@ -42,9 +42,7 @@ export async function createRpcClient(kv, name) {
     if (instance === undefined) throw new Error(`the ${name} service has no live instance`);
     const response = await new Promise((resolve, reject) => {
       const options = { method: 'POST', signal: AbortSignal.timeout(ttlMs) };
-      request(`http://${instance.address}/${method}`, options, resolve)
-        .on('error', reject)
-        .end(JSON.stringify(input));
+      request(`http://${instance.address}/${method}`, options, resolve).on('error', reject).end(JSON.stringify(input));
     });
     const { result, error } = await json(response);
     if (response.statusCode === 200) return result;

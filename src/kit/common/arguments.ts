@@ -56,7 +56,5 @@ export function checkKeepMs(value: unknown): number {
 
 export function checkClient(kv: Kvorum, call: string): Kvorum {
   if (typeof (kv as Partial<Kvorum> | null | undefined)?.clock?.nowMs === 'function') return kv;
-  throw invalid(
-    `${call} takes a client, from await connect(), as its first argument, not ${describeArgument(kv)}`,
-  );
+  throw invalid(`${call} takes a client, from await connect(), as its first argument, not ${describeArgument(kv)}`);
 }

@@ -23,9 +23,7 @@ export interface SendResult<Response> {
 /** Whether the same request may succeed later, whatever its outcome was. */
 export function isTransient(error: unknown): boolean {
   if (!KvorumError.is(error)) return false;
-  return (
-    error.code === 'SESSION_EXPIRED' || error.code === 'RESULT_GONE' || errorCodes[error.code]?.retryable
-  );
+  return error.code === 'SESSION_EXPIRED' || error.code === 'RESULT_GONE' || errorCodes[error.code]?.retryable;
 }
 
 /**

@@ -7,10 +7,7 @@ const pageEntriesMax = 256;
 const pageBytesMax = 4 * 1_024 * 1_024;
 
 /** Yields the entries of a range page by page. `limit` is the size of a page. */
-export async function* readPages(
-  kv: Pick<Kvorum, 'range'>,
-  range: RangeOptions,
-): AsyncGenerator<Entry[], void> {
+export async function* readPages(kv: Pick<Kvorum, 'range'>, range: RangeOptions): AsyncGenerator<Entry[], void> {
   const { limit = pageEntriesMax } = range;
   for (let { after } = range; ;) {
     const page: Entry[] = [];

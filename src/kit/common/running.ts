@@ -69,11 +69,9 @@ export class ErrorListeners {
 
   /** Never throws. */
   emit(thrown: unknown): void {
-    const error =
-      thrown instanceof Error ? thrown : new Error(toErrorRecord(thrown).message, { cause: thrown });
+    const error = thrown instanceof Error ? thrown : new Error(toErrorRecord(thrown).message, { cause: thrown });
     if (this.#listeners.size === 0) this.#warn(toErrorRecord(error).message);
-    const failed = (cause: unknown): void =>
-      this.#warn(`an error listener failed: ${toErrorRecord(cause).message}`);
+    const failed = (cause: unknown): void => this.#warn(`an error listener failed: ${toErrorRecord(cause).message}`);
     for (const listener of [...this.#listeners]) {
       try {
         const result = listener(error);

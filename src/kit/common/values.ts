@@ -63,8 +63,7 @@ export function createFormat<Value = unknown>(
     const format = createValueFormat(schema, options);
     const { version = 1 } = options;
     return {
-      encode: (operation, key, value) =>
-        withinLimit(operation, toBytes(format.encode(operation, key, value))),
+      encode: (operation, key, value) => withinLimit(operation, toBytes(format.encode(operation, key, value))),
       decode: (key, value) => format.decode({ key: toBytes(key), value } as Entry) as Value,
       isNewer: (bytes) => readVersionMarker(bytes) > version,
     };

@@ -44,7 +44,8 @@ export class CrashMarker {
   }
 
   onLockLost(): void {
-    if (this.#cursorBeforeMark !== undefined && ++this.#losses > lockLossesForgivenMax) this.#cursorBeforeMark = undefined;
+    if (this.#cursorBeforeMark !== undefined && ++this.#losses > lockLossesForgivenMax)
+      this.#cursorBeforeMark = undefined;
   }
 
   /** Takes the count back, unless the cursor has changed since. It may be called again after an error. */

@@ -26,11 +26,7 @@ export async function readCursor(
   return cursorState(key, entry, revision);
 }
 
-export function cursorState(
-  key: string,
-  entry: Entry | undefined,
-  revision: number,
-): CursorState<Cursor | undefined> {
+export function cursorState(key: string, entry: Entry | undefined, revision: number): CursorState<Cursor | undefined> {
   const { modRevision = 0, createRevision = 0 } = entry ?? {};
   return { key, cursor: entry && parseCursor(entry), modRevision, createRevision, revision };
 }
@@ -39,10 +35,7 @@ export function cursorState(
  * Whether the cursor was rewritten at the same position, so that the events after it are still unhandled. After a
  * restore they may no longer exist.
  */
-export function isSamePosition(
-  before: CursorState,
-  after: CursorState<Cursor | undefined>,
-): after is CursorState {
+export function isSamePosition(before: CursorState, after: CursorState<Cursor | undefined>): after is CursorState {
   return (
     after.modRevision !== before.modRevision &&
     after.createRevision === before.createRevision &&

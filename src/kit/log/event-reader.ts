@@ -80,8 +80,7 @@ export class EventReader {
     try {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
       const [cursor, about] = results.map(({ entry }) => entry);
-      if (cursor === undefined || (about !== undefined && parseLogSettings(about).floor > position))
-        return undefined;
+      if (cursor === undefined || (about !== undefined && parseLogSettings(about).floor > position)) return undefined;
       const events = await this.#resolveEvents(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
       return { cursorRevision: cursor.modRevision, events };
     } catch {
@@ -142,8 +141,7 @@ export class EventReader {
       const { id, type } = found.header;
       if (!types.includes(type)) return { position, id, type, record: undefined };
       const keyText = streamKeyOf(found.header);
-      const record =
-        keyText === undefined ? found : tryParse(stored[next++] ?? { keyText, value: new Uint8Array() });
+      const record = keyText === undefined ? found : tryParse(stored[next++] ?? { keyText, value: new Uint8Array() });
       const isErased = !(record instanceof KvorumError) && record.header.erased === true;
       return { position, id, type, record: isErased ? undefined : record };
     });

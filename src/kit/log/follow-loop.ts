@@ -125,10 +125,7 @@ export class FollowLoop {
   }
 
   /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
-  async #runBatch(
-    state: CursorState,
-    events: readonly [PageEvent, ...PageEvent[]],
-  ): Promise<Page | undefined> {
+  async #runBatch(state: CursorState, events: readonly [PageEvent, ...PageEvent[]]): Promise<Page | undefined> {
     const { work, batch } = this.#plan;
     const end = events.at(-1)?.position ?? '';
     const isFull = batch > 1 && events.length === batch;
@@ -173,8 +170,7 @@ export class FollowLoop {
     }
     if (outcome.kind !== 'moved') {
       this.#size = outcome.kind === 'retry' ? outcome.size : 1;
-      if (++this.#retries > 1)
-        await pause(kv.clock, backoffMs(kv.clock, this.#retries, 1, 200), this.#signal);
+      if (++this.#retries > 1) await pause(kv.clock, backoffMs(kv.clock, this.#retries, 1, 200), this.#signal);
       return;
     }
     this.#host.marker.onProgress();

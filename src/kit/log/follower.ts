@@ -85,9 +85,7 @@ export class OpenFollower implements Follower {
     const { kv } = this.#plan.store;
     const given = checkOptions(options, 'reached', ['timeoutMs', 'signal']);
     if (!isStamp(position)) {
-      throw invalid(
-        `position must be the 20 hexadecimal digits of an event, not ${describeArgument(position)}`,
-      );
+      throw invalid(`position must be the 20 hexadecimal digits of an event, not ${describeArgument(position)}`);
     }
     const [timeoutMs, signal] = [checkTimeout(given.timeoutMs, kitLimits.delayMsMax), checkSignal(given.signal)];
     const wait = new AbortController();
@@ -264,9 +262,7 @@ export class OpenFollower implements Follower {
     const found = state.cursor?.kind ?? kind;
     if (found === kind) return state;
     if (found === 'forgotten') throw this.#forgottenError();
-    throw invalid(
-      `the name ${name} is used with ${found} on the log ${store.keys.prefix}; choose another for ${kind}`,
-    );
+    throw invalid(`the name ${name} is used with ${found} on the log ${store.keys.prefix}; choose another for ${kind}`);
   }
 
   #report(error: unknown): void {
@@ -276,9 +272,7 @@ export class OpenFollower implements Follower {
 
   #forgottenError(): KvorumError {
     const { store, name } = this.#plan;
-    return invalid(
-      `the follower ${name} of the log ${store.keys.prefix} was forgotten; follow under a new name`,
-    );
+    return invalid(`the follower ${name} of the log ${store.keys.prefix} was forgotten; follow under a new name`);
   }
 }
 

@@ -24,10 +24,7 @@ export class EventFormats {
       throw invalid(`log takes an object with a schema for each event type, such as { Placed: schema }`);
     }
     for (const [type, spec] of Object.entries(schemas)) {
-      this.#formats.set(
-        checkName(type, 'an event type'),
-        createFormat(spec, `the event type ${type}`, { codec }),
-      );
+      this.#formats.set(checkName(type, 'an event type'), createFormat(spec, `the event type ${type}`, { codec }));
     }
   }
 
@@ -59,14 +56,11 @@ export class EventFormats {
   /** Validates handlers. A type that is given as `undefined` needs no schema. */
   checkHandlers<Context>(given: unknown): Map<string, Handler<Context> | undefined> {
     if (!isObject(given)) {
-      throw invalid(
-        `the handlers must be an object with a function for each type, not ${describeArgument(given)}`,
-      );
+      throw invalid(`the handlers must be an object with a function for each type, not ${describeArgument(given)}`);
     }
     const handlers = new Map<string, Handler<Context> | undefined>();
     for (const [type, handler] of Object.entries(given) as [string, Handler<Context> | undefined][]) {
-      if (handler !== undefined && !this.#formats.has(type))
-        throw invalid(`handlers: ${this.#unknown(type)}`);
+      if (handler !== undefined && !this.#formats.has(type)) throw invalid(`handlers: ${this.#unknown(type)}`);
       handlers.set(
         type,
         handler === undefined ? undefined : checkFunction(handler, `the handler of ${type}`).bind(given),

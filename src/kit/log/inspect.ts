@@ -48,11 +48,7 @@ export async function* listEvents(
 }
 
 /** The followers of a log in order of their names, without the forgotten ones. */
-export async function listFollowers(
-  kv: Kvorum,
-  prefix: string,
-  call: CallOptions = {},
-): Promise<FollowerReport[]> {
+export async function listFollowers(kv: Kvorum, prefix: string, call: CallOptions = {}): Promise<FollowerReport[]> {
   const keys = new LogKeys(prefix);
   const reports: FollowerReport[] = [];
   for (const [name, { kind, ...cursor }] of await listCursors(kv, keys, call)) {

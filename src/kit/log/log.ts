@@ -13,15 +13,7 @@ import { checkFollowerName, createFollowerPlan } from './plan.js';
 import { LogStore } from './store.js';
 import { eraseStream, readStream } from './streams.js';
 import { eventTasks, OpenSubscription } from './subscription.js';
-import type {
-  EventSchemas,
-  EventTasks,
-  Follower,
-  FollowOptions,
-  Log,
-  LogOptions,
-  Recorded,
-} from './types.js';
+import type { EventSchemas, EventTasks, Follower, FollowOptions, Log, LogOptions, Recorded } from './types.js';
 import { append, appendInScope, publish, publishInScope } from './writes.js';
 
 const handlerTimeoutMsDefault = 60_000;

@@ -65,8 +65,7 @@ export function createFollowerPlan(
   { from = 'first', batch = batchEventsMax, ttlMs = ttlMsDefault }: FollowOptions,
   work: BatchWork,
 ): FollowerPlan {
-  if (from !== 'first' && from !== 'now')
-    throw invalid(`from must be 'first' or 'now', not ${describeArgument(from)}`);
+  if (from !== 'first' && from !== 'now') throw invalid(`from must be 'first' or 'now', not ${describeArgument(from)}`);
   const named = [...handlers.keys()].sort();
   return {
     store,

@@ -83,12 +83,7 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
     if (kind !== 'forgotten' && position < bound) bound = position;
   }
   if (bound <= about.floor) return 'waiting';
-  const floor = await lastOlderThan(
-    kv,
-    { start: range.start, end: keys.eventsAfter(bound).start },
-    about,
-    oldMs,
-  );
+  const floor = await lastOlderThan(kv, { start: range.start, end: keys.eventsAfter(bound).start }, about, oldMs);
   if (floor === undefined) return 'waiting';
   const { succeeded } = await kv.txn({
     compare: [{ key: keys.about, modRevision: entry.modRevision }],

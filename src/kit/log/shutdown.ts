@@ -17,8 +17,7 @@ export class Shutdown {
 
   /** Never rejects. Of several calls, the one with the earliest deadline decides. */
   async drain(clock: Kvorum['clock'], graceMs: number, reason: unknown): Promise<void> {
-    const sleep = (ms: number): Promise<void> =>
-      clock.sleep(ms, { signal: this.ended }).catch(() => undefined);
+    const sleep = (ms: number): Promise<void> => clock.sleep(ms, { signal: this.ended }).catch(() => undefined);
     this.#stages[0].abort(reason);
     if (graceMs > 0) await sleep(graceMs);
     this.#stages[1].abort(reason);

@@ -35,11 +35,7 @@ export class LogStore {
     const floor = about?.floor ?? '';
     const range = kv.range({ ...keys.eventsAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
     const [last] = await range.all();
-    checkNotAhead(
-      `the log ${keys.prefix}`,
-      last === undefined ? floor : stampOf(last.keyText),
-      range.revision ?? 0,
-    );
+    checkNotAhead(`the log ${keys.prefix}`, last === undefined ? floor : stampOf(last.keyText), range.revision ?? 0);
     return about;
   }
 
@@ -62,9 +58,7 @@ export class LogStore {
       if (!KvorumError.is(error) || error.outcome === 'none') throw error;
       throw new KvorumError(error.code, `cannot open the log ${this.keys.prefix}`, { cause: error });
     });
-    return this.#registering.size === 0
-      ? this.#writable
-      : Promise.all([this.#writable, ...this.#registering]);
+    return this.#registering.size === 0 ? this.#writable : Promise.all([this.#writable, ...this.#registering]);
   }
 
   /** `attempt` must not reject. */

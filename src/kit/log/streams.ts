@@ -13,11 +13,7 @@ import type { ReadStreamOptions, Recorded } from './types.js';
  */
 const erasePageMax = 100;
 
-export function readStream(
-  store: LogStore,
-  stream: string,
-  options: ReadStreamOptions,
-): AsyncIterable<Recorded> {
+export function readStream(store: LogStore, stream: string, options: ReadStreamOptions): AsyncIterable<Recorded> {
   const { kv, keys, formats } = store;
   checkName(stream, 'stream');
   const { from = 1, ...call } = checkOptions(options, 'read', ['from', 'signal', 'timeoutMs']);

@@ -5,14 +5,7 @@ import type { HandlerContext } from '../common/context.js';
 import type { ErrorRecord } from '../common/errors.js';
 import type { Running } from '../common/running.js';
 import type { SpecInput, SpecValue, ValueSpec } from '../common/values.js';
-import type {
-  RetryOptions,
-  Task,
-  TaskContext,
-  TaskOptions,
-  WorkerStatus,
-  WorkOptions,
-} from '../task/types.js';
+import type { RetryOptions, Task, TaskContext, TaskOptions, WorkerStatus, WorkOptions } from '../task/types.js';
 import type { Blocked } from './layout.js';
 
 /** The schema of each event type, alone or as `{ schema, codec, version, upgrade }`. */
@@ -105,8 +98,7 @@ export interface FollowOptions {
 }
 
 /** The options of `on`. */
-export interface OnOptions
-  extends Pick<FollowOptions, 'from'>, Pick<TaskOptions, 'code'>, RetryOptions, WorkOptions {}
+export interface OnOptions extends Pick<FollowOptions, 'from'>, Pick<TaskOptions, 'code'>, RetryOptions, WorkOptions {}
 
 /** The progress of a follower, as any process can read it. */
 export interface FollowerReport {

@@ -25,22 +25,14 @@ export async function publish(store: LogStore, event: unknown): ReturnType<Log['
   return { id, position: stampOf(defined(results[0]?.entry, 'the published event').keyText) };
 }
 
-export function publishInScope(
-  store: LogStore,
-  tx: TransactionScope,
-  event: unknown,
-): ReturnType<LogScope['publish']> {
+export function publishInScope(store: LogStore, tx: TransactionScope, event: unknown): ReturnType<LogScope['publish']> {
   const { id, value } = preparePublish(store, event, tx);
   tx.putStamped(store.keys.events, value);
   requireScopeControl(tx).waitFor(store.writable().then(() => startTrimming(store)));
   return { id };
 }
 
-function preparePublish(
-  store: LogStore,
-  event: unknown,
-  tx?: TransactionScope,
-): { id: string; value: Uint8Array } {
+function preparePublish(store: LogStore, event: unknown, tx?: TransactionScope): { id: string; value: Uint8Array } {
   const { type, body } = store.formats.encode('publish', event);
   const id = newId(store.kv, tx);
   return { id, value: encodeEvent({ id, type, timeMs: Math.floor(store.kv.clock.wallMs()) }, body) };
@@ -66,16 +58,10 @@ interface Append {
   }[];
 }
 
-function prepareAppend(
-  store: LogStore,
-  [stream, events, options]: AppendArguments,
-  tx?: TransactionScope,
-): Append {
+function prepareAppend(store: LogStore, [stream, events, options]: AppendArguments, tx?: TransactionScope): Append {
   const { kv, keys, formats } = store;
   if (store.keepMs !== undefined) {
-    throw invalid(
-      `the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`,
-    );
+    throw invalid(`the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`);
   }
   checkName(stream, 'stream');
   const given = checkOptions(options ?? {}, 'append', ['expected']);

@@ -73,11 +73,7 @@ export function parseProgress(entry: Parameters<typeof parseRecord>[0]): Progres
 }
 
 /** Reads the status at one revision. */
-export async function migrationStatus(
-  kv: Kvorum,
-  prefix: string,
-  call: CallOptions = {},
-): Promise<MigrationStatus> {
+export async function migrationStatus(kv: Kvorum, prefix: string, call: CallOptions = {}): Promise<MigrationStatus> {
   const keys = new MigrationKeys(prefix);
   const { entry: progress, revision } = await kv.getWithRevision(keys.progress, call);
   if (revision === 0) return { applied: [], progress: undefined, failure: undefined, isRunning: false };

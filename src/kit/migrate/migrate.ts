@@ -142,8 +142,7 @@ async function applyPending(holder: Holder, list: readonly Migration[], applied:
         applied.add(migration.id);
       } catch (error) {
         if (run.isCommitting && KvorumError.is(error) && error.outcome !== 'none') applied.add(migration.id);
-        if (!isInterruption(error, lock) && !stop.signal.aborted)
-          await recordFailure(holder, migration.id, error);
+        if (!isInterruption(error, lock) && !stop.signal.aborted) await recordFailure(holder, migration.id, error);
         throw error;
       }
     }
@@ -194,20 +193,12 @@ function checkMigrations(given: readonly Migration[]): Migration[] {
   const ids = new Set<string>();
   return Array.from(given as readonly Migration[], (migration, index) => {
     const known = ['id', 'up', 'checksum', 'ifChanged'] as const;
-    const {
-      id,
-      up,
-      checksum,
-      ifChanged = 'refuse',
-    } = checkOptions(migration, `migration ${index + 1}`, known);
-    if (ids.has(checkName(id, `the id of migration ${index + 1}`)))
-      throw invalid(`two migrations have the id ${id}`);
+    const { id, up, checksum, ifChanged = 'refuse' } = checkOptions(migration, `migration ${index + 1}`, known);
+    if (ids.has(checkName(id, `the id of migration ${index + 1}`))) throw invalid(`two migrations have the id ${id}`);
     ids.add(id);
     if (checksum !== undefined) checkName(checksum, `the checksum of ${id}`);
     if (!['refuse', 'resume', 'restart'].includes(ifChanged)) {
-      throw invalid(
-        `ifChanged of ${id} must be 'refuse', 'resume' or 'restart', not ${describeArgument(ifChanged)}`,
-      );
+      throw invalid(`ifChanged of ${id} must be 'refuse', 'resume' or 'restart', not ${describeArgument(ifChanged)}`);
     }
     return { id, checksum, ifChanged, up: checkFunction(up, `up of ${id}`).bind(migration) };
   });

@@ -4,14 +4,7 @@
 
 import { fromByteString, toByteString, toHex } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type {
-  Entry,
-  Kvorum,
-  Lock,
-  RangeSelection,
-  TransactionScope,
-  TransactOptions,
-} from '../../client/index.js';
+import type { Entry, Kvorum, Lock, RangeSelection, TransactionScope, TransactOptions } from '../../client/index.js';
 import { requireScopeControl, invalid, parseRangeStep, remainingRange } from '../../client/internal.js';
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
@@ -141,8 +134,7 @@ export class MigrationRun {
       ...identifyCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastCall),
       fn: checkFunction(fn, 'the second argument of each'),
     };
-    if (this.#isInEach)
-      throw invalid('each() was called while another each() was running; await one before the next');
+    if (this.#isInEach) throw invalid('each() was called while another each() was running; await one before the next');
     this.#isInEach = true;
     this.#lastCall = call;
     try {
@@ -152,8 +144,7 @@ export class MigrationRun {
           isDone = await this.#kv.transact((tx) => this.#processPage(call, limit, tx, outer), options);
           limit = Math.min(limit * 2, pageEntriesMax);
         } catch (error) {
-          const isTooMuch =
-            KvorumError.is(error) && ['TOO_LARGE', 'CONFLICT', 'COMPACTED'].includes(error.code);
+          const isTooMuch = KvorumError.is(error) && ['TOO_LARGE', 'CONFLICT', 'COMPACTED'].includes(error.code);
           if (!isTooMuch || this.#hasChanged || limit === 1) throw error;
           limit = Math.floor(limit / 2);
         }
@@ -165,12 +156,7 @@ export class MigrationRun {
   }
 
   /** Returns true once the call has nothing left to do. */
-  async #processPage(
-    call: EachCall,
-    limit: number,
-    tx: TransactionScope,
-    outer: TransactionScope,
-  ): Promise<boolean> {
+  async #processPage(call: EachCall, limit: number, tx: TransactionScope, outer: TransactionScope): Promise<boolean> {
     const keys = this.#keys;
     const { id, checksum, ifChanged } = this.#migration;
     const stored = await tx.get(keys.progress);

@@ -10,10 +10,7 @@ export interface MigrationContext extends HandlerContext {
    * crash it continues after the last committed page. Await each call before the next, and make the same
    * calls in every run.
    */
-  readonly each: (
-    range: RangeSelection,
-    fn: (entry: Entry, context: HandlerContext) => unknown,
-  ) => Promise<void>;
+  readonly each: (range: RangeSelection, fn: (entry: Entry, context: HandlerContext) => unknown) => Promise<void>;
 }
 
 /** One change to the stored data. */

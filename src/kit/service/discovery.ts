@@ -108,7 +108,8 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
     }
     const { id, address, meta, ttlMs } = found;
     const instance = { id, address, meta: meta as Meta, ttlMs };
-    if (JSON.stringify(instance) !== JSON.stringify(this.#instancesByKey.get(key))) this.#instancesByKey.set(key, instance);
+    if (JSON.stringify(instance) !== JSON.stringify(this.#instancesByKey.get(key)))
+      this.#instancesByKey.set(key, instance);
   }
 
   #publish(): void {

@@ -29,11 +29,7 @@ export function parseInstance({
 }
 
 /** The instances of all services whose prefix starts with `prefix`. */
-export async function listInstances(
-  kv: Kvorum,
-  prefix: string,
-  call: CallOptions = {},
-): Promise<ListedInstance[]> {
+export async function listInstances(kv: Kvorum, prefix: string, call: CallOptions = {}): Promise<ListedInstance[]> {
   const instances: ListedInstance[] = [];
   for await (const page of readPages(kv, { prefix, ...call })) {
     instances.push(...page.flatMap((entry) => parseInstance(entry) ?? []));

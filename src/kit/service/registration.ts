@@ -69,8 +69,7 @@ export class OpenRegistration implements ServiceRegistration {
     const isListed = (await this.#kv.get(key, call)) !== undefined;
     const lease = this.#registration?.lease;
     if (isListed && !this.#isHealthy) await this.#kv.delete(key, call);
-    if (!isListed && this.#isHealthy && lease !== undefined)
-      await this.#kv.put(key, value, { lease, ...call });
+    if (!isListed && this.#isHealthy && lease !== undefined) await this.#kv.put(key, value, { lease, ...call });
   }
 
   async #check(): Promise<boolean> {

@@ -96,10 +96,7 @@ export class TaskAdmin {
   list(state: TaskState): TaskList {
     if (!taskStates.includes(state)) {
       const given = typeof state === 'string' ? JSON.stringify(state.slice(0, 80)) : typeof state;
-      throw new KvorumError(
-        'INVALID_ARGUMENT',
-        `state must be one of ${taskStates.join(', ')}, not ${given}`,
-      );
+      throw new KvorumError('INVALID_ARGUMENT', `state must be one of ${taskStates.join(', ')}, not ${given}`);
     }
     return {
       [Symbol.asyncIterator]: () => this.#list(state),
@@ -136,7 +133,8 @@ export class TaskAdmin {
       const hasJournal = (await this.#kv.get(layout.journalEntry(id, 0))) !== undefined;
       if (!hasJournal) return this.#end(record, location, 'cancelled', [request]);
       // Only a worker can undo the steps.
-      const makeReady = location.state === 'delayed' ? [{ delete: location.key }, toReady(layout, location.ticket)] : [];
+      const makeReady =
+        location.state === 'delayed' ? [{ delete: location.key }, toReady(layout, location.ticket)] : [];
       return { compare: [], success: [request, ...makeReady], isLast: true };
     });
   }
@@ -173,7 +171,11 @@ export class TaskAdmin {
   }
 
   /** Plans the next round of a dead letter. */
-  async #planRetry(record: Located['record'], place: TaskLocation, steps: RetryTaskOptions['steps']): Promise<AdminStep> {
+  async #planRetry(
+    record: Located['record'],
+    place: TaskLocation,
+    steps: RetryTaskOptions['steps'],
+  ): Promise<AdminStep> {
     const layout = this.#layout;
     const { id, holdsKey, waitedAt, code } = place.ticket;
     const { hash, key, createdMs, decision, round = 0 } = record.header;
@@ -199,8 +201,7 @@ export class TaskAdmin {
   ): Promise<number | undefined> {
     if (choice === 'keep') return undefined;
     const steps: HistoryEntry[] = [];
-    for await (const entry of this.#kv.range({ prefix: history }))
-      steps.push(parseHistoryEntry(entry).header);
+    for await (const entry of this.#kv.range({ prefix: history })) steps.push(parseHistoryEntry(entry).header);
     const index = firstDependentStep(steps);
     if (index < 0) return undefined;
     if (choice === 'repeat') return index;
@@ -284,10 +285,7 @@ export class TaskAdmin {
     throw new KvorumError('CONFLICT', message);
   }
 
-  async *#list(
-    state: TaskState,
-    scan = { keysMax: Infinity, isCutShort: false },
-  ): AsyncGenerator<TaskStatus> {
+  async *#list(state: TaskState, scan = { keysMax: Infinity, isCutShort: false }): AsyncGenerator<TaskStatus> {
     for (const source of sourcesForState(state)) {
       let page: Entry[] = [];
       let scanned = 0;

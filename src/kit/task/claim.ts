@@ -325,8 +325,7 @@ export class Claim {
     for (;;) {
       const { compare, success, expectedState } = release;
       const unlessCancelled = outcome === 'succeeded';
-      if (await this.#commit({ compare, success: [...steps, ...success], draft, unlessCancelled }))
-        return true;
+      if (await this.#commit({ compare, success: [...steps, ...success], draft, unlessCancelled })) return true;
       release = await plan();
       if (draft !== undefined && release.expectedState === expectedState) return false;
     }
@@ -344,19 +343,14 @@ export class Claim {
       ],
       success,
     };
-    const response = await this.#retrying(() =>
-      draft === undefined ? kv.txn(transaction) : draft(transaction),
-    );
+    const response = await this.#retrying(() => (draft === undefined ? kv.txn(transaction) : draft(transaction)));
     if (response.succeeded) return true;
     const keys = [claimKey, cancelKey, ...(marker === undefined ? [] : [marker.put])];
     const [claim, cancel, written] = await this.#retrying(() => kv.getMany(keys));
     if (claim?.modRevision !== this.revision) throw this.#markLost();
     if (marker !== undefined && written !== undefined) {
       if (isSameBytes(written.value, toBytes(marker.value))) return true;
-      throw new KvorumError(
-        'INTERNAL',
-        `the journal of task ${layout.prefix}${this.ticket.id} grew unexpectedly`,
-      );
+      throw new KvorumError('INTERNAL', `the journal of task ${layout.prefix}${this.ticket.id} grew unexpectedly`);
     }
     if (unlessCancelled && cancel !== undefined) {
       this.isCancelled = true;

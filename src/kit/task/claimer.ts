@@ -197,10 +197,7 @@ export class Claimer {
     const counter = layout.keys + ticket.key;
     const waiters = layout.waitersPrefix(ticket.key);
     const toWaiters = (entries: readonly Claimable[]): Step[] =>
-      entries.flatMap((entry) => [
-        { delete: entry.key },
-        { putStamped: waiters, value: encodeTicket(entry.ticket) },
-      ]);
+      entries.flatMap((entry) => [{ delete: entry.key }, { putStamped: waiters, value: encodeTicket(entry.ticket) }]);
     const count = followers.length + 1;
     const areQueued = [isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))];
     const park = [...toWaiters([{ key, ticket }, ...followers]), { increment: counter, by: count }];

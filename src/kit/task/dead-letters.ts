@@ -6,13 +6,7 @@ import { checkFunction, checkInteger, checkName, checkOptions } from '../common/
 import type { Layout } from './layout.js';
 import { findLocation, buildStatus, type TaskReader } from './locate.js';
 import { parseRecord } from './records.js';
-import type {
-  DeadLetterChanges,
-  DeadLetterOptions,
-  DeadLetterPage,
-  DeadLetterSelection,
-  TaskStatus,
-} from './types.js';
+import type { DeadLetterChanges, DeadLetterOptions, DeadLetterPage, DeadLetterSelection, TaskStatus } from './types.js';
 
 /** How many tasks are read or changed at once. */
 const concurrency = 32;

@@ -50,10 +50,7 @@ export class Retry extends Error {
 
   constructor(options: RetryErrorOptions) {
     const { afterMs, message, cause } = checkOptions(options, 'Retry', ['afterMs', 'message', 'cause']);
-    super(
-      message ?? `the handler asked for a retry after ${afterMs} ms`,
-      cause === undefined ? {} : { cause },
-    );
+    super(message ?? `the handler asked for a retry after ${afterMs} ms`, cause === undefined ? {} : { cause });
     this.afterMs = checkInteger(afterMs, 'afterMs', 0, yearMs);
     Object.defineProperty(this, retryBrand, { value: true });
   }

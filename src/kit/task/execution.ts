@@ -334,9 +334,7 @@ export class Execution {
 
   #report(cause: unknown, step?: string): Failure {
     const record = { ...describeError(cause), ...(step === undefined ? {} : { step }) };
-    this.#host.report(
-      new Error(`task ${this.#id}, attempt ${this.claim.attempt}: ${record.message}`, { cause }),
-    );
+    this.#host.report(new Error(`task ${this.#id}, attempt ${this.claim.attempt}: ${record.message}`, { cause }));
     return record;
   }
 

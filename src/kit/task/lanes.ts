@@ -73,9 +73,7 @@ export class Lanes {
    * same round trip.
    */
   async refill(indexes: readonly number[]): Promise<void> {
-    const low = this.#select(indexes).filter(
-      ({ buffer, mayHaveMore }) => buffer.length < pageSize && mayHaveMore,
-    );
+    const low = this.#select(indexes).filter(({ buffer, mayHaveMore }) => buffer.length < pageSize && mayHaveMore);
     if (!low.some(({ buffer }) => buffer.length === 0)) return;
     for (const read of await Promise.allSettled(low.map((lane) => this.#read(lane)))) {
       if (read.status === 'rejected') throw read.reason;
@@ -176,9 +174,7 @@ export class Lanes {
  * One step of merging the lanes' buffers in commit order (by `stamp`). Returns the oldest next entry of any
  * buffer, and advances that buffer's index `at`.
  */
-function takeOldest(
-  heads: readonly { readonly buffer: readonly Queued[]; at: number }[],
-): Queued | undefined {
+function takeOldest(heads: readonly { readonly buffer: readonly Queued[]; at: number }[]): Queued | undefined {
   let [oldest, source]: [Queued?, { at: number }?] = [];
   for (const head of heads) {
     const entry = head.buffer[head.at];

@@ -101,8 +101,6 @@ export class Members {
   }
 
   #hasCandidate(code: number, declinedBy: readonly string[]): boolean {
-    return this.#claiming.some(
-      ({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id),
-    );
+    return this.#claiming.some(({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id));
   }
 }

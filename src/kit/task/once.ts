@@ -3,14 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
-import {
-  checkFunction,
-  checkKeepMs,
-  checkName,
-  checkOptions,
-  checkPrefix,
-  checkClient,
-} from '../common/arguments.js';
+import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilKnown } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
@@ -88,12 +81,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     return payload;
   }
 
-  return async <Result>(
-    id: string,
-    input: unknown,
-    fn: TransactionFunction<Result>,
-    given?: TransactOptions,
-  ) => {
+  return async <Result>(id: string, input: unknown, fn: TransactionFunction<Result>, given?: TransactOptions) => {
     checkName(id, 'id');
     checkFunction(fn, 'the third argument of once');
     const hash = fingerprint(input);

@@ -26,8 +26,7 @@ export async function requeueOrphans({ kv, layout }: Queue, report: (error: unkn
     const compare = [{ key: claim.keyText, modRevision: claim.modRevision }];
     steps.push({ transaction: { compare, success: [{ delete: claim.keyText }, toReady(layout, orphan)] } });
   }
-  for (let at = 0; at < steps.length; at += batchMax)
-    await kv.txn({ success: steps.slice(at, at + batchMax) });
+  for (let at = 0; at < steps.length; at += batchMax) await kv.txn({ success: steps.slice(at, at + batchMax) });
 }
 
 /** Gives back those of `ids` that a worker has claimed without learning it. They never ran, so no attempt counts. */

@@ -44,10 +44,7 @@ export class Results {
       scope.stop(
         isClosed
           ? new KvorumError('CLOSED', 'the client was closed')
-          : new KvorumError(
-              'TIMEOUT',
-              `${name} did not end within ${timeoutMs} ms; it has not been cancelled`,
-            ),
+          : new KvorumError('TIMEOUT', `${name} did not end within ${timeoutMs} ms; it has not been cancelled`),
       );
     const cancelTimer = timeoutMs === Infinity ? undefined : kv.clock.setTimer(timeoutMs, timedOut);
     this.#add(id, waiter);
@@ -73,12 +70,7 @@ export class Results {
         const { header, payload } = parseRecord(entry);
         if (header.outcome === 'succeeded') return output.decode(entry.keyText, payload);
         if (header.outcome !== undefined)
-          throw new TaskError(
-            layout.prefix,
-            id,
-            header.outcome,
-            header.error && summarizeError(header.error),
-          );
+          throw new TaskError(layout.prefix, id, header.outcome, header.error && summarizeError(header.error));
       }
       await scope.race(wakeup.wait(entry === 'unavailable' ? retryDelayMs : undefined));
     }

@@ -84,8 +84,7 @@ export class Run {
     const call = async (tx: TransactionScope): Promise<DraftedCommit<T>> => {
       const { nonce } = this.#ids;
       if (nonce === undefined) deriveIdsFrom(tx, id);
-      else
-        deriveIdsFrom(tx, `${id}\0${nonce}`, () => (this.failure ? undefined : this.#ids.ensureEnvelope()));
+      else deriveIdsFrom(tx, `${id}\0${nonce}`, () => (this.failure ? undefined : this.#ids.ensureEnvelope()));
       const control = requireScopeControl(tx);
       const draft = control.detach();
       this.#calls.begin();
@@ -132,9 +131,7 @@ export class Run {
     const leftMs = Math.min(Math.max(0, this.#deadlineMs - kv.clock.nowMs()), timeoutMs);
     this.#cancelTimer = kv.clock.setTimer(leftMs, (isClosed) => {
       const message = `${this.#what} did not finish within timeoutMs (${timeoutMs} ms)${hint}`;
-      this.abort(
-        isClosed ? new KvorumError('CLOSED', 'the client was closed') : new KvorumError('TIMEOUT', message),
-      );
+      this.abort(isClosed ? new KvorumError('CLOSED', 'the client was closed') : new KvorumError('TIMEOUT', message));
     });
   }
 }

@@ -41,9 +41,7 @@ export class Session {
   readonly #members: Members;
   readonly #claimer: Claimer;
   readonly #scheduler: Scheduler;
-  readonly #wakeups: Readonly<
-    Record<'claim' | 'members' | 'schedule' | 'sweep' | 'histories' | 'clock', Wakeup>
-  >;
+  readonly #wakeups: Readonly<Record<'claim' | 'members' | 'schedule' | 'sweep' | 'histories' | 'clock', Wakeup>>;
   /** Aborts when the session stops claiming. */
   readonly #draining = new AbortController();
   /** Aborts when the session begins to end. */
@@ -303,9 +301,7 @@ export class Session {
     const cancelReport = queue.kv.clock.setTimer(requeueTimeoutMs, (isClosed) => {
       if (!isClosed && !this.#closing.signal.aborted) report(reason);
     });
-    const timeUp = untilAborted(this.#closing.signal).then(() =>
-      queue.kv.clock.sleep(requeueTimeoutMs, { signal }),
-    );
+    const timeUp = untilAborted(this.#closing.signal).then(() => queue.kv.clock.sleep(requeueTimeoutMs, { signal }));
     await Promise.race([requeued, timeUp.catch(() => undefined)]);
     cancelReport();
     this.#ended.abort();

@@ -71,8 +71,7 @@ export class Starter {
         // After a lost response, the record may be the one that this call wrote.
         return isRepeat && parseRecord(existing).header.createdMs === createdMs;
       }
-      replaced =
-        existing && endedKey !== undefined ? { modRevision: existing.modRevision, endedKey } : undefined;
+      replaced = existing && endedKey !== undefined ? { modRevision: existing.modRevision, endedKey } : undefined;
     }
   }
 

@@ -64,12 +64,10 @@ export class Steps {
 
   /** Throws unless the handler, which has just returned, followed the rules for steps. */
   checkReturn(): void {
-    if (this.#pending !== undefined)
-      throw new Fatal('the handler returned while a step ran; await every step');
+    if (this.#pending !== undefined) throw new Fatal('the handler returned while a step ran; await every step');
     if (this.reached.length > 0) this.#checkHandlerTx();
     const count = this.reached.length;
-    if (!this.coversJournal)
-      throw JournalMismatch.forStepNames(count, this.#claim.journal.nameAt(count), undefined);
+    if (!this.coversJournal) throw JournalMismatch.forStepNames(count, this.#claim.journal.nameAt(count), undefined);
   }
 
   /** Whether the handler has reached every step that the journal requires. */
@@ -115,8 +113,7 @@ export class Steps {
     if (this.#pending !== undefined) {
       throw new Fatal('steps run one at a time: await each step before the next, and do not nest them');
     }
-    if (index >= stepsMax)
-      throw new Fatal(`a task may have ${stepsMax} steps; split the work into several tasks`);
+    if (index >= stepsMax) throw new Fatal(`a task may have ${stepsMax} steps; split the work into several tasks`);
     this.#checkHandlerTx();
     const checked = checkOrFatal(() => checkStep(name, definition));
     const { journal, record } = this.#claim;

@@ -40,8 +40,7 @@ export class Sweeper {
   async sweep(): Promise<number> {
     const { ended, records } = this.#layout;
     const { clock } = this.#kv;
-    if (clock.nowMs() >= this.#restartAtMs)
-      [this.#fromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
+    if (clock.nowMs() >= this.#restartAtMs) [this.#fromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
     const time = ClusterClock.for(this.#kv);
     await time.sync();
     const expiredAtMs = time.wallMs() - this.#keepMs();

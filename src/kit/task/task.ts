@@ -149,11 +149,7 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
 
   work(handler: TaskHandler<Value, Output>, options: WorkOptions = {}): Running<WorkerStatus> {
     const settings = parseWorkOptions(checkOptions(options, 'work', workOptionNames));
-    return new Worker(
-      this.#queue,
-      checkFunction(handler, 'the handler') as TaskHandler<unknown, unknown>,
-      settings,
-    );
+    return new Worker(this.#queue, checkFunction(handler, 'the handler') as TaskHandler<unknown, unknown>, settings);
   }
 
   list(state: TaskState): TaskList {

@@ -36,11 +36,7 @@ export class Worker implements Running<WorkerStatus> {
   async status(): Promise<WorkerStatus> {
     const { kv, layout } = this.#host.queue;
     const count = (prefix: string): Promise<number> => kv.count({ prefix });
-    const [ready, waiting, dead] = await Promise.all([
-      count(layout.ready),
-      count(layout.waiting),
-      count(layout.dead),
-    ]);
+    const [ready, waiting, dead] = await Promise.all([count(layout.ready), count(layout.waiting), count(layout.dead)]);
     const { taken: running, overdue } = this.#slots;
     const blocked = this.#blocked === undefined ? {} : { blocked: this.#blocked };
     return { state: this.#state, lag: ready + waiting, dead, running, overdue, ...blocked };

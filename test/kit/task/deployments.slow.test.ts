@@ -48,8 +48,7 @@ function release(f: Fixture, name: string, options: Partial<TaskOptions> = {}): 
 }
 
 const ignore = (): void => undefined;
-const unfinished = async (f: Fixture): Promise<string[]> =>
-  (await f.keys()).filter((key) => !/^[tx]\//.test(key));
+const unfinished = async (f: Fixture): Promise<string[]> => (await f.keys()).filter((key) => !/^[tx]\//.test(key));
 
 describe('the retry of a dead saga', () => {
   test.each([
@@ -199,10 +198,7 @@ describe('releases side by side', () => {
       { state: 'ready', code: 2 },
       [],
     ]);
-    release(f, 'v3', { code: 3 }).work(async (input, context) => [
-      await handler(input, context),
-      context.code,
-    ]);
+    release(f, 'v3', { code: 3 }).work(async (input, context) => [await handler(input, context), context.code]);
     expect(await handles[1]?.result()).toEqual(['axb', 2]);
   });
 
@@ -379,9 +375,7 @@ describe('ids and time', () => {
     const lane = (key: string): string => layout.laneOf({ id: '', key });
     const other = Array.from({ length: 200 }, (_, n) => `k${n}`).find((key) => lane(key) === lane('busy'));
     const inputs = Array.from({ length: 150 }, (_, n) => `${n}`);
-    await f.kv.transact((tx) =>
-      Promise.all(inputs.map((id) => f.jobs.in(tx).start(id, { id, key: 'busy' }))),
-    );
+    await f.kv.transact((tx) => Promise.all(inputs.map((id) => f.jobs.in(tx).start(id, { id, key: 'busy' }))));
     await f.jobs.start('other', { key: other });
     const seen: string[] = [];
     f.jobs.work(async (input) => seen.push(input) === 1 && f.jobs.handle('100').cancel(), { parallel: 4 });

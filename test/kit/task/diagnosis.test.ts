@@ -84,7 +84,5 @@ test('dead letters are paged, and retried or discarded in bulk', async () => {
   expect(await f.jobs.discardDead({ limit: 3 })).toMatchObject({ changed: 3, next: '12' });
   expect(await f.jobs.discardDead({ after: '12' })).toMatchObject({ changed: 18, next: undefined });
   await expect(f.jobs.deadLetters({ limit: 1_001 })).rejects.toThrow('limit must be an integer 1 .. 1000');
-  await expect(f.jobs.retryDead({ steps: 'all' as never })).rejects.toThrow(
-    "steps must be 'keep' or 'repeat'",
-  );
+  await expect(f.jobs.retryDead({ steps: 'all' as never })).rejects.toThrow("steps must be 'keep' or 'repeat'");
 });

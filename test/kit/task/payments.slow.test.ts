@@ -65,8 +65,7 @@ class Shop {
       const next = this.deploy(this.#random.pick(releases));
       const how = this.#random.pick(['graceful', 'hasty', 'client', 'crash']);
       if (how === 'crash') this.#c.pause(old.name);
-      if (how === 'graceful' || how === 'hasty')
-        await old.worker.close({ graceMs: how === 'hasty' ? 20 : 2_000 });
+      if (how === 'graceful' || how === 'hasty') await old.worker.close({ graceMs: how === 'hasty' ? 20 : 2_000 });
       if (how !== 'crash') await old.kv.close();
       old = next;
     }
@@ -154,11 +153,7 @@ test.each(kitSeeds(iterations(2, 1)))('every order is charged exactly once (seed
   expect([await left(), shop.surprises]).toEqual([[], []]);
 
   const ids = (await orders.list('succeeded').all()).map(({ id }) => id);
-  expect([ids.length, ids.length > 10, retries > 0]).toEqual([
-    await kv.count({ prefix: 'orders/t/' }),
-    true,
-    true,
-  ]);
+  expect([ids.length, ids.length > 10, retries > 0]).toEqual([await kv.count({ prefix: 'orders/t/' }), true, true]);
   for (const id of ids) {
     const counters = (await kv.getMany([`reserved/${id}`, `charged/${id}`])).map((entry) => entry?.text());
     expect([id, counters, [...(shop.charges.get(id) ?? [])]]).toEqual([id, ['1', '1'], [expect.any(String)]]);

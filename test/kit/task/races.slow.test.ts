@@ -41,8 +41,7 @@ async function openAndSettle(f: Fixture, gate: Gate): Promise<void> {
   await f.c.advance(300);
 }
 
-const unfinished = async (f: Fixture): Promise<string[]> =>
-  (await f.keys()).filter((key) => !/^[tx]\//.test(key));
+const unfinished = async (f: Fixture): Promise<string[]> => (await f.keys()).filter((key) => !/^[tx]\//.test(key));
 
 describe('a claim', () => {
   test.each([undefined, 'k'])('of an entry that another worker took does nothing (key %s)', async (key) => {
@@ -209,8 +208,7 @@ describe('a cancel', () => {
         'worker',
         deaf(() => gate.isReached),
       ).work(async (_, { tx, step }) => {
-        if (next === 'decision')
-          await step('a', { run: () => 0, confirm: (context) => context.tx.increment('count') });
+        if (next === 'decision') await step('a', { run: () => 0, confirm: (context) => context.tx.increment('count') });
         await gate.pass();
         if (next === 'dead letter') throw new Fatal('no');
         if (next === 'retry') boom();
@@ -279,8 +277,7 @@ describe('the release of an ordering key', () => {
     await using f = await setUp({ attempts: 1 });
     const gate = new Gate();
     const seen: string[] = [];
-    const wait = async (id: string): Promise<void> =>
-      f.reach(await f.jobs.start(id, { id, key: 'k' }), 'waiting');
+    const wait = async (id: string): Promise<void> => f.reach(await f.jobs.start(id, { id, key: 'k' }), 'waiting');
     f.jobs.work((input) => (input === 'holder' ? boom() : seen.push(input)));
     await f.reach(await f.jobs.start('holder', { id: 'holder', key: 'k' }), 'dead');
     if (change === 'is cancelled') await wait('first');
@@ -321,9 +318,7 @@ describe('sweeping', () => {
     await reached(f, gate);
     const later = f.open('client');
     const options = { id: 'a', at: f.kv.clock.wallMs() + 1e7 };
-    await (how === 'start'
-      ? later.start('new', options)
-      : f.kv.transact((tx) => later.in(tx).start('new', options)));
+    await (how === 'start' ? later.start('new', options) : f.kv.transact((tx) => later.in(tx).start('new', options)));
     await openAndSettle(f, gate);
     expect((await f.keys()).map((key) => key.split('/')[0])).toEqual(['at', 't']);
   });
@@ -333,8 +328,7 @@ describe('once', () => {
   test('applies concurrent calls with one id once, and gives each the same result', async () => {
     await using f = await setUp();
     const apply = once(f.kv, 'jobs/');
-    const call = (n: number, input: unknown): Promise<number> =>
-      apply('a', input, (tx) => (tx.increment('count'), n));
+    const call = (n: number, input: unknown): Promise<number> => apply('a', input, (tx) => (tx.increment('count'), n));
     const results = await Promise.all([call(1, { x: 1, y: 2 }), call(2, { y: 2, x: 1 })]);
     expect([new Set(results).size, await f.text('count')]).toEqual([1, '1']);
     await expect(call(3, { x: 2 })).rejects.toMatchObject({ code: 'CONFLICT' });

@@ -92,24 +92,21 @@ test('after a rollback, a retry by 0.2.0 repeats no kept step, and its discard l
   await until(async () => (await kv.count({ prefix: 'dead/h/' })) === 0, 'the histories to be swept');
 });
 
-test.each(['code', 'generated id'])(
-  'a task that has used a %s waits for a current worker',
-  async (feature) => {
-    const prefix = `${feature}/`;
-    const queue = current(prefix, { code: feature === 'code' ? 2 : 1 });
-    const seen = new Set<unknown>();
-    const use: Handler = async (_, { tx, code }) =>
-      seen.add(feature === 'code' ? code : (await current('children/').in(tx).start('x')).id).size;
-    const first = work(queue, async (input, context) => (await use(input, context), never()));
-    const handle = await queue.start('x', { id: 'a' });
-    await until(() => seen.size > 0, 'the first run');
-    await first.close({ graceMs: 0 });
-    work(old(prefix), () => seen.add('old'));
-    await reach(handle, 'delayed');
-    work(queue, use);
-    expect(await handle.result()).toBe(1);
-  },
-);
+test.each(['code', 'generated id'])('a task that has used a %s waits for a current worker', async (feature) => {
+  const prefix = `${feature}/`;
+  const queue = current(prefix, { code: feature === 'code' ? 2 : 1 });
+  const seen = new Set<unknown>();
+  const use: Handler = async (_, { tx, code }) =>
+    seen.add(feature === 'code' ? code : (await current('children/').in(tx).start('x')).id).size;
+  const first = work(queue, async (input, context) => (await use(input, context), never()));
+  const handle = await queue.start('x', { id: 'a' });
+  await until(() => seen.size > 0, 'the first run');
+  await first.close({ graceMs: 0 });
+  work(old(prefix), () => seen.add('old'));
+  await reach(handle, 'delayed');
+  work(queue, use);
+  expect(await handle.result()).toBe(1);
+});
 
 test('a task that first ran under 0.2.0 keeps code 1 and its generated ids', async () => {
   const ids: string[] = [];

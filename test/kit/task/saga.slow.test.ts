@@ -42,9 +42,7 @@ describe('a saga', () => {
     await using f = await setUp({ attempts: 2, timeoutMs: 500 });
     const calls: string[] = [];
     f.jobs.work(
-      saga(calls, (call) =>
-        calls.at(-2) === call ? f.kv.clock.sleep(400) : call.startsWith('run') && boom(),
-      ),
+      saga(calls, (call) => (calls.at(-2) === call ? f.kv.clock.sleep(400) : call.startsWith('run') && boom())),
     );
     const handle = await f.jobs.start('x', { id: 's' });
     expect(await handle.result()).toBe('ABC');
@@ -71,9 +69,7 @@ describe('a saga', () => {
       const run = ({ id }: { id: string }): void => {
         if (ids.push(id) === 1) throw new Fatal('declined');
       };
-      await step('pay', { run, undo: ({ id, signal }) => ids.push(`${id} ${signal.aborted}`) }).catch(
-        () => 0,
-      );
+      await step('pay', { run, undo: ({ id, signal }) => ids.push(`${id} ${signal.aborted}`) }).catch(() => 0);
       return 'paid';
     });
     const handle = await f.jobs.start('x', { id: 's' });
@@ -134,31 +130,25 @@ describe('a saga', () => {
     await expect(handle.result()).rejects.toThrow('failed: run b');
   });
 
-  test.each(['axc', 'a', ''])(
-    'is stuck if its steps change to "%s", until the earlier code returns',
-    async (names) => {
-      await using f = await setUp();
-      const [before, changed, after]: [string[], string[], string[]] = [[], [], []];
-      const first = f.jobs.work(
-        saga(before, (call) => call === 'run c' && never()),
-        { parallel: 2 },
-      );
-      const [kept, dropped] = [await f.jobs.start('x'), await f.jobs.start('x')];
-      await f.c.waitFor(() => before.length === 6);
-      await first.close();
-      const second = f.jobs.work(saga(changed, undefined, names));
-      for (const handle of [kept, dropped]) await f.reach(handle, 'stuck');
-      expect([(await kept.status())?.error?.message, changed]).toEqual([
-        expect.stringContaining('in the journal'),
-        [],
-      ]);
-      await second.close();
-      expect([await dropped.discard(), await kept.retry()]).toEqual([true, true]);
-      f.jobs.work(saga(after));
-      expect([await kept.result({ timeoutMs: 1_000 }), after[0]]).toEqual(['ABC', 'run c']);
-      expect((await f.keys()).filter((key) => !/^[tx]\//.test(key))).toEqual([]);
-    },
-  );
+  test.each(['axc', 'a', ''])('is stuck if its steps change to "%s", until the earlier code returns', async (names) => {
+    await using f = await setUp();
+    const [before, changed, after]: [string[], string[], string[]] = [[], [], []];
+    const first = f.jobs.work(
+      saga(before, (call) => call === 'run c' && never()),
+      { parallel: 2 },
+    );
+    const [kept, dropped] = [await f.jobs.start('x'), await f.jobs.start('x')];
+    await f.c.waitFor(() => before.length === 6);
+    await first.close();
+    const second = f.jobs.work(saga(changed, undefined, names));
+    for (const handle of [kept, dropped]) await f.reach(handle, 'stuck');
+    expect([(await kept.status())?.error?.message, changed]).toEqual([expect.stringContaining('in the journal'), []]);
+    await second.close();
+    expect([await dropped.discard(), await kept.retry()]).toEqual([true, true]);
+    f.jobs.work(saga(after));
+    expect([await kept.result({ timeoutMs: 1_000 }), after[0]]).toEqual(['ABC', 'run c']);
+    expect((await f.keys()).filter((key) => !/^[tx]\//.test(key))).toEqual([]);
+  });
 
   test('ends although the keys of its journal exceed the size of a transaction', async () => {
     await using f = await setUp();

@@ -75,10 +75,7 @@ describe('a task', () => {
     const [first = 0, second = 0, third = 0] = times;
     expect([second - first >= 100, third - second >= 200, third - first < 500]).toEqual([true, true, true]);
     expect((await children.list('ready').all()).map(({ id }) => id)).toEqual([...ids]);
-    expect(f.errors.map(({ message }) => message.replace(/.*, /, ''))).toEqual([
-      'attempt 1: boom',
-      'attempt 2: boom',
-    ]);
+    expect(f.errors.map(({ message }) => message.replace(/.*, /, ''))).toEqual(['attempt 1: boom', 'attempt 2: boom']);
   });
 
   test('runs again without losing an attempt if a key that it read has changed', async () => {
@@ -125,9 +122,7 @@ describe('a task', () => {
       return isBroken ? boom() : input;
     });
     const [a, b] = [await f.jobs.start('x', { id: 'a' }), await f.jobs.start('fatal', { id: 'b' })];
-    await expect(a.result()).rejects.toThrow(
-      new TaskError('jobs/', 'a', 'dead', { name: 'Error', message: 'boom' }),
-    );
+    await expect(a.result()).rejects.toThrow(new TaskError('jobs/', 'a', 'dead', { name: 'Error', message: 'boom' }));
     expect(await f.jobs.list('dead').all()).toMatchObject([
       { id: 'a', attempts: 2, error: { message: 'boom' } },
       { id: 'b', attempts: 1, error: { name: 'Fatal', message: 'no use' } },
@@ -195,9 +190,7 @@ describe('a task', () => {
       f.open(`worker${incarnation}`).work(handler, { parallel: 4 });
     };
     startProcess(1);
-    await expect(f.jobs.handle('poison').result()).rejects.toThrow(
-      'died or lost its lease in 3 of 3 attempts',
-    );
+    await expect(f.jobs.handle('poison').result()).rejects.toThrow('died or lost its lease in 3 of 3 attempts');
     for (const id of 'abc') await f.jobs.handle(id).result();
   });
 
@@ -344,9 +337,7 @@ describe('bad input', () => {
     await using f = await setUp();
     const layout = new Layout('jobs/');
     const lane = layout.laneOf({ id: 'last' });
-    const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter(
-      (id) => layout.laneOf({ id }) === lane,
-    );
+    const ids = Array.from({ length: 2_000 }, (_, n) => `${n}`).filter((id) => layout.laneOf({ id }) === lane);
     await f.kv.transact((tx) => Promise.all(ids.slice(0, 63).map((id) => f.jobs.in(tx).start('x', { id }))));
     await f.kv.put(`${lane}junk`, '?');
     f.jobs.work((input) => input, { parallel: 64 });

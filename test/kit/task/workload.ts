@@ -134,8 +134,7 @@ export class Workload implements AsyncDisposable {
         const end = first + random.integer(1, 3);
         for (let n = first; n < end; n++) {
           const key = group.length === 1 ? group : undefined;
-          const at =
-            group === 'delayed' ? Math.ceil(kv.clock.wallMs()) + random.integer(0, 2_000) : undefined;
+          const at = group === 'delayed' ? Math.ceil(kv.clock.wallMs()) + random.integer(0, 2_000) : undefined;
           const job = { id: `${group}${n}`, n, key, dueMs: at, isDoomed: random.chance(0.1) };
           await jobs.in(tx).start(job, { id: job.id, key, at });
           tx.put(`started/${job.id}`, JSON.stringify(job));
