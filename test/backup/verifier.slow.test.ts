@@ -138,8 +138,8 @@ test('a backup with correct checksums is rejected for each kind of missing or al
   const compacted = { ...saved, state: { ...saved.state, compactedRevision: saved.state.revision } };
   const changed = (key: string, fields: Partial<SavedVersion>): SavedVersion[] =>
     versions.map((version) => (version.key === key ? { ...version, ...fields } : version));
-  const moment = { revision: 1, clusterTimeMs: 0, wallTimeMs: 0, supersededBytes: 0 };
-  const twice: SavedPart = { kind: 'revisionTimes', revisionTimes: [moment, moment] };
+  const time = { revision: 1, clusterTimeMs: 0, wallTimeMs: 0, supersededBytes: 0 };
+  const twice: SavedPart = { kind: 'revisionTimes', revisionTimes: [time, time] };
   const cases: [Saved, RegExp][] = [
     [withVersions(compacted, versions.slice(1)), /content hash/],
     [withVersions(saved, changed('c', { value: Buffer.from('2') })), /content hash/],

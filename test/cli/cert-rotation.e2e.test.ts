@@ -42,7 +42,7 @@ vi.mock('node:fs', async (importActual) => {
 /** The user's response to prompts. */
 const typed = vi.hoisted(() => ({ response: '' }));
 
-vi.mock('../../src/cli/terminal/prompt.js', () => ({ request: () => Promise.resolve(typed.response) }));
+vi.mock('../../src/cli/terminal/prompt.js', () => ({ ask: () => Promise.resolve(typed.response) }));
 
 const nowMs = Date.now();
 let root: string;

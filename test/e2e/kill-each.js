@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { waitUntilWhole } from '../../dist/cli/bench/failover.js';
+import { waitUntilHealthy } from '../../dist/cli/bench/failover.js';
 import { freePorts, LocalCluster } from '../../dist/local/local-cluster.js';
 import { connect, KvorumError } from '../../dist/client/index.js';
 
@@ -152,7 +152,7 @@ async function writeThroughKills(cluster, clients, observer, ledger) {
     const settled = () => ledger.acknowledged + ledger.unknown + ledger.failures.length;
     const begun = settled() + (limit - settled()) / 10;
     const half = settled() + (limit - settled()) / 2;
-    const leader = await waitUntilWhole(cluster, observer, timeoutMs);
+    const leader = await waitUntilHealthy(cluster, observer, timeoutMs);
     const node = cluster.nodes[stage % cluster.nodes.length];
     const writers = Array.from({ length: Number(values.writers) }, (_, writer) =>
       write(clients[writer % clients.length], writer, ledger, limit),
@@ -167,7 +167,7 @@ async function writeThroughKills(cluster, clients, observer, ledger) {
     cluster.start(node.id);
     await written;
   }
-  await waitUntilWhole(cluster, observer, timeoutMs);
+  await waitUntilHealthy(cluster, observer, timeoutMs);
 }
 
 async function main() {
@@ -180,7 +180,7 @@ async function main() {
       clients.push(await connect({ endpoints: cluster.endpoints, lazy: true, timeoutMs }));
     }
     const [observer] = clients;
-    await waitUntilWhole(cluster, observer, timeoutMs);
+    await waitUntilHealthy(cluster, observer, timeoutMs);
     const firstRevision = (await agreement(observer)).nodes[0].revision;
     const ledger = new Ledger(Number(values.writes));
     const startedAt = performance.now();

@@ -46,7 +46,7 @@ function readOptions() {
         workers: text(String(Math.min(2, availableParallelism()))),
         json: { type: 'boolean', default: false },
         keep: { type: 'boolean', default: false },
-        again: { type: 'boolean', default: false },
+        anew: { type: 'boolean', default: false },
       },
     }).values;
   } catch (error) {
@@ -80,7 +80,7 @@ async function work(): Promise<void> {
       builds,
       firstSeed: number(values.first, 'first'),
       seedsMax: number(values.seeds, 'seeds'),
-      knownSeed: values.again ? undefined : known[mutant.id],
+      knownSeed: values.anew ? undefined : known[mutant.id],
       killingTests: chosen.flatMap(({ test }) => test ?? []),
       onProgress: ({ id }, seeds) => running.set(id, seeds),
     });

@@ -25,7 +25,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     pendingWrites: 0,
     watches: { live: 0, behind: 0 },
     pendingReads: 0,
-    queuedBytes: { proposals: 10, responses: 20, peers: 30 },
+    queuedBytes: { proposals: 10, answers: 20, peers: 30 },
   };
   const status = (): object => ({
     state: 'running',

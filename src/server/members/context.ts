@@ -38,7 +38,7 @@ export function isLastChangeApplied({ raft }: Pick<MemberChangesContext, 'raft'>
  */
 export function recentlyActive(context: MemberChangesContext): (nodeId: NodeId) => boolean {
   const { env, nodeId, raft } = context;
-  const heard = new Map(raft.progress().map(({ peer, lastContactMs }) => [peer, lastContactMs]));
+  const lastContacts = new Map(raft.progress().map(({ peer, lastContactMs }) => [peer, lastContactMs]));
   const sinceMs = env.clock.nowMs() - silentMsMax(context);
-  return (peer) => peer === nodeId || (heard.get(peer) ?? -Infinity) >= sinceMs;
+  return (peer) => peer === nodeId || (lastContacts.get(peer) ?? -Infinity) >= sinceMs;
 }

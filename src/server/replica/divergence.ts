@@ -15,8 +15,8 @@ import type { HashDifference } from '../events.js';
 export type Diverged = 'history' | 'state' | 'log';
 
 /** For a member whose committed entry is missing from the leader's log. */
-export function historyError(contradiction: LogDivergence): KvorumError {
-  const { memberId, leaderId, index, memberTerm, leaderTerm, term } = contradiction;
+export function historyError(divergence: LogDivergence): KvorumError {
+  const { memberId, leaderId, index, memberTerm, leaderTerm, term } = divergence;
   const own = memberTerm === undefined ? '' : ` in term ${memberTerm}`;
   const other =
     leaderTerm === undefined ? 'has a log that ends before it' : `has a different entry there, from term ${leaderTerm}`;

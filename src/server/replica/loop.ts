@@ -36,7 +36,7 @@ export interface LoopSink {
   /**
    * A member's committed entry is missing from its leader's log. If it is this member, the node must stop.
    */
-  logDiverged(contradiction: LogDivergence): void;
+  logDiverged(divergence: LogDivergence): void;
   leadershipChanged(now: Leadership, before: Leadership): void;
   /** The configuration has changed. Called before any message that results from it is sent. */
   configurationChanged(now: Configuration): void;

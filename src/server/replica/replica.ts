@@ -258,11 +258,11 @@ export class Replica implements LoopSink {
     this.context.fail(error);
   }
 
-  logDiverged(contradiction: LogDivergence): void {
-    const isOwn = contradiction.memberId === this.context.nodeId;
+  logDiverged(divergence: LogDivergence): void {
+    const isOwn = divergence.memberId === this.context.nodeId;
     if (isOwn && !this.rollbackDetector.isDivergenceConfirmed(this.raft)) return;
-    this.context.env.report({ kind: 'historiesDiffer', contradiction });
-    if (isOwn) this.context.fail(historyError(contradiction));
+    this.context.env.report({ kind: 'historiesDiffer', contradiction: divergence });
+    if (isOwn) this.context.fail(historyError(divergence));
   }
 
   leadershipChanged(now: Leadership, before: Leadership): void {

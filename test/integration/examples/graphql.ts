@@ -66,7 +66,7 @@ export function graphqlSuite(rig: Rig): void {
     }
 
     const crashed = rig.crash(command, {}, { to: 'kvorum', marker: '"id":"order-2-"', request: 'delivered' });
-    await retried('mutation { addUserCommand(id: "ada", name: "Ada") { id } }');
+    await retried('mutation { addUser(id: "ada", name: "Ada") { id } }');
     const interrupted = collect(await until(subscribe, 'a subscription'), results).catch(() => undefined);
     await place(1);
     await until(() => placed(results).length === 1, 'the first order');
@@ -120,7 +120,7 @@ export function graphqlSuite(rig: Rig): void {
 
   test('bad requests get an error that names the cause', async () => {
     await untilPrints(rig.start(await serverCommand()), /listening/);
-    await retried('mutation { addUserCommand(id: "bo", name: "Bo") { id } }');
+    await retried('mutation { addUser(id: "bo", name: "Bo") { id } }');
     const order = (id: string, cents: number) => `placeOrder(user: "bo", id: "${id}", cents: ${cents}) { id }`;
     await retried(`mutation { a: ${order('a', 1)} b: ${order('b', 1)} }`);
     expect(await retried('{ users(first: 1, after: "ada") { id orders(after: "a") { id } } }')).toEqual({

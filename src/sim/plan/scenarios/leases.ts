@@ -84,8 +84,8 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
 
 function generateRound(random: Prng, fromMs: number, leader: number, names: readonly string[]): Omit<Round, 'writers'> {
   const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
-  const turn = random.integer(1, 2);
-  const others = [(leader + turn) % 3, (leader + 3 - turn) % 3] as const;
+  const offset = random.integer(1, 2);
+  const others = [(leader + offset) % 3, (leader + 3 - offset) % 3] as const;
   const out = others.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
   const back = out.map(([from, to]): Route => [to, from]);
   return { atMs, untilMs: atMs + isolatedMs, leader, others, names, out, back };
