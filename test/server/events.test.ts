@@ -52,6 +52,16 @@ describe('the log', () => {
     return { log: new EventLog({ logger, clock, timers }), lines, time };
   }
 
+  test.each([
+    [['storeQuotaWarning', 'storeQuotaExceeded', 'storeQuotaWarning', 'storeQuotaCleared']],
+    [['storeQuotaWarning', 'storeQuotaCleared', 'storeQuotaWarning', 'storeQuotaCleared', 'storeQuotaWarning']],
+  ] as const)('ends with the latest state after %j', (kinds) => {
+    const { log, lines } = bench();
+    for (const kind of kinds) log.write({ kind, dataBytes: 1, quotaBytes: 2 });
+    log.close();
+    expect(lines.at(-1)?.[2]).toMatchObject({ event: kinds.at(-1) });
+  });
+
   test('has one line per event, with its kind, message and fields', () => {
     const { log, lines } = bench();
     log.write({ kind: 'peerReset', peer: 'n2' });

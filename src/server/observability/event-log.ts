@@ -65,6 +65,7 @@ export class EventLog {
 
   write(event: NodeEvent): void {
     const line = logMessageFor(event);
+    if (line.condition !== undefined) this.dropOutdatedSummaries(line.condition);
     const window = this.windowFor(event, line);
     if (window.written < window.limit.lines) {
       window.written++;
@@ -79,6 +80,13 @@ export class EventLog {
   /** Writes the summaries of all windows with omitted events. */
   close(): void {
     for (const window of this.windows.values()) if (window.omitted > 0) this.end(window);
+  }
+
+  /** The summary of an earlier state would be written after the line for the current one. */
+  private dropOutdatedSummaries(condition: string): void {
+    for (const window of this.windows.values()) {
+      if (window.last !== undefined && logMessageFor(window.last).condition === condition) window.last = undefined;
+    }
   }
 
   private windowFor(event: NodeEvent, line: LogMessage<NodeEvent>): Window {

@@ -22,6 +22,8 @@ export interface LogMessage<E extends NodeEvent> {
    * shares one strict rate limit.
    */
   readonly isUnauthenticated?: true;
+  /** Events with the same value report successive states of one condition, so the last line must be the latest. */
+  readonly condition?: string;
 }
 
 const noFields = (): LogFields => ({});
@@ -319,30 +321,35 @@ const logMessages = {
     isUnauthenticated: true,
   },
   // Space.
-  diskNearlyFull: { level: 'warn', text: () => 'disk nearly full: rejecting puts' },
-  diskHasRoom: { level: 'warn', text: () => 'disk space is available again' },
+  diskNearlyFull: { level: 'warn', condition: 'diskSpace', text: () => 'disk nearly full: rejecting puts' },
+  diskHasRoom: { level: 'warn', condition: 'diskSpace', text: () => 'disk space is available again' },
   storeQuotaWarning: {
     level: 'warn',
+    condition: 'quota',
     text: () => 'the store is close to its quota and accepts writes: delete keys, or raise store.quotaBytes',
     source: diskSource,
   },
   storeQuotaExceeded: {
     level: 'error',
+    condition: 'quota',
     text: () => 'the store quota is reached: rejecting puts until keys are deleted or store.quotaBytes is raised',
     source: diskSource,
   },
   storeQuotaCleared: {
     level: 'info',
+    condition: 'quota',
     text: () => 'the store is below its quota warning level again',
     source: diskSource,
   },
   stagingRoomLow: {
     level: 'warn',
+    condition: 'staging',
     text: () => 'disk nearly full: this member cannot receive a snapshot or catch up until space is freed',
     source: diskSource,
   },
   stagingHasRoom: {
     level: 'info',
+    condition: 'staging',
     text: () => 'disk space is available again: accepting snapshots',
     source: diskSource,
   },
@@ -514,12 +521,14 @@ const logMessages = {
   },
   descriptorsShort: {
     level: 'warn',
+    condition: 'descriptors',
     text: ({ action, errno }) =>
       `no file descriptor to ${action} (${errno}): retrying; raise ulimit -n if this happens often`,
     source: diskSource,
   },
   descriptorsAgain: {
     level: 'info',
+    condition: 'descriptors',
     text: () => 'file descriptors are available again',
     source: diskSource,
   },
