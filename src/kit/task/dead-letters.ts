@@ -58,8 +58,10 @@ export async function changeDeadLetters(
   };
   for (let left = limit; left > 0; left -= concurrency) {
     const page = await readDeadLetters(kv, layout, { after: next, limit: Math.min(left, concurrency) });
+    const selected: TaskStatus[] = [];
+    for (const task of page.tasks) if (await where(task)) selected.push(task);
     // Every change settles before an error is thrown, so that none takes effect after the call has ended.
-    for (const outcome of await Promise.allSettled(page.tasks.filter((task) => where(task)).map(changeOne))) {
+    for (const outcome of await Promise.allSettled(selected.map(changeOne))) {
       if (outcome.status === 'rejected') throw outcome.reason;
     }
     next = page.next;

@@ -174,8 +174,8 @@ export interface DeadLetterSelection {
   readonly after?: string | undefined;
   /** How many to examine. Default: all. */
   readonly limit?: number | undefined;
-  /** Changes only those for which it returns true. */
-  readonly where?: ((task: TaskStatus) => boolean) | undefined;
+  /** Changes only those for which it returns true, or a promise of true. */
+  readonly where?: ((task: TaskStatus) => boolean | Promise<boolean>) | undefined;
 }
 
 /** The result of `retryDead` and `discardDead`. */

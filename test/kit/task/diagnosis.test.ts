@@ -81,6 +81,7 @@ test('dead letters are paged, and retried or discarded in bulk', async () => {
     refusals: [{ id: '11' }],
     next: undefined,
   });
+  expect(await f.jobs.discardDead({ where: () => Promise.resolve(false) })).toMatchObject({ changed: 0 });
   expect(await f.jobs.discardDead({ limit: 3 })).toMatchObject({ changed: 3, next: '12' });
   expect(await f.jobs.discardDead({ after: '12' })).toMatchObject({ changed: 18, next: undefined });
   await expect(f.jobs.deadLetters({ limit: 1_001 })).rejects.toThrow('limit must be an integer 1 .. 1000');
