@@ -87,7 +87,7 @@ function addVerifyCommand(backup: Command): void {
       '--rehearse <directory>',
       'also test a restore of each backup in this directory, which needs space for all the data, and delete the result',
     )
-    .option('--json', 'print JSON: one line per backup')
+    .option('--json', 'print JSON: one line per intact backup')
     .action(async (names: string[], flags: Inspection.VerifyFlags) => {
       const { verify }: typeof Inspection = await import('../backups/inspection.js');
       await verify(names, flags);

@@ -61,7 +61,7 @@ export function requestedDelayMs(error: unknown): number | undefined {
   return error instanceof Error && retryBrand in error ? (error as unknown as Retry).afterMs : undefined;
 }
 
-const mismatchAdvice = 'run the earlier code until this task ends, and use the option code to change steps';
+const mismatchAdvice = 'run the code that began this task until it ends, and use the option code to change steps';
 
 /** This worker's handler or schemas do not fit the steps that a saga has recorded. */
 export class JournalMismatch extends Error {

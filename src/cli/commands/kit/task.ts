@@ -42,7 +42,7 @@ export function addTaskCommands(program: Command): void {
   const task = program.command('task').description('inspect and repair the task queues of kvorum/kit');
   const command = (name: string): Command => kitCommand(task, name, 'task', 'emails/, or LOG/c/NAME/ for log.on(NAME)');
   command('list')
-    .description('list tasks: ID, state, attempts, ordering key, start time and latest error, separated by tabs')
+    .description('list tasks: ID, state, attempts, ordering key, creation time and latest error, separated by tabs')
     .addOption(new Option('--state <state>', 'list this state instead of all unfinished tasks').choices(taskStates))
     .option('--limit <n>', 'print at most this many tasks', integerParser(1))
     .option('--after <id>', 'with --state dead: start after this ID, the last of the previous page', parseNonEmpty)
