@@ -27,7 +27,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD3', 'a handler that does not fit a saga undoes it'],
     'waits for its code, and undoes nothing, after a handler that throws',
-    ['task/execution', 'if (!steps.coversJournal) throw JournalMismatch.causedBy(error);', ''],
+    ['task/execution', 'if (!steps.coversJournal) throw mismatchUnlessRetry(error);', ''],
   ),
   mutant(['TD4', 'a kept step can move to another index'], 'waits if an undone step before a kept one was removed', [
     'task/journal',
@@ -80,5 +80,10 @@ export const taskDeploymentMutants: readonly Mutant[] = [
     'a task that has used a code waits for a current worker',
     ['task/execution', 'if (claim.code > 1) await claim.ensureEnvelope();', ''],
     'releases.e2e',
+  ),
+  mutant(
+    ['RK1', 'a retried saga ends without the steps that follow a kept one'],
+    'waits if the handler throws before a kept step that a begun one follows',
+    ['task/journal', 'this.#steps.slice(count).some(', 'this.#steps.slice(count, count + 1).some('],
   ),
 ];

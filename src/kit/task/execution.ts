@@ -124,7 +124,7 @@ export class Execution {
       run.abort(error);
       await steps.close();
       // Code that fits a saga passes its recorded steps, so a failure before that is no reason to undo them.
-      if (!steps.coversJournal) throw JournalMismatch.causedBy(error);
+      if (!steps.coversJournal) throw mismatchUnlessRetry(error);
       if (error instanceof JournalMismatch) this.#steps = undefined;
       else if (hasNoNextStep || steps.endsInOpenStep) this.#steps = steps.reached;
       throw error;
@@ -251,7 +251,7 @@ export class Execution {
     } catch (error) {
       run.abort(error);
       if (this.#isStopping) throw error;
-      if (error instanceof JournalMismatch || !steps.coversJournal) throw JournalMismatch.causedBy(error);
+      if (error instanceof JournalMismatch || !steps.coversJournal) throw mismatchUnlessRetry(error);
     } finally {
       run.stopTimer();
       await steps.close();
@@ -298,7 +298,10 @@ export class Execution {
   async #leaveIfInterrupted(error: unknown): Promise<boolean> {
     const { claim } = this;
     if (claim.isLost) return true;
-    const mayBeOutage = isTransient(error) || (error instanceof Error && isTransient(error.cause));
+    // Handlers wrap errors and call services that use the cluster, so an ordinary error can come from an outage too.
+    const mayBeOutage = isRetriable(error)
+      ? requestedDelayMs(error) === undefined
+      : error instanceof Error && isTransient(error.cause);
     if (!this.#isStopping && (claim.isCancelled || !mayBeOutage || !(await claim.isClusterUnreachable()))) return false;
     await claim.requeue();
     return true;
@@ -342,6 +345,11 @@ export class Execution {
     const { kv, backoffMs: firstMs } = this.#host.queue;
     return backoffMs(kv.clock, this.claim.attempt, firstMs, backoffMsMax);
   }
+}
+
+/** For a handler that failed before it had passed its recorded steps. A `Retry` says nothing about whether it fits. */
+function mismatchUnlessRetry(error: unknown): unknown {
+  return requestedDelayMs(error) === undefined ? JournalMismatch.causedBy(error) : error;
 }
 
 /** The error that caused an undo. The record's own error may be that of a later, failed undo. */

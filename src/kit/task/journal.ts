@@ -96,13 +96,14 @@ export class Journal<Result = Uint8Array> {
   }
 
   /**
-   * Whether a handler that has passed `count` steps must call another one. It need not reach an inherited step
-   * once an earlier one has run again, because that may have returned another result.
+   * Whether a handler that has passed `count` steps must call another one. It must reach every step of this round.
+   * It need not reach an inherited step once an earlier one runs again, because that may return another result.
    */
   requiresMoreThan(count: number): boolean {
-    const next = this.#steps[count];
-    if (next?.isInherited !== true) return next !== undefined;
-    return this.#history.slice(0, count).every(({ round }, index) => this.#steps[index]?.round === round);
+    if (this.#steps.slice(count).some((step) => step !== undefined && step.isInherited !== true)) return true;
+    const isReplayed = (step: StepState<Result> | undefined): boolean =>
+      step?.isInherited === true && step.state === 'done';
+    return count < this.#inheritedLength && Array.from(this.#steps.slice(0, count)).every(isReplayed);
   }
 
   /** Every step of this round, and of the history where this round has not replaced it. */

@@ -119,6 +119,8 @@ export class Steps {
     const { journal, record } = this.#claim;
     const recorded = journal.nameAt(index);
     if (recorded !== name && (recorded !== undefined || record.decision === 'confirm')) {
+      // Only steps of an earlier round remain, and those need no undo.
+      if (record.decision === 'undo' && this.coversJournal) throw interruptedError('the task is being undone');
       throw JournalMismatch.forStepNames(index, recorded, name);
     }
     const step = {

@@ -105,6 +105,56 @@ describe('the retry of a dead saga', () => {
     expect(calls).toEqual([]);
   });
 
+  test.each([
+    ['returns', saga('A', [])],
+    ['throws', (input, context) => Promise.resolve(saga('A', [])(input, context)).then(() => boom())],
+  ] satisfies [string, TaskHandler<string, unknown>][])(
+    'waits if the handler %s before a kept step that a begun one follows',
+    async (_, misfit) => {
+      await using f = await setUp({ attempts: 1 });
+      const calls: string[] = [];
+      const handler = saga('AbC', calls, (name) => name === 'C' && (calls.length === 3 ? boom() : never()));
+      const first = f.jobs.work(handler);
+      const handle = await f.jobs.start('x');
+      await f.reach(handle, 'dead');
+      await handle.retry({ steps: 'keep' });
+      await f.c.waitFor(() => calls.includes('1.2.C'));
+      await first.close({ graceMs: 0 });
+      f.jobs.work(misfit);
+      await f.reach(handle, 'stuck');
+      f.open('rollback').work(saga('AbC', []));
+      expect([await handle.result(), await f.text('effects/A')]).toEqual(['AbC', '2']);
+    },
+  );
+
+  test('waits if a handler without steps has replaced one with a kept step', async () => {
+    await using f = await setUp({ attempts: 1 });
+    const first = f.jobs.work(saga('Abc', [], (name) => name === 'c' && boom()));
+    const handle = await f.jobs.start('x');
+    await f.reach(handle, 'dead');
+    await first.close();
+    f.jobs.work((_, { tx }) => tx.increment('effects/b'));
+    await handle.retry({ steps: 'keep' });
+    await f.reach(handle, 'stuck');
+    expect(await f.text('effects/b')).toBe('1');
+  });
+
+  test('can be cancelled if a new result leads it away from a kept step', async () => {
+    await using f = await setUp({ attempts: 1 });
+    const calls: string[] = [];
+    f.jobs.work(async (_, { step }) => {
+      const depot = await step('reserve', { run: () => calls.push('run'), undo: () => calls.push('undo') });
+      await step(`ship from ${depot}`, { run: () => boom() });
+    });
+    const handle = await f.jobs.start('x');
+    await f.reach(handle, 'dead');
+    await handle.retry();
+    await f.reach(handle, 'stuck');
+    await handle.cancel();
+    await f.reach(handle, 'cancelled');
+    expect([calls.join(), await unfinished(f)]).toEqual(['run,undo,run,undo', []]);
+  });
+
   test('keeps the steps of an event, whose data it still reads', async () => {
     await using f = await setUp();
     const events = log(f.kv, 'events/', { Paid: z.string() });
@@ -140,6 +190,24 @@ describe('a saga in progress', () => {
     await f.c.advance(6_000);
     f.open('rollback').work(saga('Ab', calls));
     expect([await handle.result({ timeoutMs: 10_000 }), calls]).toEqual(['Ab', ['0.0.A', '0.1.b', '0.1.b']]);
+  });
+
+  test.each(['run', 'undo'])('obeys a Retry that is thrown before its steps, on the way to a %s', async (to) => {
+    await using f = await setUp();
+    const calls: string[] = [];
+    const first = f.jobs.work(saga('A', calls, never));
+    const handle = await f.jobs.start('x');
+    await f.c.waitFor(() => calls.length === 1);
+    await first.close({ graceMs: 0 });
+    if (to === 'undo') await handle.cancel();
+    f.jobs.work(() => Promise.reject(new Retry({ afterMs: 3_600_000 })));
+    await f.reach(handle, 'delayed');
+    const status = await handle.status();
+    expect([status?.error?.name, Math.floor(Number(status?.dueMs) / 60_000), calls]).toEqual([
+      'Retry',
+      Math.floor(f.kv.clock.wallMs() / 60_000) + 60,
+      ['0.0.A'],
+    ]);
   });
 
   test('is not undone because a later output schema rejects its result', async () => {
@@ -305,6 +373,20 @@ describe('an outage', () => {
     await f.c.advance(4_000);
     f.c.restart('n1');
     await handle.result();
+  });
+
+  test('costs no attempt when the handler fails with an error of its own', async () => {
+    await using f = await setUp({ attempts: 1 });
+    const gate = new Gate();
+    const read = (): Promise<unknown> => f.kv.get('a', { timeoutMs: 500 }).catch(() => boom('the database is down'));
+    f.jobs.work(() => gate.pass().then(read), { ttlMs: 60_000 });
+    const handle = await f.jobs.start('x');
+    await f.c.waitFor(() => gate.isReached);
+    f.c.kill('n1');
+    gate.open();
+    await f.c.advance(4_000);
+    f.c.restart('n1');
+    await expect(handle.result()).resolves.toBeUndefined();
   });
 
   test('is not assumed when the process itself has stalled', async () => {
