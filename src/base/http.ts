@@ -51,6 +51,8 @@ export interface ApiResponse {
    * If the stream is never started, as for HEAD, the signal aborts too.
    */
   readonly stream?: AsyncIterable<ApiContent> | undefined;
+  /** The memory that `stream` holds until it ends. It counts in the buffer budget that connections share. */
+  readonly heldBytes?: number | undefined;
 }
 
 /** A rejection is logged as a bug, and the connection is closed without a response. */

@@ -26,10 +26,7 @@ const bodyProgressBytesMin = 64 * 1_024;
  * connection, and the caller would lose the response.
  */
 const lingerMs = 2_000;
-/**
- * Longer text is converted to a Buffer before it is written. The shared buffer budget (buffer-budget.ts) is
- * checked only when off-heap memory is high, and strings do not count towards that memory.
- */
+/** Longer text is converted to a Buffer first, because a socket would hold both the string and its bytes. */
 const textLengthMax = 16 * 1_024;
 const noBytes = new Uint8Array(0);
 const lineEnd = Buffer.from('\r\n');
@@ -42,7 +39,7 @@ export class ApiExchange implements ApiRequest {
   readonly isSecure: boolean;
   readonly identity: Identity | undefined;
   readonly remote: Origin;
-  /** The bytes of the request's body that are in memory. */
+  /** The memory held for the request's body, and later for a streamed response. */
   bodyBytes = 0;
   /** Set once the response has sent a list of buffers. */
   queue: SendQueue | undefined;
@@ -105,9 +102,9 @@ export class ApiExchange implements ApiRequest {
   }
 
   /** Sends the response. For a stream or a list of buffers, returns a promise that settles at its end. */
-  send({ status, headers, body = '', stream }: ApiResponse): Promise<void> | undefined {
+  send({ status, headers, body = '', stream, heldBytes = 0 }: ApiResponse): Promise<void> | undefined {
     const { request, response } = this;
-    this.bodyBytes = 0;
+    this.bodyBytes = heldBytes;
     if (stream !== undefined && (request.socket.destroyed || this.method === 'HEAD')) this.abort();
     if (request.socket.destroyed) return undefined;
     // A flat list is the form of headers that Node writes with the least work.

@@ -342,11 +342,11 @@ export class WebSocketNetwork implements Network {
   }
 
   /**
-   * Enforces the shared buffer budget. The links are scanned only when the process's off-heap memory is high.
+   * Enforces the shared buffer budget. The links are scanned only when the process uses much memory.
    */
   private enforceBufferBudget(): void {
     const { bufferedBytesMax: bytesMax } = this.limits;
-    if (offHeapBytes() < bytesMax / 2) return;
+    if (usedMemoryBytes() < bytesMax / 2) return;
     const eviction = selectEvictions(this.bufferHolders(), bytesMax);
     if (eviction === undefined) return;
     const { heldBytes, holders } = eviction;
@@ -395,10 +395,12 @@ function discard(webSocket: WebSocket): void {
   webSocket.terminate();
 }
 
-/** The memory in buffers, or `Infinity` if it is unknown: on Linux, measuring needs a free file descriptor. */
-function offHeapBytes(): number {
+/** The memory in buffers and on the heap, or `Infinity` if it is unknown: on Linux, measuring needs a free file descriptor. */
+function usedMemoryBytes(): number {
   try {
-    return process.memoryUsage().arrayBuffers;
+    // The keys of a response that is formatted as it is read are on the heap.
+    const { arrayBuffers, heapUsed } = process.memoryUsage();
+    return arrayBuffers + heapUsed;
   } catch {
     return Infinity;
   }

@@ -18,6 +18,7 @@ import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { logDeploymentMutants } from './log-deployments.js';
 import { fanOutMutants } from './fan-out.js';
+import { heldResponseMutants } from './held-responses.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
 import { gatewayMutants } from './gateway.js';
@@ -62,6 +63,7 @@ export const mutants: readonly Mutant[] = [
   ...compactionMutants,
   ...watchMutants,
   ...fanOutMutants,
+  ...heldResponseMutants,
   ...leaseMutants,
   ...lockMutants,
   ...eventLogMutants,

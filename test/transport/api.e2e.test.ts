@@ -133,6 +133,20 @@ describe('the body of an API request', () => {
 });
 
 describe('the response of an API', () => {
+  it('counts what its stream holds towards the shared buffer budget, even on the heap', async () => {
+    const usage = { ...process.memoryUsage(), arrayBuffers: 0, heapUsed: 2 * mebibyte };
+    const spy = vi.spyOn(process, 'memoryUsage').mockReturnValue(usage);
+    onTestFinished(() => spy.mockRestore());
+    async function* waiting({ signal }: ApiRequest): AsyncGenerator<string> {
+      yield 'first';
+      await once(signal, 'abort');
+    }
+    const handler: ApiHandler = (request) =>
+      Promise.resolve({ status: 200, headers: {}, stream: waiting(request), heldBytes: 2 * mebibyte });
+    const { send } = await start(handler, { bufferedBytesMax: mebibyte });
+    await until((await send('GET /api HTTP/1.1')).isClosed, 'the eviction');
+  });
+
   it('is produced only as fast as it is read, and ends if it is never read', async () => {
     let [parts, hasEnded] = [0, false];
     async function* endless(): AsyncGenerator<Uint8Array> {

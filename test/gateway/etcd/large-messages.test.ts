@@ -1,7 +1,7 @@
 // Large requests and responses are processed in slices, with the same result as all at once.
 
 import { expect, test } from 'vitest';
-import type { ApiRequest } from '../../../src/base/http.js';
+import type { ApiContent, ApiRequest } from '../../../src/base/http.js';
 import { JsonGateway } from '../../../src/gateway/etcd/json/gateway.js';
 import { encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import { toJson } from '../../../src/gateway/etcd/proto/json.js';
@@ -9,7 +9,7 @@ import type { MessageInit } from '../../../src/gateway/etcd/proto/schema.js';
 import { encodeInSlices, largeResponseBytes, stringifyInSlices } from '../../../src/gateway/etcd/proto/slices.js';
 import type { EtcdCall, EtcdServer } from '../../../src/gateway/etcd/service.js';
 import { systemClock, systemEntropy, systemTimers } from '../../../src/server/platform.js';
-import { contentToText } from '../http/formats.js';
+import { contentToBytes, contentToText } from '../http/formats.js';
 import { PerTickCounter } from './per-tick-counter.js';
 
 const records = (length: number, value = Buffer.from('v')): MessageInit<'KeyValue'>[] =>
@@ -31,14 +31,26 @@ const response: MessageInit<'TxnResponse'> = {
   ],
 };
 
+async function collect(chunks: AsyncIterable<ApiContent> | undefined): Promise<Uint8Array[]> {
+  const all: Uint8Array[] = [];
+  for await (const chunk of chunks ?? []) all.push(contentToBytes(chunk));
+  return all;
+}
+
+const collectJson: typeof encodeInSlices = (name, message, pause) =>
+  collect(stringifyInSlices(name, message, pause));
+
 test.each([
   ['protobuf', encodeInSlices, () => encodeMessage('TxnResponse', response)],
-  ['JSON', stringifyInSlices, () => Buffer.from(JSON.stringify(toJson('TxnResponse', response)))],
-] as const)('%s is the same in slices, which end after 1,000 records or 1 MiB', async (_format, inSlices, atOnce) => {
-  let pauses = 0;
-  const pieces = await inSlices('TxnResponse', response, () => Promise.resolve(void pauses++));
-  expect([Buffer.concat(pieces).equals(atOnce()), pauses]).toEqual([true, 3 + 2]);
-});
+  ['JSON', collectJson, () => Buffer.from(JSON.stringify(toJson('TxnResponse', response)))],
+] as const)(
+  '%s is the same in slices, which end after 1,000 records or 1 MiB',
+  async (_format, inSlices, atOnce) => {
+    let pauses = 0;
+    const pieces = await inSlices('TxnResponse', response, () => Promise.resolve(void pauses++));
+    expect([Buffer.concat(pieces).equals(atOnce()), pauses]).toEqual([true, 3 + 2]);
+  },
+);
 
 function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
   const server = {
@@ -63,14 +75,16 @@ function requestOf(path: string, json: object): ApiRequest {
   };
 }
 
-test('the JSON gateway formats a large response over many event-loop ticks', async () => {
+test('the JSON gateway formats a large response as it is read, and reports the memory that it holds', async () => {
   const counter = new PerTickCounter();
   const kvs = new Array<object>(5_000).fill(counter.countingRecord());
   const gateway = gatewayOf((call) => {
     call.heldBytes = largeResponseBytes;
     return { kvs };
   });
-  const { body = '' } = await gateway.handle(requestOf('/v3/kv/range', {}));
+  const { stream, heldBytes } = await gateway.handle(requestOf('/v3/kv/range', {}));
+  expect([counter.highest, heldBytes]).toEqual([0, largeResponseBytes]);
+  const body = await collect(stream);
   expect(counter.highest).toBeLessThanOrEqual(1_000);
   expect(contentToText(body)).toBe(JSON.stringify({ kvs: kvs.map(() => ({ version: '1' })) }));
 });

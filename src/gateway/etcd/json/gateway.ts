@@ -63,7 +63,8 @@ export class JsonGateway {
       request.admit();
       const body = await request.body(bodyBytesMax);
       const parse = (): Request[] => parseRequests(name, body);
-      const messages = body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
+      const messages =
+        body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
       const call = this.createCall(request);
       return await (methods[name].kind === 'unary'
         ? this.serveUnary(name, messages, call)
@@ -106,7 +107,12 @@ export class JsonGateway {
     const { response } = methods[name];
     if (call.heldBytes < largeResponseBytes) return respond(200, toJson(response, result));
     const pause = (): Promise<void> => new Promise((resolve) => this.backend.env.timers.defer(resolve));
-    return { status: 200, headers, body: Buffer.concat(await stringifyInSlices(response, result, pause)) };
+    return {
+      status: 200,
+      headers,
+      stream: stringifyInSlices(response, result, pause),
+      heldBytes: call.heldBytes,
+    };
   }
 
   /** The status line waits for the first message, so that an immediate failure has its HTTP status. */

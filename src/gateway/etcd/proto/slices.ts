@@ -11,6 +11,8 @@ export const largeResponseBytes = 1_048_576;
 
 const sliceRecordsMax = 1_000;
 const sliceBytesMax = 1_048_576;
+/** Shorter JSON text waits for what follows, because each HTTP chunk costs a write. */
+const chunkLengthMin = 65_536;
 
 /** Resolves in a later event-loop tick. It may reject to end the encoding. */
 type YieldTick = () => Promise<void>;
@@ -29,11 +31,14 @@ export async function encodeInSlices<Name extends MessageName>(
     if (type.kind !== 'message') {
       pieces.push(only(value));
     } else if (type.name === 'KeyValue' && Array.isArray(value)) {
-      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause)) pieces.push(only(slice));
+      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause))
+        pieces.push(only(slice));
     } else {
       for (const item of [value].flat()) {
         const nested = await encodeInSlices(type.name, item as AnyMessage, pause);
-        const prefix = new BinaryWriter().tag(number, WireType.LengthDelimited).uint32(totalByteLength(nested));
+        const prefix = new BinaryWriter()
+          .tag(number, WireType.LengthDelimited)
+          .uint32(totalByteLength(nested));
         pieces.push(prefix.finish(), ...nested);
       }
     }
@@ -41,33 +46,59 @@ export async function encodeInSlices<Name extends MessageName>(
   return pieces;
 }
 
-/** Returns pieces that concatenate to the message's JSON text. */
-export async function stringifyInSlices<Name extends MessageName>(
+/** Yields the message's JSON text. A slice is formatted only when it is requested. */
+export async function* stringifyInSlices<Name extends MessageName>(
   name: Name,
   message: MessageInit<Name>,
   pause: YieldTick,
-): Promise<Uint8Array[]> {
-  const members: Uint8Array[][] = [];
+): AsyncGenerator<Uint8Array> {
+  let text = '';
+  const take = (): Uint8Array => {
+    const bytes = Buffer.from(text);
+    text = '';
+    return bytes;
+  };
+  for await (const format of listJsonPieces(name, message, pause)) {
+    text += format();
+    if (text.length >= chunkLengthMin) yield take();
+  }
+  if (text !== '') yield take();
+}
+
+/** Each piece is a function, so that no generator holds its text while a slow client is awaited. */
+async function* listJsonPieces<Name extends MessageName>(
+  name: Name,
+  message: MessageInit<Name>,
+  pause: YieldTick,
+): AsyncGenerator<() => string> {
+  let members = 0;
+  yield () => '{';
   for (const { name: field, type, isRepeated } of schemaOf(name).fields) {
     const value = (message as AnyMessage)[field];
     const only = (some: unknown): unknown => toJson(name, { [field]: some } as MessageInit<Name>)[field];
-    if (value === undefined) continue;
+    const items: readonly unknown[] = Array.isArray(value) ? value : value === undefined ? [] : [value];
+    if (items.length === 0 || (type.kind !== 'message' && only(value) === undefined)) continue;
+    const label = `${members++ === 0 ? '' : ','}"${field}":`;
     if (type.kind !== 'message') {
-      const json = only(value);
-      if (json !== undefined) members.push([Buffer.from(`"${field}":${JSON.stringify(json)}`)]);
+      yield () => label + JSON.stringify(only(value));
       continue;
     }
-    const items: Uint8Array[][] = [];
+    let separator = isRepeated ? `${label}[` : label;
     if (type.name === 'KeyValue' && isRepeated) {
-      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause))
-        items.push([Buffer.from(JSON.stringify(only(slice))).subarray(1, -1)]);
+      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause)) {
+        yield () => separator + JSON.stringify(only(slice)).slice(1, -1);
+        separator = ',';
+      }
     } else {
-      for (const item of [value].flat()) items.push(await stringifyInSlices(type.name, item as AnyMessage, pause));
+      for (const item of items) {
+        yield () => separator;
+        yield* listJsonPieces(type.name, item as AnyMessage, pause);
+        separator = ',';
+      }
     }
-    if (items.length > 0)
-      members.push(isRepeated ? joinItems(`"${field}":[`, items, ']') : joinItems(`"${field}":`, items, ''));
+    if (isRepeated) yield () => ']';
   }
-  return joinItems('{', members, '}');
+  yield () => '}';
 }
 
 export function totalByteLength(pieces: readonly Uint8Array[]): number {
@@ -86,9 +117,4 @@ async function* splitIntoSlices(
       bytes += (records[end]?.key?.length ?? 0) + (records[end]?.value?.length ?? 0);
     yield records.slice(start, end);
   }
-}
-
-function joinItems(open: string, items: readonly Uint8Array[][], close: string): Uint8Array[] {
-  const separated = items.flatMap((pieces, at) => (at === 0 ? pieces : [Buffer.from(','), ...pieces]));
-  return [Buffer.from(open), ...separated, Buffer.from(close)];
 }
