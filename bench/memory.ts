@@ -1,7 +1,7 @@
 // npm run bench:run -- memory: measures the anonymous memory of one node with default settings. Linux only.
 //
 //   npm run bench:run -- memory [requests] [stalled] [fan-out] [catch-up] [--only <name>] [--node <executable>] [--tls]
-//     [--seconds 6] [--watchers 1000] [--writes 1] [--value-bytes 524288] [--stalled-watchers]
+//     [--request <name>] [--seconds 6] [--watchers 1000] [--writes 1] [--value-bytes 524288] [--stalled-watchers]
 //
 // requests: 8 callers repeat each kind of request for `--seconds`, on one node for each protocol. The peaks of the
 // two halves of that time show whether memory levels off.
@@ -10,7 +10,8 @@
 // fan-out: `--writes` values go to `--watchers` watchers of one key. It reports the memory that this adds, the longest
 // event-loop delay, and the most CPU time of the main thread in one delay, which a busy machine does not distort.
 // catch-up: the watchers start at different revisions of a history of 100 MiB, and each reads 4 MiB of it.
-// `--only` selects the protocols or kinds of watchers whose name contains the text.
+// `--only` selects the protocols or kinds of watchers whose name contains the text, and `--request` the kinds of
+// requests. On a busy machine, raise `--seconds`, or stalled clients seem level before the node has responded to them.
 
 import { parseArgs } from 'node:util';
 import { cleanUpAll, onCleanup } from '../test/e2e/processes.js';
@@ -34,6 +35,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     only: { type: 'string', default: '' },
+    request: { type: 'string', default: '' },
     node: { type: 'string', default: process.execPath },
     tls: { type: 'boolean', default: false },
     seconds: { type: 'string', default: '6' },
@@ -136,6 +138,7 @@ async function repeatRequests({ node, clients }: Run): Promise<Row[]> {
   };
   const rows: Row[] = [];
   for (const [name, request] of Object.entries({ ...clients.requests(), watch })) {
+    if (!name.includes(values.request)) continue;
     const state = { isOver: false, count: 0 };
     const callers = Array.from({ length: callerCount }, async () => {
       for (; !state.isOver; state.count++) await request();
@@ -156,6 +159,7 @@ async function stallReaders({ node, clients }: Run): Promise<Row[]> {
   };
   const rows: Row[] = [];
   for (const [name, stall] of Object.entries(stalls)) {
+    if (!name.includes(values.request)) continue;
     const peaks = sampleUntilLevel(node);
     // The node may close a stalled connection at any time.
     await Promise.allSettled(Array.from({ length: stalledCount }, async (_, at) => stall(at)));
