@@ -148,6 +148,16 @@ describe('JSON gateway', () => {
     expect((await fetch(`http://${node.address}/v3/kv/range`)).status).toBe(501);
   });
 
+  test('a large range arrives whole, as often as it is requested', async () => {
+    const values = ['a', 'b', 'c', 'd'].map((letter) => btoa(letter.repeat(600_000)));
+    for (const [at, value] of values.entries()) await post('/v3/kv/put', { key: btoa(`whole/${at}`), value });
+    for (let round = 0; round < 2; round++) {
+      const response = await post('/v3/kv/range', { key: btoa('whole/'), range_end: btoa('whole0') });
+      const { kvs, count } = (await response.json()) as { kvs: { value: string }[]; count: string };
+      expect([count, kvs.map(({ value }, at) => value === values[at])]).toEqual(['4', [true, true, true, true]]);
+    }
+  });
+
   test('a web page cannot write', async () => {
     expect((await post('/v3/kv/put', { key: btoa('page') }, { origin: 'https://example.com' })).status).toBe(403);
     expect(await (await post('/v3/kv/range', { key: btoa('page') })).json()).not.toHaveProperty('kvs');

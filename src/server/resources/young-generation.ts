@@ -19,8 +19,7 @@ export function limitYoungGeneration(nodeFlags: readonly string[]): void {
   let mayGrow = true;
   new PerformanceObserver(() => {
     const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
-    const isSmall =
-      space === undefined || space.space_used_size + space.space_available_size < growingBytesMax;
+    const isSmall = space === undefined || space.space_used_size + space.space_available_size < growingBytesMax;
     if (isSmall === mayGrow) return;
     mayGrow = isSmall;
     setFlagsFromString(`--semi-space-growth-factor=${mayGrow ? 2 : 1}`);

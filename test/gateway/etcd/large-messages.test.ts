@@ -37,20 +37,16 @@ async function collect(chunks: AsyncIterable<ApiContent> | undefined): Promise<U
   return all;
 }
 
-const collectJson: typeof encodeInSlices = (name, message, pause) =>
-  collect(stringifyInSlices(name, message, pause));
+const collectJson: typeof encodeInSlices = (name, message, pause) => collect(stringifyInSlices(name, message, pause));
 
 test.each([
   ['protobuf', encodeInSlices, () => encodeMessage('TxnResponse', response)],
   ['JSON', collectJson, () => Buffer.from(JSON.stringify(toJson('TxnResponse', response)))],
-] as const)(
-  '%s is the same in slices, which end after 1,000 records or 1 MiB',
-  async (_format, inSlices, atOnce) => {
-    let pauses = 0;
-    const pieces = await inSlices('TxnResponse', response, () => Promise.resolve(void pauses++));
-    expect([Buffer.concat(pieces).equals(atOnce()), pauses]).toEqual([true, 3 + 2]);
-  },
-);
+] as const)('%s is the same in slices, which end after 1,000 records or 1 MiB', async (_format, inSlices, atOnce) => {
+  let pauses = 0;
+  const pieces = await inSlices('TxnResponse', response, () => Promise.resolve(void pauses++));
+  expect([Buffer.concat(pieces).equals(atOnce()), pauses]).toEqual([true, 3 + 2]);
+});
 
 function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
   const server = {

@@ -63,8 +63,7 @@ export class JsonGateway {
       request.admit();
       const body = await request.body(bodyBytesMax);
       const parse = (): Request[] => parseRequests(name, body);
-      const messages =
-        body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
+      const messages = body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
       const call = this.createCall(request);
       return await (methods[name].kind === 'unary'
         ? this.serveUnary(name, messages, call)

@@ -31,14 +31,11 @@ export async function encodeInSlices<Name extends MessageName>(
     if (type.kind !== 'message') {
       pieces.push(only(value));
     } else if (type.name === 'KeyValue' && Array.isArray(value)) {
-      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause))
-        pieces.push(only(slice));
+      for await (const slice of splitIntoSlices(value as MessageInit<'KeyValue'>[], pause)) pieces.push(only(slice));
     } else {
       for (const item of [value].flat()) {
         const nested = await encodeInSlices(type.name, item as AnyMessage, pause);
-        const prefix = new BinaryWriter()
-          .tag(number, WireType.LengthDelimited)
-          .uint32(totalByteLength(nested));
+        const prefix = new BinaryWriter().tag(number, WireType.LengthDelimited).uint32(totalByteLength(nested));
         pieces.push(prefix.finish(), ...nested);
       }
     }
