@@ -2,6 +2,7 @@
 // itself, or several faults that together cut it off from a majority. The effect of one fault on one node or
 // link is called an obstacle. This file has no side effects.
 
+import { appendTo } from '../base/collections.js';
 import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';
 import type { NodePhase } from './observer.js';
@@ -34,11 +35,7 @@ export class Outages {
 
   constructor({ faults, phases, plan }: Pick<ChaosEvidence, 'faults' | 'phases' | 'plan'>) {
     this.size = plan.nodes;
-    for (const phase of phases) {
-      const own = this.phases.get(phase.node) ?? [];
-      own.push(phase);
-      this.phases.set(phase.node, own);
-    }
+    for (const phase of phases) appendTo(this.phases, phase.node, phase);
     this.nodes = [...this.phases.keys()].sort();
     this.outages = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.outagesCausedBy(fault));
   }

@@ -26,6 +26,10 @@ interface FaultKind {
   readonly needsOwnNodes: boolean;
 }
 
+/** The defaults of a fault that stops or pauses its nodes, and of one that leaves them running. */
+const onProcesses = { victims: 'scope', holds: 'process', destroysData: false, needsOwnNodes: true } as const;
+const onRunningNodes = { ...onProcesses, holds: 'nothing' } as const;
+
 /**
  * Every fault, by the name that `--faults` takes. A new entry does not compile until the injector handles it.
  */
@@ -36,10 +40,7 @@ export const faultKinds = {
     weight: 5,
     ms: [200, 4_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
-    victims: 'scope',
-    holds: 'process',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onProcesses,
   },
   restart: {
     description: 'SIGTERM, then a restart',
@@ -47,10 +48,7 @@ export const faultKinds = {
     weight: 3,
     ms: [100, 2_000],
     scopes: ['leader', 'leader', 'follower', 'any'],
-    victims: 'scope',
-    holds: 'process',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onProcesses,
   },
   pause: {
     description: 'SIGSTOP, then SIGCONT',
@@ -58,10 +56,7 @@ export const faultKinds = {
     weight: 4,
     ms: [200, 6_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
-    victims: 'scope',
-    holds: 'process',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onProcesses,
   },
   members: {
     description: 'a node is lost with its data and replaced, or removed and a new member added',
@@ -69,10 +64,8 @@ export const faultKinds = {
     weight: 3,
     ms: [200, 3_000],
     scopes: ['leader', 'follower', 'any'],
-    victims: 'scope',
-    holds: 'process',
+    ...onProcesses,
     destroysData: true,
-    needsOwnNodes: true,
   },
   'one-way': {
     description: 'one node can send but not receive, or the reverse',
@@ -80,10 +73,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 6_000],
     scopes: ['leader', 'leader', 'any'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onRunningNodes,
   },
   isolate: {
     description: 'one node is partitioned from the other nodes, while clients can still reach it',
@@ -91,10 +81,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 8_000],
     scopes: ['leader', 'leader', 'leader', 'any'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onRunningNodes,
   },
   split: {
     description: 'a partition into two groups, with clients on both sides',
@@ -102,10 +89,8 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 8_000],
     scopes: ['any'],
+    ...onRunningNodes,
     victims: 'all',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
   },
   ring: {
     description: 'each node reaches only its two neighbors (with three nodes, in one direction only)',
@@ -113,10 +98,8 @@ export const faultKinds = {
     weight: 2,
     ms: [1_000, 6_000],
     scopes: ['any'],
+    ...onRunningNodes,
     victims: 'all',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
   },
   flapping: {
     description: 'one node is repeatedly cut off and reconnected, at about the election timeout',
@@ -124,10 +107,7 @@ export const faultKinds = {
     weight: 2,
     ms: [2_000, 6_000],
     scopes: ['leader', 'any'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onRunningNodes,
   },
   slow: {
     description: 'links with added latency or limited bandwidth',
@@ -135,9 +115,7 @@ export const faultKinds = {
     weight: 2,
     ms: [2_000, 6_000],
     scopes: ['any', 'all'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
+    ...onRunningNodes,
     needsOwnNodes: false,
   },
   lossy: {
@@ -146,9 +124,7 @@ export const faultKinds = {
     weight: 2,
     ms: [2_000, 6_000],
     scopes: ['any', 'all'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
+    ...onRunningNodes,
     needsOwnNodes: false,
   },
   drop: {
@@ -157,9 +133,7 @@ export const faultKinds = {
     weight: 2,
     ms: [500, 4_000],
     scopes: ['leader', 'any'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
+    ...onRunningNodes,
     needsOwnNodes: false,
   },
   reset: {
@@ -168,9 +142,7 @@ export const faultKinds = {
     weight: 2,
     ms: [100, 100],
     scopes: ['leader', 'any', 'all'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
+    ...onRunningNodes,
     needsOwnNodes: false,
   },
   clients: {
@@ -179,9 +151,7 @@ export const faultKinds = {
     weight: 3,
     ms: [1_000, 6_000],
     scopes: ['leader', 'leader', 'any', 'all'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
+    ...onRunningNodes,
     needsOwnNodes: false,
   },
   certificates: {
@@ -190,10 +160,8 @@ export const faultKinds = {
     weight: 2,
     ms: [500, 3_000],
     scopes: ['all'],
+    ...onRunningNodes,
     victims: 'all',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
   },
   'torn-tail': {
     description: 'SIGKILL, then some or all of the unsynced tail of the log is lost or corrupted',
@@ -201,10 +169,7 @@ export const faultKinds = {
     weight: 4,
     ms: [200, 3_000],
     scopes: ['leader', 'leader', 'follower', 'any', 'majority', 'all'],
-    victims: 'scope',
-    holds: 'process',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onProcesses,
   },
   damage: {
     description: 'SIGKILL, then the synced log gets a bit flip or is truncated (on a minority of nodes at most)',
@@ -212,10 +177,8 @@ export const faultKinds = {
     weight: 2,
     ms: [200, 2_000],
     scopes: ['leader', 'follower', 'any'],
-    victims: 'scope',
-    holds: 'process',
+    ...onProcesses,
     destroysData: true,
-    needsOwnNodes: true,
   },
   rot: {
     description: 'SIGKILL, then a bit is flipped in a LevelDB table (on a minority of nodes at most)',
@@ -223,10 +186,8 @@ export const faultKinds = {
     weight: 1,
     ms: [200, 2_000],
     scopes: ['leader', 'follower', 'any'],
-    victims: 'scope',
-    holds: 'process',
+    ...onProcesses,
     destroysData: true,
-    needsOwnNodes: true,
   },
   'disk-full': {
     description: 'a node has no disk space for its log or for new files',
@@ -234,10 +195,7 @@ export const faultKinds = {
     weight: 1,
     ms: [2_000, 6_000],
     scopes: ['leader', 'any', 'all'],
-    victims: 'scope',
-    holds: 'nothing',
-    destroysData: false,
-    needsOwnNodes: true,
+    ...onRunningNodes,
   },
   loss: {
     description: 'once: every node is lost with its data, and the cluster is restored from a backup',
@@ -245,10 +203,8 @@ export const faultKinds = {
     weight: 0,
     ms: [1_000, 4_000],
     scopes: ['all'],
+    ...onProcesses,
     victims: 'all',
-    holds: 'process',
-    destroysData: false,
-    needsOwnNodes: true,
   },
   rescue: {
     description: 'once: a majority is lost permanently, and the cluster is restored from a surviving node',
@@ -256,10 +212,8 @@ export const faultKinds = {
     weight: 0,
     ms: [1_000, 3_000],
     scopes: ['all'],
+    ...onProcesses,
     victims: 'all',
-    holds: 'process',
-    destroysData: false,
-    needsOwnNodes: true,
   },
 } as const satisfies Record<string, FaultKind>;
 

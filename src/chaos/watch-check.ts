@@ -1,6 +1,7 @@
 // Checks the events that the watchers of a chaos run received: each change once and in order, including every
 // acknowledged write outside compacted ranges. No side effects.
 
+import { appendTo } from '../base/collections.js';
 import { assertNever } from '../base/assert.js';
 import type { HistoryOperation } from '../sim/history/file.js';
 
@@ -44,11 +45,7 @@ export function checkWatcherRecords(
   acknowledged: readonly HistoryOperation[],
 ): WatchCheckResult {
   const byWatcher = new Map<string, WatcherRecord[]>();
-  for (const record of records) {
-    const own = byWatcher.get(record.c);
-    if (own === undefined) byWatcher.set(record.c, [record]);
-    else own.push(record);
-  }
+  for (const record of records) appendTo(byWatcher, record.c, record);
   const problems: string[] = [];
   const delaysMs: number[] = [];
   let expected = 0;

@@ -5,17 +5,15 @@
 // listener closes the sockets.
 
 import type { Origin } from '../base/env.js';
+import type { TransportLimits } from './limits.js';
 
 export type SlotKind = 'client' | 'member';
 
-export interface AdmissionLimits {
-  readonly unauthenticatedMax: number;
-  readonly clientsMax: number;
-  /** The client limit for each non-loopback address. */
-  readonly addressClientsMax: number;
-  /** Member links beyond this limit stay in the unauthenticated pool. */
-  readonly membersMax: number;
-}
+/** Member links beyond `membersMax` stay in the unauthenticated pool. */
+export type AdmissionLimits = Pick<
+  TransportLimits,
+  'unauthenticatedMax' | 'clientsMax' | 'addressClientsMax' | 'membersMax'
+>;
 
 /** Why a client gets no slot: the node's limit or the per-address limit is reached. */
 export type NoSlotReason = 'full' | 'address';

@@ -10,12 +10,7 @@ import type { TransportLimits } from './limits.js';
 import { SendQueue, sliceBytesFor } from './send-queue.js';
 
 /** What all requests of one connection share. */
-export interface ApiCaller {
-  readonly isSecure: boolean;
-  readonly identity: Identity | undefined;
-  readonly remote: Origin;
-  admit(): void;
-}
+export type ApiCaller = Pick<ApiRequest, 'isSecure' | 'identity' | 'remote' | 'admit'>;
 
 type ExchangeLimits = Pick<TransportLimits, 'apiBodyTimeoutMs' | 'apiStallTimeoutMs'>;
 

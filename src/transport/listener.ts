@@ -7,27 +7,22 @@ import { createServer, IncomingMessage, type Server, type ServerOptions, type Se
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
-import type { Identity, Report } from '../base/env.js';
+import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { parseBearerToken } from '../base/http.js';
 import { wireLimits } from '../wire/limits.js';
 import { connectionHeader, connectionHeaderValue } from '../wire/masking.js';
-import type { TransportEvent } from './events.js';
 import { Admission, toOrigin, type NoSlotReason, type SlotKind } from './admission.js';
 import { ApiMounts } from './api-mounts.js';
 import { HttpDispatcher, pathOf, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
-import { listenOn } from './bind.js';
+import { listenOn, type Binding } from './bind.js';
 import { ProtocolSwitch } from './protocol-switch.js';
 import { detachListener, SecureServer } from './secure-server.js';
 import type { TlsAuthenticator } from './tls-policy.js';
 
-export interface ListenerOptions {
-  readonly host: string;
-  /** The port to bind. 0 means any free port. */
-  readonly port: number;
-  readonly report: Report<TransportEvent>;
+export interface ListenerOptions extends Binding {
   /** The plain HTTP routes. Called by `listen`. */
   readonly routes: () => HttpRoutes;
   readonly limits: TransportLimits;

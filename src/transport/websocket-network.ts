@@ -4,6 +4,7 @@
 
 import type { TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
+import type { Binding } from './bind.js';
 import { assert, defined } from '../base/assert.js';
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report } from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
@@ -20,11 +21,7 @@ import { Link, type Connection, type LinkEvents, type LinkOptions } from './link
 import { Listener } from './listener.js';
 import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
 
-export interface WebSocketNetworkOptions {
-  readonly host: string;
-  /** The port to bind. 0 means any free port. */
-  readonly port: number;
-  readonly report: Report<TransportEvent>;
+export interface WebSocketNetworkOptions extends Binding {
   /** The plain HTTP routes. Called by `listen`. */
   readonly routes: () => HttpRoutes;
   /** Overrides of `defaultTransportLimits`. */

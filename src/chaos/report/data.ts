@@ -2,6 +2,7 @@
 // there are too many, it samples the successful operations first and the others only if necessary, and the
 // page says so.
 
+import { appendTo } from '../../base/collections.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
 import { faultKinds } from '../plan.js';
 import { shortLabels } from './labels.js';
@@ -97,9 +98,7 @@ function groupIntoLanes(
       const isLeftOut = operation.out.st === 'ok' ? plain++ % oneIn !== 0 : others++ % othersOneIn !== 0;
       if (isLeftOut) continue;
     }
-    const lane = byClient.get(operation.c);
-    if (lane === undefined) byClient.set(operation.c, [operation]);
-    else lane.push(operation);
+    appendTo(byClient, operation.c, operation);
   }
   const order = new Intl.Collator('en', { numeric: true });
   const names = [...byClient.keys()].sort(

@@ -1,6 +1,7 @@
 // Computes the statistics of a chaos run: operation counts, outcomes, latencies and the longest write outage.
 // It checks no guarantee.
 
+import { partitionPoint } from '../../base/collections.js';
 import type { HistoryKind, HistoryOperation } from '../../sim/history/file.js';
 import { finalClient, type ChaosEvidence } from '../run.js';
 
@@ -101,15 +102,7 @@ function countCarriedOver({ operations, leaderships }: ChaosEvidence): number {
   const begins = leaderships.map(({ fromNs }) => fromNs).sort((a, b) => a - b);
   // The first leader is not a leader change.
   begins.shift();
-  const beginsAfter = (ns: number): number => {
-    let [low, high] = [0, begins.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((begins[middle] ?? 0) <= ns) low = middle + 1;
-      else high = middle;
-    }
-    return begins[low] ?? Infinity;
-  };
+  const beginsAfter = (ns: number): number => begins[partitionPoint(begins, (begin) => begin <= ns)] ?? Infinity;
   return operations.filter((operation) => {
     const { call, ret, out } = operation;
     return isWrite(operation) && out.st === 'ok' && ret !== null && beginsAfter(call) < ret;

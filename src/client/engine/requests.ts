@@ -194,6 +194,14 @@ const memberRequestRule = {
   endpoint: (): undefined => undefined,
 } as const;
 
+/** Requests that may name the node that they are sent to. */
+const statusRule = {
+  ...memberRequestRule,
+  lane: 'status',
+  readFrom: (): ReadFrom => 'leader',
+  endpoint: ({ endpoint }: Extract<EngineRequest, { kind: 'status' | 'raiseFormat' }>) => endpoint,
+} as const;
+
 const requestRules = {
   write: { ...writeRule, responseKind: 'written' },
   transaction: { ...writeRule, responseKind: 'transacted' },
@@ -237,15 +245,8 @@ const requestRules = {
   explainAccess: read('accessExplained', commandLevels.changeAccess),
   whoami: read('identity', commandLevels.changeAccess),
   status: {
-    lane: 'status',
-    isMutation: false,
+    ...statusRule,
     responseKind: 'status',
-    bytes: () => 0,
-    readFrom: () => 'leader',
-    needsLatestState: () => false,
-    needsSeenRevision: () => false,
-    level: () => formatLevels.min,
-    endpoint: ({ endpoint }) => endpoint,
     frame: ({ nodeId }, requestId, timeoutMs) => ({
       kind: 'status',
       requestId,
@@ -254,15 +255,9 @@ const requestRules = {
     }),
   },
   raiseFormat: {
-    lane: 'status',
+    ...statusRule,
     isMutation: true,
     responseKind: 'formatRaised',
-    bytes: () => 0,
-    readFrom: () => 'leader',
-    needsLatestState: () => false,
-    needsSeenRevision: () => false,
-    level: () => formatLevels.min,
-    endpoint: ({ endpoint }) => endpoint,
     frame: ({ level }, requestId, timeoutMs) => ({ kind: 'raiseFormat', requestId, timeoutMs, level }),
   },
   members: {

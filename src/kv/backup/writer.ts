@@ -54,15 +54,8 @@ export const revisionRaiseUnit = revisionStep;
  */
 const clusterTimeJumpMs = kvLimits.sessionTtlMs + kvLimits.sessionAheadMsMax + 1;
 
-/** The state of the store once the restore is complete. */
-export interface RestoredState {
-  /** The log of the new cluster begins after this entry. */
-  readonly index: number;
-  readonly term: number;
-  readonly revision: Revision;
-  readonly formatLevel: number;
-  readonly clusterTimeMs: number;
-}
+/** The state of the store once the restore is complete. The log of the new cluster begins after `index`. */
+export type RestoredState = Pick<SavedState, 'index' | 'term' | 'revision' | 'formatLevel' | 'clusterTimeMs'>;
 
 interface RestoredChange extends KeyChange {
   /** The hash of the key's latest state in the original cluster; (0, 0) for a deletion. */

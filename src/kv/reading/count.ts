@@ -2,6 +2,7 @@
 // memtables, it only needs to list the stored keys and correct for those memtables. For an older revision it
 // reads each key's latest metadata (its head), and falls back to a scan where that is not enough.
 
+import { partitionPoint } from '../../base/collections.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
 import type { KeySpan, Revision } from '../commands.js';
@@ -118,13 +119,7 @@ class KeyCounter {
 
 /** The number of fetched live-key (`L/`) records whose key is below `key`. */
 function countBelow(stored: readonly StoreRecord[], key: ByteString): number {
-  let [low, high] = [0, stored.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (withoutPrefix((stored[middle] as StoreRecord).key) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(stored, (record) => withoutPrefix(record.key) < key);
 }
 
 /** Whether the key existed at `revision`. Reads only versions after it, and those are in memory. */

@@ -5,6 +5,7 @@
 // no faster than any clock. A lease must list every key whose latest version has its id, or that key would
 // never be deleted. Only the owner may renew a lease, revoke it or attach keys.
 
+import { countBelow } from '../../base/collections.js';
 import { defined } from '../../base/assert.js';
 import { asBuffer, pooledBytes, putUint64, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type CachedCode, type LeaseId, type PrincipalName } from '../commands.js';
@@ -103,7 +104,7 @@ export class LeaseTable implements ReplicatedTable {
 
   /** Up to `limit` leases with an id above `id`, ascending. */
   after(id: LeaseId, limit: number): readonly Lease[] {
-    const first = this.indexOf(id + 1);
+    const first = countBelow(this.ids, id + 1);
     return this.ids.slice(first, first + limit).map((each) => this.mustGet(each));
   }
 
@@ -193,7 +194,7 @@ export class LeaseTable implements ReplicatedTable {
     this.leases.delete(id);
     this.byOwner.add(lease.owner, -1);
     this.pages.remove(lease);
-    this.ids.splice(this.indexOf(id), 1);
+    this.ids.splice(countBelow(this.ids, id), 1);
     this.bytes -= leaseBytes + ownerBytes(lease.owner);
     this.touch(lease);
   }
@@ -257,21 +258,9 @@ export class LeaseTable implements ReplicatedTable {
   private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
     this.byOwner.add(lease.owner, 1);
-    this.ids.splice(this.indexOf(lease.id), 0, lease.id);
+    this.ids.splice(countBelow(this.ids, lease.id), 0, lease.id);
     this.bytes += leaseBytes + ownerBytes(lease.owner);
     this.deadlineBoundMs = Math.min(this.deadlineBoundMs, lease.deadlineMs);
-  }
-
-  /** The index of `id` in `ids`, or its insertion point. */
-  private indexOf(id: LeaseId): number {
-    let low = 0;
-    let high = this.ids.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.ids[middle] as LeaseId) < id) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 
   private count(lease: LeaseState, key: ByteString, by: 1 | -1): void {

@@ -7,7 +7,7 @@ import { assert, assertNever } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { memberChangesLevel, type Software } from '../../kv/format-level.js';
+import { memberChangesLevel } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
 import { clearLog, firstCurrent, nextLogName, writeCurrent } from '../../storage/data-dir/current.js';
 import {
@@ -49,7 +49,7 @@ import {
 import type { LocalPeerIdentity, AuthenticatedPeer } from '../peers/local-identity.js';
 import type { Peers } from '../peers/peers.js';
 import { ClusterSecret } from '../peers/secret.js';
-import { buildStatus } from './status.js';
+import { buildStatus, type ProcessInfo } from './status.js';
 import { repairStorage, unrepairableError, type NewStorage } from './repair.js';
 import { RecoveryWait } from './recovery-wait.js';
 import { StorageSwaps } from './storage-swaps.js';
@@ -66,24 +66,17 @@ import {
   type LifecycleState,
 } from './state.js';
 
-export interface LifecycleOptions {
+export interface LifecycleOptions extends ProcessInfo {
   /**
    * Disk, timers and stores are wrapped in the error boundary: an error thrown in their callbacks stops the
    * node.
    */
   readonly env: ServerEnv;
   readonly stores: Stores;
-  readonly nodeId: NodeId;
   /** The name in the data directory, if it differs from `nodeId`. */
   readonly name?: string | undefined;
   readonly view: ClusterView;
   readonly config: NodeConfig;
-  /** The formats that this build supports. */
-  readonly software: Software;
-  readonly version: string;
-  readonly pid: number;
-  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
-  readonly warnings: () => string;
   readonly clients: Pick<ClientConnections, 'notifyLeader' | 'resendHello' | 'closeAll'>;
   readonly peers: Peers;
   /** Called for each new replica. */

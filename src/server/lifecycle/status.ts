@@ -14,6 +14,7 @@ const noHash = '0'.repeat(fieldLimits.hashDigits);
 /** The status fields that come from the process rather than from the lifecycle state. */
 export interface ProcessInfo {
   readonly nodeId: NodeId;
+  /** The formats that this build supports. */
   readonly software: Software;
   readonly version: string;
   readonly pid: number;

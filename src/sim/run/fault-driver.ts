@@ -2,6 +2,7 @@
 // run with faults) ends, it heals the core (the majority that must converge), and gives the other nodes their
 // permanent faults.
 
+import type { OperatorWorld } from './operator.js';
 import { assertNever } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { Raft } from '../../raft/raft.js';
@@ -21,10 +22,8 @@ import type { Machine } from '../world/machine/machine.js';
 import type { CountName } from './coverage.js';
 import { hasTwoOtherVoters, MemberFaults } from './member-faults.js';
 import { NetworkFaults } from './network-faults.js';
-import type { Plan } from '../plan/plan.js';
 import { bothDirections, routesBetween } from '../plan/topologies.js';
 import type { Scheduler } from '../world/scheduler.js';
-import type { VirtualNetwork } from '../world/network/network.js';
 import { Attacker } from '../world/attacker/attacker.js';
 import { SessionHijacker } from '../world/attacker/session-hijacker.js';
 
@@ -50,11 +49,7 @@ const flapClosedMs = 500;
 const foreverMs = 1e9;
 
 /** The parts of the simulation that faults act on. */
-export interface FaultTargets {
-  readonly plan: Plan;
-  readonly scheduler: Scheduler;
-  readonly network: VirtualNetwork;
-  readonly machines: readonly Machine[];
+export interface FaultTargets extends OperatorWorld {
   /** In the plan's order. */
   readonly clients: readonly PausableClient[];
   log(what: string): void;

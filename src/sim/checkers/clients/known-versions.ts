@@ -2,6 +2,7 @@
 // revision is unknown. Contradictory responses are recorded for the checkers to report. Keys used by
 // transactions are skipped.
 
+import { appendTo, partitionPoint } from '../../../base/collections.js';
 import type { HistoryOperation } from '../../history/file.js';
 
 /** A version or deletion reported by a response. */
@@ -41,11 +42,7 @@ export function evidenceByKey(operations: readonly HistoryOperation[]): KeyEvide
       for (const key of keys) inTransactions.add(key);
       continue;
     }
-    for (const key of keys) {
-      const ofKey = byKey.get(key);
-      if (ofKey === undefined) byKey.set(key, [operation]);
-      else ofKey.push(operation);
-    }
+    for (const key of keys) appendTo(byKey, key, operation);
   }
   const keys = [...byKey].filter(([key]) => !inTransactions.has(key));
   return keys.map(([key, ofKey]) => collectEvidence(key, ofKey));
@@ -135,14 +132,7 @@ export function newestAt(evidence: KeyEvidence, revision: number): KnownVersion 
 
 /** Counts the known versions at or below a revision. */
 export function countVersions({ versions }: KeyEvidence, revision: number): number {
-  let low = 0;
-  let high = versions.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((versions[middle]?.revision ?? 0) <= revision) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(versions, (known) => known.revision <= revision);
 }
 
 function conflicts(a: KnownVersion, b: KnownVersion): boolean {

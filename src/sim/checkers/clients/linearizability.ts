@@ -6,6 +6,7 @@
 // together are also checked together. Revisions and versions are ignored, so any store can be checked. Pure
 // and deterministic.
 
+import { appendTo } from '../../../base/collections.js';
 import { KvorumError } from '../../../base/errors.js';
 import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
@@ -160,11 +161,7 @@ function byKey(operations: readonly HistoryOperation[]): Map<string, HistoryOper
   for (const operation of operations) {
     // A failed transaction touches no key.
     if (operation.op === 'txn' && operation.out.st === 'fail') continue;
-    for (const key of operation.keys ?? [operation.k]) {
-      const known = keys.get(key);
-      if (known === undefined) keys.set(key, [operation]);
-      else known.push(operation);
-    }
+    for (const key of operation.keys ?? [operation.k]) appendTo(keys, key, operation);
   }
   return keys;
 }

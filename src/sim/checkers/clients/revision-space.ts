@@ -2,6 +2,7 @@
 // writes, so that a write with an unknown revision cannot have used them, and how far the store had advanced
 // at a given time.
 
+import { countBelow } from '../../../base/collections.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { isOwnRevision, reportedVersion } from './known-versions.js';
 
@@ -59,16 +60,4 @@ export class RevisionSpace {
   upperBoundAt(time: number): number {
     return this.lowest[countBelow(this.calls, time + 1)] ?? Infinity;
   }
-}
-
-/** Counts the numbers below `limit` in an ascending list. */
-function countBelow(ascending: readonly number[], limit: number): number {
-  let low = 0;
-  let high = ascending.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((ascending[middle] ?? 0) < limit) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -1,6 +1,8 @@
 // Indexes a store's history so that checkers can query the state at any revision. The data comes from raw
 // store records, not from the code that serves clients.
 
+import { appendTo, partitionPoint } from '../../../base/collections.js';
+
 /** One version of one key, or its deletion, in the store's history. */
 export interface VersionFact {
   readonly revision: number;
@@ -23,9 +25,9 @@ export class Timeline {
   constructor(facts: readonly VersionFact[]) {
     this.facts = facts;
     for (const fact of facts) {
-      add(this.byKey, fact.key, fact);
-      add(this.byRevision, fact.revision, fact);
-      if (!fact.deleted) add(this.byValue, fact.value, fact);
+      appendTo(this.byKey, fact.key, fact);
+      appendTo(this.byRevision, fact.revision, fact);
+      if (!fact.deleted) appendTo(this.byValue, fact.value, fact);
     }
     this.keys = [...this.byKey.keys()].sort();
   }
@@ -33,14 +35,7 @@ export class Timeline {
   /** The newest version of a key at a revision; `undefined` when it does not exist then. */
   at(key: string, revision: number): VersionFact | undefined {
     const ofKey = this.byKey.get(key) ?? [];
-    let low = 0;
-    let high = ofKey.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((ofKey[middle]?.revision ?? 0) <= revision) low = middle + 1;
-      else high = middle;
-    }
-    const newest = ofKey[low - 1];
+    const newest = ofKey[partitionPoint(ofKey, (fact) => fact.revision <= revision) - 1];
     return newest?.deleted === false ? newest : undefined;
   }
 
@@ -61,10 +56,4 @@ export class Timeline {
   withValue(value: string): readonly VersionFact[] {
     return this.byValue.get(value) ?? [];
   }
-}
-
-function add<K>(map: Map<K, VersionFact[]>, key: K, fact: VersionFact): void {
-  const list = map.get(key);
-  if (list === undefined) map.set(key, [fact]);
-  else list.push(fact);
 }

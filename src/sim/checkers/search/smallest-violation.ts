@@ -11,6 +11,7 @@
 // halves, then quarters and so on, and keep each subset that still fails. Source: A. Zeller, R. Hildebrandt,
 // "Simplifying and Isolating Failure-Inducing Input" (2002).
 
+import { countBelow, partitionPoint } from '../../../base/collections.js';
 import { searchLinearization } from './linearization-search.js';
 import { noValue, prune, type Register, type RegisterOperation } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
@@ -167,14 +168,7 @@ class Writers {
 
 /** Counts the operations called at or before `end`. The list is sorted by call time. */
 function countUpTo(operations: readonly RegisterOperation[], end: number): number {
-  let low = 0;
-  let high = operations.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((operations[middle]?.call ?? 0) <= end) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(operations, ({ call }) => call <= end);
 }
 
 /** Indexes the subset's definite writes by return time. */
@@ -202,14 +196,7 @@ class DefiniteWrites {
    * overwritten.
    */
   latestCallBefore(time: number): number {
-    let low = 0;
-    let high = this.returns.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.returns[middle] ?? 0) < time) low = middle + 1;
-      else high = middle;
-    }
-    return this.calls[low - 1] ?? -Infinity;
+    return this.calls[countBelow(this.returns, time) - 1] ?? -Infinity;
   }
 }
 

@@ -2,6 +2,7 @@
 // value that is read must therefore lie between the number of increments already acknowledged and the number
 // that may have happened, and no two increments may produce the same value.
 
+import { countBelow } from '../../../base/collections.js';
 import type { HistoryOperation } from '../../history/file.js';
 import { checkRealTimeOrder, type TimedOperation } from '../clients/real-time.js';
 import type { Findings } from '../findings.js';
@@ -91,16 +92,4 @@ function checkOnce(key: string, readings: readonly Reading[], findings: Findings
 function toTimed({ operation, before, own }: Reading): TimedOperation<HistoryOperation> {
   const { call: called, ret } = operation;
   return { operation, called, returned: ret ?? Infinity, revision: before + own, isWrite: own > 0 };
-}
-
-/** Counts the times before `time` in an ascending list. */
-function countBelow(times: readonly number[], time: number): number {
-  let low = 0;
-  let high = times.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((times[middle] ?? Infinity) < time) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

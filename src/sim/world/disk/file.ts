@@ -88,11 +88,6 @@ export class VirtualFile {
     this.pending = [];
   }
 
-  /** Whether everything that programs see is also on the disk. */
-  isDurable(): boolean {
-    return this.size === this.durableSize && this.current.subarray(0, this.size).equals(this.durableBytes());
-  }
-
   /**
    * Simulates a power loss: `fate` and random choices decide which unsynced writes survive. A file that grew
    * normally extends only to its last surviving sector.
