@@ -60,6 +60,14 @@ export class Prng {
     return list[this.integer(0, list.length - 1)] as T;
   }
 
+  /** A copy of the list in random order. */
+  shuffle<T>(list: readonly T[]): T[] {
+    const rest = [...list];
+    const order: T[] = [];
+    while (rest.length > 0) order.push(...rest.splice(this.integer(0, rest.length - 1), 1));
+    return order;
+  }
+
   /** `length` pseudo-random bytes. */
   bytes(length: number): Uint8Array {
     const result = new Uint8Array(length);

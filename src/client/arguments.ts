@@ -607,3 +607,12 @@ export function checkQueueName(value: unknown): string {
 
 /** The longest suffix of a queue key: `/claims/` and the 20-digit sequence number of an item. */
 const queueSuffixBytesMax = 28;
+
+/** Copies an optional array. Holes become `undefined`, so that the check of the items rejects them. */
+export function checkList<Item>(given: readonly Item[] | undefined, what: string): readonly Item[];
+export function checkList(given: unknown, what: string): readonly unknown[];
+export function checkList(given: unknown, what: string): readonly unknown[] {
+  if (given === undefined) return [];
+  if (isArray(given)) return Array.from(given);
+  throw invalid(`${what} must be an array, not ${describeArgument(given)}`);
+}

@@ -61,3 +61,14 @@ function sleep(engine: ClientEngine, ms: number, signal: AbortSignal | undefined
     });
   });
 }
+
+/** Resolves after a random time between `msMin` and `msMax`. */
+export function randomPause(engine: ClientEngine, msMin: number, msMax: number): Promise<void> {
+  return new Promise((resolve) => {
+    engine.beginWait();
+    engine.pause(msMin, msMax, () => {
+      engine.endWait();
+      resolve();
+    });
+  });
+}

@@ -12,6 +12,7 @@ import { copyBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, PutOperation } from '../kv/commands.js';
 import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
+import { randomPause } from './clock.js';
 import { isAborted, abortReason, stopListening, listenTo } from './abort-signals.js';
 import * as check from './arguments.js';
 import { updateError } from './call-errors.js';
@@ -155,7 +156,7 @@ export class Updates {
     let paceMs = writeMs;
     for (let polls = 0; polls < pollsMax; polls++) {
       const polledMs = this.#engine.nowMs();
-      await this.#sleep(paceMs, 2 * paceMs);
+      await randomPause(this.#engine, paceMs, 2 * paceMs);
       if (this.#engine.nowMs() >= deadlineMs) break;
       const found = await this.#read(update, deadlineMs);
       if (found?.modRevision === record?.modRevision) break;
@@ -171,16 +172,6 @@ export class Updates {
     const found = await update.get(this.#remainingMs(deadlineMs));
     if (found instanceof KvorumError) throw updateError(found, update.key);
     return found.record;
-  }
-
-  #sleep(msMin: number, msMax: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#engine.beginWait();
-      this.#engine.pause(msMin, msMax, () => {
-        this.#engine.endWait();
-        resolve();
-      });
-    });
   }
 
   #remainingMs(deadlineMs: number): number {

@@ -70,7 +70,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkFaultContext)
 }
 
 function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFaultEffect {
-  const order = shuffled(nodes, prng);
+  const order = prng.shuffle(nodes);
   const size = prng.integer(1, nodes.length - 1);
   const inFirst = new Set(order.slice(0, size));
   for (const client of clients) if (prng.chance(0.5)) inFirst.add(client);
@@ -82,7 +82,7 @@ function splitNetwork({ nodes, clients, prng }: NetworkFaultContext): NetworkFau
 }
 
 function ringNetwork({ nodes, prng }: NetworkFaultContext): NetworkFaultEffect {
-  const order = shuffled(nodes, prng);
+  const order = prng.shuffle(nodes);
   const distance = (from: string, to: string): number =>
     (order.indexOf(to) - order.indexOf(from) + order.length) % order.length;
   const isNode = (id: string): boolean => order.includes(id);
@@ -153,11 +153,4 @@ function clientsCut({ clients, victims, prng }: NetworkFaultContext): NetworkFau
         words: `${names} refuses new client connections`,
       };
   }
-}
-
-function shuffled(ids: readonly string[], prng: Prng): string[] {
-  const rest = [...ids];
-  const order: string[] = [];
-  while (rest.length > 0) order.push(...rest.splice(prng.integer(0, rest.length - 1), 1));
-  return order;
 }

@@ -1,9 +1,8 @@
 // Measures the CPU time and memory of a benchmarked cluster's processes. Works only for local processes on
 // Linux.
 
-import { readFileSync } from 'node:fs';
-import { hasProcFiles } from '../../base/platform.js';
 import type { KvorumClient } from '../../client/index.js';
+import { readProcFile } from '../children/process-table.js';
 
 export interface ProcessMemory {
   readonly id: string;
@@ -36,7 +35,7 @@ export async function localProcesses(client: KvorumClient): Promise<NodeProcess[
 
 export function measureMemory(processes: readonly NodeProcess[]): ProcessMemory[] {
   return processes.flatMap(({ id, pid }) => {
-    const kilobytes = /^RssAnon:\s+(\d+) kB$/m.exec(readProcess(pid, 'status'))?.[1];
+    const kilobytes = /^RssAnon:\s+(\d+) kB$/m.exec(readProcFile(pid, 'status') ?? '')?.[1];
     return kilobytes === undefined ? [] : [{ id, rssAnonBytes: Number(kilobytes) * 1_024 }];
   });
 }
@@ -78,20 +77,10 @@ function processorMicroseconds(processes: readonly NodeProcess[]): Map<string, n
   for (const { id, pid } of processes) {
     // The second field is the program name in parentheses, and may contain any character. User and system
     // time are fields 14 and 15.
-    const stat = readProcess(pid, 'stat');
+    const stat = readProcFile(pid, 'stat') ?? '';
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     const ticks = Number(fields[11]) + Number(fields[12]);
     if (Number.isSafeInteger(ticks)) times.set(id, (ticks * 1_000_000) / ticksPerSecond);
   }
   return times;
-}
-
-/** Reads a file in /proc. Returns an empty string if it is unavailable. */
-function readProcess(pid: number, name: string): string {
-  if (!hasProcFiles) return '';
-  try {
-    return readFileSync(`/proc/${pid}/${name}`, 'utf8');
-  } catch {
-    return '';
-  }
 }

@@ -71,7 +71,8 @@ export function hasVariable(pid: number, name: string): boolean | undefined {
   return wasLoading && processInfo(process.pid)?.environmentBytes !== undefined ? undefined : false;
 }
 
-function readProcFile(pid: number, name: string): string | undefined {
+/** Reads a process's file in /proc. Returns `undefined` if it is unavailable. */
+export function readProcFile(pid: number, name: string): string | undefined {
   if (!hasProcFiles) return undefined;
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'latin1');

@@ -32,12 +32,6 @@ export function checkObject<Fields extends object>(given: Fields, known: readonl
   );
 }
 
-export function checkList<Item>(given: readonly Item[] | undefined, what: string): readonly Item[] {
-  if (given === undefined) return [];
-  if (check.isArray(given)) return Array.from(given as readonly Item[]);
-  throw check.invalid(`${what} must be an array, not ${check.describeArgument(given)}`);
-}
-
 export function checkName(name: unknown, what: 'user' | 'role'): string {
   if (typeof name !== 'string') throw check.invalid(`a ${what} name must be text, not ${check.describeArgument(name)}`);
   checkAccessName(name, what);
@@ -58,7 +52,7 @@ export function checkPassword(password: unknown): Uint8Array {
 /** Validates a user definition. The caller has already rejected unknown fields. */
 export function parseUser(given: AccessUserDefinition): Omit<User, 'passwordHash'> {
   const name = checkName(given.name, 'user');
-  const roles = checkList(given.roles, `the roles of the user "${name}"`).map((role) => checkName(role, 'role'));
+  const roles = check.checkList(given.roles, `the roles of the user "${name}"`).map((role) => checkName(role, 'role'));
   checkUser({ name, roles });
   return { name, roles, limits: parseUserLimits(given.limits, name) };
 }
@@ -79,10 +73,10 @@ export function checkInteger(value: unknown, what: string, min: number, max: num
 export function parseRole(definition: AccessRoleDefinition): Role {
   const given = checkObject(definition, ['name', 'grants', 'verbs'], 'a role');
   const name = checkName(given.name, 'role');
-  const grants = checkList(given.grants, `the grants of the role "${name}"`).map((grant, position) =>
-    parseGrant(grant, `grant ${position + 1} of the role "${name}"`),
-  );
-  const verbs = checkList(given.verbs, `the verbs of the role "${name}"`).map(checkVerb);
+  const grants = check
+    .checkList(given.grants, `the grants of the role "${name}"`)
+    .map((grant, position) => parseGrant(grant, `grant ${position + 1} of the role "${name}"`));
+  const verbs = check.checkList(given.verbs, `the verbs of the role "${name}"`).map(checkVerb);
   const role = { name, grants, verbs: [...new Set(verbs)].sort() };
   checkRole(role);
   return role;

@@ -3,7 +3,7 @@
 import { AccessWriter } from '../../kv/access/encoding.js';
 import { rootRole, type AccessChange, type Role, type User } from '../../kv/access/model.js';
 import * as check from '../arguments.js';
-import { checkList, checkObject, parseRole, parseUser } from './arguments.js';
+import { checkObject, parseRole, parseUser } from './arguments.js';
 import type { AccessDefinitions } from './types.js';
 
 export interface Definitions {
@@ -17,10 +17,10 @@ export function parseDefinitions(definitions: AccessDefinitions): Definitions {
   if (given.users === undefined || given.roles === undefined) {
     throw check.invalid('the table must have both users and roles; to remove all of one kind, give an empty array');
   }
-  const roles = checkList(given.roles, 'roles').map(parseRole);
-  const users = checkList(given.users, 'users').map((user) =>
-    parseUser(checkObject(user, ['name', 'roles', 'limits', 'hasPassword'], 'a user')),
-  );
+  const roles = check.checkList(given.roles, 'roles').map(parseRole);
+  const users = check
+    .checkList(given.users, 'users')
+    .map((user) => parseUser(checkObject(user, ['name', 'roles', 'limits', 'hasPassword'], 'a user')));
   const roleNames = uniqueNames(roles, 'role').add(rootRole);
   uniqueNames(users, 'user');
   for (const user of users) {

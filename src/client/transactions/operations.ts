@@ -120,7 +120,7 @@ export function toTransactionOperation(given: Transaction, name = 'the transacti
   if (tooDeep !== undefined) throw tooDeep;
   const { compare, success, failure } = checkStepFields(given, transactionNames, name);
   const compares: Compare[] = [];
-  checkList(compare, `compare of ${name}`).forEach((one, at) => {
+  check.checkList(compare, `compare of ${name}`).forEach((one, at) => {
     compares.push(...parseCompares(one as CompareOptions, `compare[${at}] of ${name}`));
   });
   return {
@@ -225,7 +225,7 @@ function isWriting(step: Operation): boolean {
 function parseSteps(given: unknown, branch: string, name: string, depth: number): Operation[] {
   // `flatMap` is avoided here, because it costs as much time as validating a step.
   const steps: Operation[] = [];
-  checkList(given, `${branch} of ${name}`).forEach((step, at) => {
+  check.checkList(given, `${branch} of ${name}`).forEach((step, at) => {
     steps.push(...parseStep(step, `${branch}[${at}] of ${name}`, depth));
   });
   return steps;
@@ -373,13 +373,6 @@ function parseRelation<T>(given: unknown, isValue: (one: unknown) => one is T, n
     );
   }
   throw check.invalid(`${name} must be a value, or one such as { '!=': value }; relations are ${relations.join(' ')}`);
-}
-
-function checkList(given: unknown, name: string): readonly unknown[] {
-  if (given === undefined) return [];
-  // `Array.from` turns holes into `undefined`, so that they are rejected.
-  if (check.isArray(given)) return Array.from(given);
-  throw check.invalid(`${name} must be an array, not ${check.describeArgument(given)}`);
 }
 
 function checkStepFields<Fields extends object>(

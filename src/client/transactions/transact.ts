@@ -2,6 +2,7 @@
 // or the signal aborts. It never retries a commit that may have taken effect, and sends nothing once the call
 // has ended.
 
+import { randomPause } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from '../wait-scope.js';
@@ -42,7 +43,7 @@ export async function transact<T>(
       const { revision, changed = [] } = done === undefined ? {} : await attempt.commit(isLast);
       if (done !== undefined && revision !== undefined) return { result: done.result, revision };
       if (isLast) throw tooManyConflicts(attemptsMax, changed);
-      await waitScope.race(randomPause(engine, Math.min(2 ** attempts, 200)));
+      await waitScope.race(randomPause(engine, 0, Math.min(2 ** attempts, 200)));
       attempt = new Attempt(call);
     }
   } finally {
@@ -54,17 +55,6 @@ export async function transact<T>(
 function uncommittedError(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string, cause?: unknown): KvorumError {
   const details = { operation: 'transact' };
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
-}
-
-/** Resolves after a random time of up to `msMax`. */
-function randomPause(engine: ClientEngine, msMax: number): Promise<void> {
-  return new Promise((resolve) => {
-    engine.beginWait();
-    engine.pause(0, msMax, () => {
-      engine.endWait();
-      resolve();
-    });
-  });
 }
 
 function tooManyConflicts(attempts: number, changed: readonly Changed[]): KvorumError {

@@ -20,7 +20,7 @@ export function split(random: Prng, hosts: readonly string[]): Route[] {
 
 /** Like `split`, but the size of the smaller side is uniformly distributed. */
 export function splitBySize(random: Prng, hosts: readonly string[]): Route[] {
-  const shuffled = shuffle(random, hosts);
+  const shuffled = random.shuffle(hosts);
   const size = random.integer(1, Math.max(1, Math.floor(hosts.length / 2)));
   return shuffled.slice(0, size).flatMap((a) => shuffled.slice(size).flatMap((b) => bothDirections(a, b)));
 }
@@ -91,7 +91,7 @@ export const topologies: readonly Topology[] = ['star', 'ring', 'chain', 'bridge
  * groups share one node. Positions are random.
  */
 export function topologyRoutes(random: Prng, topology: Topology, nodes: readonly string[]): Route[] {
-  const order = shuffle(random, nodes);
+  const order = random.shuffle(nodes);
   const count = order.length;
   const middle = Math.floor(count / 2);
   const isOpen = (a: number, b: number): boolean => {
@@ -136,11 +136,4 @@ export function bothDirections(a: string, b: string): Route[] {
     [a, b],
     [b, a],
   ];
-}
-
-function shuffle<T>(random: Prng, list: readonly T[]): T[] {
-  const rest = [...list];
-  const order: T[] = [];
-  while (rest.length > 0) order.push(...rest.splice(random.integer(0, rest.length - 1), 1));
-  return order;
 }

@@ -2,7 +2,8 @@
 // mistake in it must never widen a grant, so an empty or cut-off bound is an error.
 
 import { Document, isAlias, isMap, isNode, isPair, isScalar, isSeq, visit } from 'yaml';
-import { parseRole, parseUser, checkObject, checkList, checkInteger } from '../../../client/access/arguments.js';
+import { parseRole, parseUser, checkObject, checkInteger } from '../../../client/access/arguments.js';
+import { checkList } from '../../../client/arguments.js';
 import { parseDefinitions } from '../../../client/access/difference.js';
 import {
   KvorumError,
