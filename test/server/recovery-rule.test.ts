@@ -143,11 +143,11 @@ describe('the current process of a peer', () => {
     const received = new Incarnations();
     proved(received, 'original');
     expect(proved(received, 'copy')).toBe('newer');
-    expect(proved(received, 'original')).toBe('twice');
+    expect(proved(received, 'original')).toBe('duplicate');
     expect(proved(received, 'copy')).toBe('known');
     expect(proved(received, 'original', received.challenge(), true)).toBe('newer');
     expect(proved(received, 'original')).toBe('known');
-    expect(proved(received, 'copy')).toBe('twice');
+    expect(proved(received, 'copy')).toBe('duplicate');
     expect(proved(received, 'restarted')).toBe('newer');
   });
 

@@ -97,7 +97,7 @@ describe.each([false, true])('a rebuild (history removed: %s)', (compacts) => {
     const bench = upgraded(benchWith(records));
     const message = expect.stringContaining('failed its verification') as unknown;
     expect(bench.restart().found).toMatchObject({
-      kind: 'damaged',
+      kind: 'corrupt',
       corruption: { what: 'store', name: 'db', message },
     });
     expectUntouched(bench, records);
@@ -106,7 +106,7 @@ describe.each([false, true])('a rebuild (history removed: %s)', (compacts) => {
   test('reports a revoked lease that has come back', () => {
     const { found } = upgraded(benchWith(reverted(states, (key) => key.startsWith('E/')))).restart();
     const message = expect.stringContaining('table hash') as unknown;
-    expect(found).toMatchObject({ kind: 'damaged', corruption: { what: 'store', message } });
+    expect(found).toMatchObject({ kind: 'corrupt', corruption: { what: 'store', message } });
   });
 });
 
