@@ -18,6 +18,8 @@ const graceMsDefault = 5_000;
 
 /** Throws INVALID_ARGUMENT. */
 export function parseGraceMs(options: CloseOptions = {}): number {
+  // A bound `close` that listens for a signal is called with the signal's name.
+  if (typeof options === 'string' && /^SIG[A-Z\d]+$/.test(options)) return graceMsDefault;
   const { graceMs = graceMsDefault } = checkOptions(options, 'close', ['graceMs']);
   return checkInteger(graceMs, 'graceMs', 0, kitLimits.delayMsMax);
 }

@@ -309,6 +309,7 @@ describe('closing', () => {
     await expect(worker.close({ graceMs: -1 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
     await worker.close({ graceMs: 25_000 });
     expect([seen, await f.jobs.list('succeeded').all(), f.errors]).toMatchObject([['a'], [{ id: 'a' }], []]);
+    await expect(worker.close('SIGTERM' as never)).resolves.toBeUndefined();
   });
 
   test('a worker gives a saga back between two steps', async () => {
