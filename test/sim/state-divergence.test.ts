@@ -47,8 +47,9 @@ class Fixture {
 
   /** Alters the node's state, so that its hash differs for every later entry. */
   corrupt({ node }: Machine): void {
-    const stateMachine = node?.stateMachine as unknown as { stateLow: number };
-    stateMachine.stateLow ^= 1;
+    const stateMachine = node?.stateMachine ?? expect.unreachable('the node is not running');
+    const applied = stateMachine['applied'];
+    stateMachine['applied'] = { ...applied, stateLow: (applied.stateLow ^ 1) >>> 0 };
     const proposals = [{ kind: 'noop' as const, payload: new Uint8Array() }];
     const leader = this.leader?.node as unknown as { replica: { loop: { step(input: LoopInput): void } } };
     leader.replica.loop.step({ kind: 'propose', proposals });
