@@ -17,7 +17,7 @@ import { encodeClientFrames } from '../src/wire/clients/request-codec.js';
 import type { ClientFrame } from '../src/wire/clients/requests.js';
 import { decodeServerFrames } from '../src/wire/clients/response-codec.js';
 import { encodeWatchRequest, watchTopic } from '../src/wire/clients/watches.js';
-import { ownVersions } from '../src/wire/versions.js';
+import { localVersions } from '../src/wire/versions.js';
 import type { MeasuredNode } from './memory-node.js';
 
 export const smallValue = Buffer.alloc(1_000, 's');
@@ -179,7 +179,7 @@ export class Native extends Protocol {
       socket.on('error', () => undefined),
       'open',
     );
-    socket.send(encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }, ...frames]));
+    socket.send(encodeClientFrames([{ kind: 'hello', ...localVersions, clusterId: undefined }, ...frames]));
     return socket;
   }
 }

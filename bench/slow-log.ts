@@ -5,7 +5,7 @@
 //   npm run bench:run -- slow-log [--seconds 5] [--clients 1,64,1000]
 
 import { parseArgs } from 'node:util';
-import { Samples } from '../src/cli/doctor/samples.js';
+import { MetricSamples } from '../src/cli/doctor/samples.js';
 import { integerListParser, integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { Batch } from '../src/server/api/proposals.js';
@@ -54,10 +54,10 @@ try {
   const { cluster, client } = await startCluster(steadyLeader);
   const leader = await currentLeader(client);
   const address = cluster.nodes.find(({ id }) => id === leader)?.address ?? '';
-  const scrape = async (): Promise<Samples> => {
+  const scrape = async (): Promise<MetricSamples> => {
     // A node caches its metrics for a second.
     await aWhile(1_050);
-    return new Samples(await (await fetch(`http://${address}/metrics`)).text());
+    return new MetricSamples(await (await fetch(`http://${address}/metrics`)).text());
   };
   const rows = [['request', 'clients', 'batch', 'leader CPU µs', 'log ns', 'share']];
   let before = await scrape();

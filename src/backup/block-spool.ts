@@ -20,15 +20,15 @@ export interface SpoolOptions {
 
 const memoryBytesDefault = 16 * mebibyte;
 /** The limit in memory if no directory is writable, as in a container with a read-only file system. */
-const fallbackBytesMax = 512 * mebibyte;
-const checkpointBytes = 8 * mebibyte;
+const memoryFallbackBytesMax = 512 * mebibyte;
+const freeSpaceCheckIntervalBytes = 8 * mebibyte;
 
 /** Calls must not overlap, and the spool must be closed. */
 export class BlockSpool {
   private readonly blockBytes: number;
   private readonly options: SpoolOptions;
-  private inMemory: Buffer[] = [];
-  private fileBlocks = 0;
+  private memoryBlocks: Buffer[] = [];
+  private fileBlockCount = 0;
   private uncheckedBytes = Infinity;
   private file: { readonly descriptor: number; readonly directory: string } | undefined;
   /** Why no file could be created. */
@@ -41,36 +41,36 @@ export class BlockSpool {
 
   /** Stores a block, which must not change afterwards, and returns its number. Rejects with `DISK`. */
   async append(block: Buffer): Promise<number> {
-    const { blockBytes, inMemory } = this;
+    const { blockBytes, memoryBlocks } = this;
     const { memoryBytesMax = memoryBytesDefault, checkFreeSpace } = this.options;
-    const memoryBytes = inMemory.length * blockBytes;
+    const memoryBytes = memoryBlocks.length * blockBytes;
     if (memoryBytes >= memoryBytesMax && this.file === undefined && this.openFailure === undefined) {
       await this.createFile();
     }
     if (this.file === undefined) {
-      if (memoryBytes >= fallbackBytesMax) throw this.diskError(this.openFailure);
-      return inMemory.push(block) - 1;
+      if (memoryBytes >= memoryFallbackBytesMax) throw this.diskError(this.openFailure);
+      return memoryBlocks.push(block) - 1;
     }
-    if ((this.uncheckedBytes += blockBytes) > checkpointBytes) {
+    if ((this.uncheckedBytes += blockBytes) > freeSpaceCheckIntervalBytes) {
       this.uncheckedBytes = blockBytes;
       await checkFreeSpace?.();
     }
-    await this.transfer(write, block, this.fileBlocks);
-    return inMemory.length + this.fileBlocks++;
+    await this.transfer(write, block, this.fileBlockCount);
+    return memoryBlocks.length + this.fileBlockCount++;
   }
 
   /** Rejects with `DISK`. */
   async read(number: number): Promise<Buffer> {
-    const kept = this.inMemory[number];
+    const kept = this.memoryBlocks[number];
     if (kept !== undefined) return kept;
     const block = Buffer.allocUnsafe(this.blockBytes);
-    await this.transfer(read, block, number - this.inMemory.length);
+    await this.transfer(read, block, number - this.memoryBlocks.length);
     return block;
   }
 
   async close(): Promise<void> {
     const { file } = this;
-    this.inMemory = [];
+    this.memoryBlocks = [];
     this.file = undefined;
     // The contents are no longer needed, so a failure loses nothing.
     if (file !== undefined) await promisify(close)(file.descriptor).catch(() => undefined);
@@ -89,7 +89,7 @@ export class BlockSpool {
     }
   }
 
-  private async transfer(call: Transfer, block: Buffer, position: number): Promise<void> {
+  private async transfer(call: FileIoFunction, block: Buffer, position: number): Promise<void> {
     const { descriptor = -1 } = this.file ?? {};
     for (let at = 0; at < block.length;) {
       at += await new Promise<number>((resolve, reject) => {
@@ -108,7 +108,7 @@ export class BlockSpool {
   }
 }
 
-type Transfer = (
+type FileIoFunction = (
   descriptor: number,
   buffer: Buffer,
   offset: number,

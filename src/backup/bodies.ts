@@ -26,18 +26,18 @@ export interface BackupTotals {
   readonly bytes: number;
 }
 
-export const noTotals: BackupTotals = { versions: 0, deletions: 0, revisionTimes: 0, bytes: 0 };
+export const zeroTotals: BackupTotals = { versions: 0, deletions: 0, revisionTimes: 0, bytes: 0 };
 
 const kindPut = 1;
 const kindDelete = 2;
 const versionHeaderBytes = 15;
-const writtenBytes = 28;
+const putFieldsBytes = 28;
 const revisionTimeBytes = 32;
 const totalsBytes = 32;
 const noBytes = new Uint8Array(0);
 
 export function versionBytes({ key, deleted: isDeleted, value }: SavedVersion): number {
-  return versionHeaderBytes + key.length + (isDeleted ? 0 : writtenBytes + value.length);
+  return versionHeaderBytes + key.length + (isDeleted ? 0 : putFieldsBytes + value.length);
 }
 
 export function encodeVersions(versions: readonly SavedVersion[]): Uint8Array {
@@ -61,12 +61,12 @@ function writeVersion(body: Buffer, at: number, version: SavedVersion): number {
   putUint64(body, version.version, next + 8);
   putUint64(body, version.leaseId, next + 16);
   putUint32(body, value.length, next + 24);
-  body.set(value, next + writtenBytes);
-  return next + writtenBytes + value.length;
+  body.set(value, next + putFieldsBytes);
+  return next + putFieldsBytes + value.length;
 }
 
 /** Progress through the versions of a backup. */
-export interface VersionsRead {
+export interface VersionsProgress {
   /** History position of the last version read. */
   readonly position: HistoryPosition;
   readonly totals: BackupTotals;
@@ -78,10 +78,10 @@ export interface VersionsRead {
  */
 export function checkVersions(
   body: Buffer,
-  before: VersionsRead,
+  before: VersionsProgress,
   revisionMax: number,
   valueBytesMax: number,
-): VersionsRead | string {
+): VersionsProgress | string {
   let { revision: last, sub: lastSub } = before.position;
   let { versions, deletions, bytes } = before.totals;
   for (let at = 0; at < body.length;) {
@@ -95,7 +95,7 @@ export function checkVersions(
     const isDeleted = body[at + 12] === kindDelete;
     if (isDeleted) deletions++;
     else versions++;
-    bytes += end - at - versionHeaderBytes - (isDeleted ? 0 : writtenBytes);
+    bytes += end - at - versionHeaderBytes - (isDeleted ? 0 : putFieldsBytes);
     last = revision;
     lastSub = sub;
     at = end;
@@ -113,11 +113,11 @@ function endOfVersion(body: Buffer, at: number, valueBytesMax: number): number |
   const next = at + versionHeaderBytes + keyBytes;
   if (kind !== kindPut && kind !== kindDelete) return `a key version has the unknown kind ${kind}`;
   if (keyBytes > kvLimits.keyBytesMax) return `a key of ${keyBytes} bytes is over the limit`;
-  if (next + (kind === kindPut ? writtenBytes : 0) > body.length) return 'the frame ends inside a key';
+  if (next + (kind === kindPut ? putFieldsBytes : 0) > body.length) return 'the frame ends inside a key';
   if (kind === kindDelete) return next;
   const valueBytes = body.readUInt32BE(next + 24);
   if (valueBytes > valueBytesMax) return `a value of ${valueBytes} bytes is over the limit`;
-  const end = next + writtenBytes + valueBytes;
+  const end = next + putFieldsBytes + valueBytes;
   return end > body.length ? 'the frame ends inside a value' : end;
 }
 
@@ -140,7 +140,7 @@ function readVersion(body: Buffer, at: number): SavedVersion {
   if (body[at + 12] === kindDelete) {
     return { revision, sub, key, deleted: true, value: noBytes, createRevision: 0, version: 0, leaseId: 0 };
   }
-  const end = next + writtenBytes + body.readUInt32BE(next + 24);
+  const end = next + putFieldsBytes + body.readUInt32BE(next + 24);
   // Avoid object spread here: it is ten times slower than listing the fields, and this function runs for
   // every key version.
   return {
@@ -148,7 +148,7 @@ function readVersion(body: Buffer, at: number): SavedVersion {
     sub,
     key,
     deleted: false,
-    value: body.subarray(next + writtenBytes, end),
+    value: body.subarray(next + putFieldsBytes, end),
     createRevision: uint64At(body, next),
     version: uint64At(body, next + 8),
     leaseId: uint64At(body, next + 16),

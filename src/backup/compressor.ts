@@ -7,12 +7,12 @@ import { FrameWriter, type Frame } from './frames.js';
 /** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
 const bodyBytesMin = 256;
 /** After this many incompressible frames in a row, compression is tried only once per this many frames. */
-const incompressibleMax = 16;
+const incompressibleFramesMax = 16;
 /**
  * The number of frames that may be deflated while the next frame is read. Together with that next frame, they
  * use three of the four pool threads, which leaves one for writes.
  */
-const inFlightDefault = 2;
+const inFlightFramesDefault = 2;
 
 interface PendingFrame {
   readonly frame: Frame;
@@ -22,12 +22,12 @@ interface PendingFrame {
 
 export class BackupCompressor {
   private readonly writer = new FrameWriter();
-  private readonly pending: PendingFrame[] = [];
+  private readonly pendingFrames: PendingFrame[] = [];
   private incompressibleCount = 0;
   private readonly inFlightMax: number;
 
   /** With `inFlightMax` 0, one frame is deflated at a time and none is held back. */
-  constructor(inFlightMax = inFlightDefault) {
+  constructor(inFlightMax = inFlightFramesDefault) {
     this.inFlightMax = inFlightMax;
   }
 
@@ -38,16 +38,16 @@ export class BackupCompressor {
   async pack(frame: Frame): Promise<Uint8Array[]> {
     const { kind, compression, body, number } = frame;
     this.writer.version = frame.version;
-    const isSkipped = this.incompressibleCount >= incompressibleMax && number % incompressibleMax !== 0;
+    const isSkipped = this.incompressibleCount >= incompressibleFramesMax && number % incompressibleFramesMax !== 0;
     const isTried = kind === 'versions' && compression === 'plain' && body.length >= bodyBytesMin && !isSkipped;
     const compressed = isTried ? deflateBody(body) : undefined;
     // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame
     // may never be awaited.
     compressed?.catch(() => undefined);
-    this.pending.push({ frame, compressed });
-    const dueCount = Math.max(0, this.pending.length - (kind === 'versions' ? this.inFlightMax : 0));
+    this.pendingFrames.push({ frame, compressed });
+    const dueCount = Math.max(0, this.pendingFrames.length - (kind === 'versions' ? this.inFlightMax : 0));
     const packed: Uint8Array[] = [];
-    for (const due of this.pending.splice(0, dueCount)) packed.push(this.write(due.frame, await due.compressed));
+    for (const due of this.pendingFrames.splice(0, dueCount)) packed.push(this.write(due.frame, await due.compressed));
     return packed;
   }
 

@@ -15,7 +15,7 @@ import {
   decodeRevisionTimes,
   decodeTotals,
   decodeVersions,
-  noTotals,
+  zeroTotals,
   type BackupTotals,
 } from './bodies.js';
 import { bodyBytesMax, corruptBackup, FrameReader, type Frame, type FrameKind } from './frames.js';
@@ -27,7 +27,7 @@ export type BackupPart =
   | { readonly kind: 'end'; readonly totals: BackupTotals };
 
 /** The frame kinds that may follow each kind. */
-const allowedNext: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
+const allowedNextKinds: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>> = {
   nothing: ['header'],
   header: ['access', 'versions', 'revisionTimes', 'end'],
   access: ['access', 'versions', 'revisionTimes', 'end'],
@@ -38,11 +38,11 @@ const allowedNext: Readonly<Record<FrameKind | 'nothing', readonly FrameKind[]>>
 
 export class BackupDecoder {
   private readonly frames = new FrameReader();
-  private last: FrameKind | 'nothing' = 'nothing';
+  private lastFrameKind: FrameKind | 'nothing' = 'nothing';
   private revision = 0;
   private valueBytesMax: number = kvLimits.valueBytesMax;
   private position: HistoryPosition = { revision: 0, sub: 0 };
-  private totals: BackupTotals = noTotals;
+  private totals: BackupTotals = zeroTotals;
   /** The access items that the header announced and that have not arrived yet. */
   private accessItemsLeft = 0;
 
@@ -85,8 +85,9 @@ export class BackupDecoder {
 
   private decodePart(frame: Frame): BackupPart | string {
     const { kind } = frame;
-    if (!allowedNext[this.last].includes(kind)) return `unexpected frame order: ${kind} comes after ${this.last}`;
-    this.last = kind;
+    if (!allowedNextKinds[this.lastFrameKind].includes(kind))
+      return `unexpected frame order: ${kind} comes after ${this.lastFrameKind}`;
+    this.lastFrameKind = kind;
     const body = unpackBody(frame);
     if (typeof body === 'string') return body;
     switch (kind) {

@@ -9,7 +9,7 @@ import {
   encodeRevisionTimes,
   encodeTotals,
   encodeVersions,
-  noTotals,
+  zeroTotals,
   versionBytes,
   type BackupTotals,
 } from './bodies.js';
@@ -18,7 +18,7 @@ import { requiredFormatVersion, encodeHeader, type BackupHeader } from './header
 
 export class BackupEncoder {
   private readonly frames = new FrameWriter();
-  private totals: BackupTotals = noTotals;
+  private totals: BackupTotals = zeroTotals;
 
   /** Encodes the header frame. Call this first. */
   begin(header: BackupHeader): Uint8Array {

@@ -53,38 +53,38 @@ export interface Frame {
 export class FrameWriter {
   /** The format version of the file. Set it before the first frame. */
   version = 1;
-  private check = 0;
-  private count = 0;
+  private checksum = 0;
+  private frameCount = 0;
 
   /** Encodes the next frame. The first one is preceded by the file's preamble. */
   write(kind: FrameKind, body: Uint8Array, packing: Compression = 'plain'): Uint8Array {
-    const begin = this.count === 0 ? preambleBytes : 0;
+    const begin = this.frameCount === 0 ? preambleBytes : 0;
     const bytes = Buffer.allocUnsafe(begin + frameHeaderBytes + body.length);
     if (begin > 0) {
       bytes.set(magic);
       bytes.writeUInt32BE(this.version, magic.length);
-      this.check = crc32(bytes.subarray(0, begin));
+      this.checksum = crc32(bytes.subarray(0, begin));
     }
     bytes.writeUInt32BE(body.length, begin + 4);
-    bytes.writeUInt32BE(this.count++, begin + 8);
+    bytes.writeUInt32BE(this.frameCount++, begin + 8);
     bytes[begin + 12] = frameKinds[kind];
     bytes[begin + 13] = packing === 'deflated' ? 1 : 0;
     bytes.writeUInt16BE(0, begin + 14);
     bytes.set(body, begin + frameHeaderBytes);
-    this.check = crc32(bytes.subarray(begin + 4), this.check);
-    bytes.writeUInt32BE(this.check, begin);
+    this.checksum = crc32(bytes.subarray(begin + 4), this.checksum);
+    bytes.writeUInt32BE(this.checksum, begin);
     return bytes;
   }
 }
 
 /** Splits a file into frames, wherever its chunks begin and end. Buffers one frame. */
 export class FrameReader {
-  private waiting: Uint8Array[] = [];
-  private waitingBytes = 0;
+  private bufferedChunks: Uint8Array[] = [];
+  private bufferedBytes = 0;
   /** Bytes that must be buffered before parsing can continue. */
   private neededBytes = preambleBytes;
-  private check: number | undefined;
-  private count = 0;
+  private checksum: number | undefined;
+  private frameCount = 0;
   private offset = 0;
   private version = 0;
   private hasEnded = false;
@@ -99,17 +99,17 @@ export class FrameReader {
    * `FORMAT` for a newer file.
    */
   *push(bytes: Uint8Array): Generator<Frame> {
-    if (bytes.length > 0) this.waiting.push(bytes);
-    this.waitingBytes += bytes.length;
-    while (this.waitingBytes >= this.neededBytes) {
-      const window = asBuffer(concatBytes(this.waiting));
-      this.waiting = [window];
+    if (bytes.length > 0) this.bufferedChunks.push(bytes);
+    this.bufferedBytes += bytes.length;
+    while (this.bufferedBytes >= this.neededBytes) {
+      const window = asBuffer(concatBytes(this.bufferedChunks));
+      this.bufferedChunks = [window];
       if (this.hasEnded) {
         if (window.length > 0) throw corruptBackup(this.offset, 'unexpected data after the end frame');
         return;
       }
-      if (this.check === undefined) {
-        this.check = checkPreamble(window);
+      if (this.checksum === undefined) {
+        this.checksum = checkPreamble(window);
         this.version = window.readUInt32BE(magic.length);
         this.take(window, preambleBytes, frameHeaderBytes);
         continue;
@@ -123,7 +123,7 @@ export class FrameReader {
         this.neededBytes = frameBytes;
         return;
       }
-      const frame = this.parseFrame(window.subarray(0, frameBytes), this.check);
+      const frame = this.parseFrame(window.subarray(0, frameBytes), this.checksum);
       this.take(window, frameBytes, frameHeaderBytes);
       yield frame;
     }
@@ -132,21 +132,21 @@ export class FrameReader {
   /** Signals the end of the file. Throws `CORRUPT` if the end frame is missing. */
   end(): void {
     if (this.hasEnded) return;
-    const bytes = this.offset + this.waitingBytes;
+    const bytes = this.offset + this.bufferedBytes;
     throw corruptBackup(bytes, `the file is truncated: it ends after ${bytes} bytes without an end frame`);
   }
 
   private take(window: Buffer, bytes: number, neededBytes: number): void {
     // Keeping an empty remainder would make `concatBytes` copy the next chunk.
-    this.waiting = bytes < window.length ? [window.subarray(bytes)] : [];
-    this.waitingBytes -= bytes;
+    this.bufferedChunks = bytes < window.length ? [window.subarray(bytes)] : [];
+    this.bufferedBytes -= bytes;
     this.offset += bytes;
     this.neededBytes = this.hasEnded ? 0 : neededBytes;
   }
 
   private parseFrame(bytes: Buffer, before: number): Frame {
     const check = crc32(bytes.subarray(4), before);
-    const number = this.count;
+    const number = this.frameCount;
     if (bytes.readUInt32BE(0) !== check) {
       throw corruptBackup(this.offset, `frame ${number} has a checksum mismatch`);
     }
@@ -156,8 +156,8 @@ export class FrameReader {
     if (!isKnown || bytes.readUInt32BE(8) !== number) {
       throw corruptBackup(this.offset, `frame ${number} has an unknown kind or is out of order`);
     }
-    this.check = check;
-    this.count++;
+    this.checksum = check;
+    this.frameCount++;
     this.hasEnded = kind === 'end';
     const body = bytes.subarray(frameHeaderBytes);
     const { offset, version } = this;

@@ -39,10 +39,10 @@ export interface SalvageSummary {
   readonly isAccessLost: boolean;
 }
 
-type Check = (value: unknown) => boolean;
+type FieldValidator = (value: unknown) => boolean;
 
-const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
-const isText: Check = (value) => typeof value === 'string' && value !== '' && value.length <= 255;
+const isCount: FieldValidator = (value) => Number.isSafeInteger(value) && (value as number) >= 0;
+const isText: FieldValidator = (value) => typeof value === 'string' && value !== '' && value.length <= 255;
 
 function isSalvageSummary(value: unknown): boolean {
   const { lost, affectedKeys, isAccessLost } = (value ?? {}) as Record<string, unknown>;
@@ -50,7 +50,7 @@ function isSalvageSummary(value: unknown): boolean {
   return isList && isCount(affectedKeys) && typeof isAccessLost === 'boolean';
 }
 
-const fieldChecks: Readonly<Record<keyof BackupHeader, Check>> = {
+const fieldChecks: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   clusterId: isText,
   earlierIds: (value) => Array.isArray(value) && value.length <= 16 && value.every(isText),
   clusterName: (value) => value === null || isText(value),

@@ -27,11 +27,11 @@ const keyHashBytes = 16;
 const blockBytes = 256 * digestBytes;
 const partitionCount = 256;
 const keysMaxDefault = 131_072;
-const stepBytes = 32 * blockBytes;
+const yieldIntervalBytes = 32 * blockBytes;
 
 interface Partition {
   /** The numbers of its full blocks in the spool. */
-  readonly blocks: number[];
+  readonly blockNumbers: number[];
   tail: Buffer;
   tailBytes: number;
 }
@@ -46,7 +46,7 @@ export class KeyHistories {
   private readonly options: KeyHistoriesOptions;
   private readonly spool: BlockSpool;
   private readonly partitions = new Map<number, Partition>();
-  private bytesSinceStep = 0;
+  private bytesSinceYield = 0;
 
   constructor(options: KeyHistoriesOptions) {
     this.options = options;
@@ -58,7 +58,7 @@ export class KeyHistories {
     for (const version of versions) {
       const partition = this.append(version);
       if (partition.tailBytes < blockBytes) continue;
-      partition.blocks.push(await this.spool.append(partition.tail));
+      partition.blockNumbers.push(await this.spool.append(partition.tail));
       partition.tail = Buffer.allocUnsafe(blockBytes);
       partition.tailBytes = 0;
     }
@@ -92,7 +92,7 @@ export class KeyHistories {
     const index = second[1] & (partitionCount - 1);
     let partition = this.partitions.get(index);
     if (partition === undefined) {
-      partition = { blocks: [], tail: Buffer.allocUnsafe(blockBytes), tailBytes: 0 };
+      partition = { blockNumbers: [], tail: Buffer.allocUnsafe(blockBytes), tailBytes: 0 };
       this.partitions.set(index, partition);
     }
     const { tail } = partition;
@@ -110,14 +110,14 @@ export class KeyHistories {
 
   /** Returns the last digest of each live key, or `undefined` if the slice has too many keys. */
   private async replaySlice(
-    { blocks, tail, tailBytes }: Partition,
+    { blockNumbers, tail, tailBytes }: Partition,
     divisor: number,
     remainder: number,
     compactedRevision: Revision,
   ): Promise<Map<string, Digest> | undefined> {
     const { keysMax = keysMaxDefault, step } = this.options;
     const live = new Map<string, Digest>();
-    for (const number of [...blocks, undefined]) {
+    for (const number of [...blockNumbers, undefined]) {
       const block = number === undefined ? tail.subarray(0, tailBytes) : await this.spool.read(number);
       for (let at = 0; at < block.length; at += digestBytes) {
         if (block.readUIntBE(at, 6) % divisor !== remainder) continue;
@@ -128,8 +128,8 @@ export class KeyHistories {
         else live.set(key, digest);
       }
       if (live.size > keysMax) return undefined;
-      if ((this.bytesSinceStep += block.length) < stepBytes) continue;
-      this.bytesSinceStep = 0;
+      if ((this.bytesSinceYield += block.length) < yieldIntervalBytes) continue;
+      this.bytesSinceYield = 0;
       await step?.();
     }
     return live;

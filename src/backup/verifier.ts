@@ -8,7 +8,7 @@ import type { ByteString } from '../base/bytes.js';
 import { restoredAccessRecord } from '../kv/backup/access.js';
 import { checkContent, checkState, incompleteBackup } from '../kv/backup/integrity.js';
 import type { SavedVersion } from '../kv/backup/types.js';
-import { checkKnownLevel, currentSoftware } from '../kv/format-level.js';
+import { checkKnownLevel, currentFormatSupport } from '../kv/format-level.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
 import { isNextPosition, revisionMarginMin } from '../kv/revision-gaps.js';
 import { BackupDecoder, type BackupPart } from './decoder.js';
@@ -50,7 +50,7 @@ export class BackupVerifier {
    */
   async *check(bytes: Uint8Array): AsyncGenerator<Frame, void> {
     for (const { frame, part } of this.decoder.read(bytes)) {
-      await this.take(part);
+      await this.verifyPart(part);
       yield frame;
     }
   }
@@ -58,7 +58,7 @@ export class BackupVerifier {
   /** Like `check`, for a caller that does not need the frames. Awaits the option `step` after each. */
   async push(bytes: Uint8Array): Promise<void> {
     for (const { part } of this.decoder.read(bytes)) {
-      await this.take(part);
+      await this.verifyPart(part);
       await this.options.step?.();
     }
   }
@@ -77,12 +77,12 @@ export class BackupVerifier {
     return defined(this.header, 'the header, which is the first frame');
   }
 
-  private async take(part: BackupPart): Promise<void> {
+  private async verifyPart(part: BackupPart): Promise<void> {
     switch (part.kind) {
       case 'header':
         this.header = part.header;
         if (this.options.checksFormatLevel === true) {
-          checkKnownLevel(part.header.formatLevel, currentSoftware, 'the backup has');
+          checkKnownLevel(part.header.formatLevel, currentFormatSupport, 'the backup has');
         }
         return checkState(part.header, part.header.keepsRevisions === true ? 0 : revisionMarginMin);
       case 'access':

@@ -10,8 +10,8 @@ const deletedSlotsMin = 32;
 
 export class AscendingMap<Value extends object> {
   // Parallel arrays. An `undefined` item is a deleted slot.
-  private readonly numbers: number[] = [];
-  private readonly items: (Value | undefined)[] = [];
+  private readonly slotKeys: number[] = [];
+  private readonly slotValues: (Value | undefined)[] = [];
   /** `start` is the first live slot, and `end` is one past the last slot set. */
   private start = 0;
   private end = 0;
@@ -23,43 +23,43 @@ export class AscendingMap<Value extends object> {
 
   /** The value with the lowest key. */
   get first(): Value | undefined {
-    return this.count === 0 ? undefined : this.items[this.start];
+    return this.count === 0 ? undefined : this.slotValues[this.start];
   }
 
   /** `number` must exceed every key set since the map was last empty. */
   set(number: number, value: Value): void {
     assert(
-      this.end === 0 || number > (this.numbers[this.end - 1] as number),
+      this.end === 0 || number > (this.slotKeys[this.end - 1] as number),
       'AscendingMap keys must be inserted in ascending order',
     );
-    this.numbers[this.end] = number;
-    this.items[this.end++] = value;
+    this.slotKeys[this.end] = number;
+    this.slotValues[this.end++] = value;
     this.count++;
   }
 
   get(number: number): Value | undefined {
     const at = this.slotOf(number);
-    return at < 0 ? undefined : this.items[at];
+    return at < 0 ? undefined : this.slotValues[at];
   }
 
   /** Returns whether the key was present. */
   delete(number: number): boolean {
     const at = this.slotOf(number);
-    if (at < 0 || this.items[at] === undefined) return false;
-    this.items[at] = undefined;
+    if (at < 0 || this.slotValues[at] === undefined) return false;
+    this.slotValues[at] = undefined;
     this.count--;
-    while (this.start < this.end && this.items[this.start] === undefined) this.start++;
+    while (this.start < this.end && this.slotValues[this.start] === undefined) this.start++;
     if (this.count === 0 || this.end > 2 * this.count + deletedSlotsMin) this.compact();
     return true;
   }
 
   /** A copy of the values in key order. */
   values(): Value[] {
-    return this.items.slice(this.start, this.end).filter((item) => item !== undefined);
+    return this.slotValues.slice(this.start, this.end).filter((item) => item !== undefined);
   }
 
   clear(): void {
-    this.items.fill(undefined, this.start, this.end);
+    this.slotValues.fill(undefined, this.start, this.end);
     this.start = 0;
     this.end = 0;
     this.count = 0;
@@ -69,10 +69,10 @@ export class AscendingMap<Value extends object> {
   private slotOf(number: number): number {
     let low = this.start;
     let high = this.end;
-    if (low < high && this.numbers[low] === number) return low;
+    if (low < high && this.slotKeys[low] === number) return low;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const found = this.numbers[middle] as number;
+      const found = this.slotKeys[middle] as number;
       if (found === number) return middle;
       if (found < number) low = middle + 1;
       else high = middle;
@@ -81,14 +81,14 @@ export class AscendingMap<Value extends object> {
   }
 
   private compact(): void {
-    const { numbers, items } = this;
+    const { slotKeys, slotValues } = this;
     let to = 0;
     for (let from = this.start; from < this.end; from++) {
-      const item = items[from];
+      const item = slotValues[from];
       if (item === undefined) continue;
-      items[from] = undefined;
-      items[to] = item;
-      numbers[to++] = numbers[from] as number;
+      slotValues[from] = undefined;
+      slotValues[to] = item;
+      slotKeys[to++] = slotKeys[from] as number;
     }
     this.start = 0;
     this.end = to;

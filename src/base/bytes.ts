@@ -136,18 +136,18 @@ export function putUint64(target: Buffer, value: number, offset: number): void {
 }
 
 /** Up to this length a loop is faster than a call into Node's native code. */
-const shortBytesMax = 24;
+const loopCopyBytesMax = 24;
 
 /** Writes `text` without a bounds check. Returns the offset after it. */
 export function writeByteString(target: Buffer, at: number, text: ByteString): number {
   const { length } = text;
-  if (length > shortBytesMax) return at + target.write(text, at, 'latin1');
+  if (length > loopCopyBytesMax) return at + target.write(text, at, 'latin1');
   for (let i = 0; i < length; i++) target[at + i] = text.charCodeAt(i);
   return at + length;
 }
 
 /** Whether the bytes at offset `at` start with `text`. */
-export function hasByteString(source: Uint8Array, text: ByteString, at: number): boolean {
+export function matchesByteStringAt(source: Uint8Array, text: ByteString, at: number): boolean {
   for (let i = 0; i < text.length; i++) if (source[at + i] !== text.charCodeAt(i)) return false;
   return true;
 }

@@ -3,14 +3,14 @@
 // printed key can be passed to another command.
 
 import { Buffer } from 'node:buffer';
-import { hiddenCharacters, visibleJson } from './text.js';
+import { hiddenCharacters, escapeHiddenInJson } from './text.js';
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** The text the bytes encode, or `undefined` when they are not UTF-8. */
 export function decodeText(bytes: Uint8Array): string | undefined {
   try {
-    return utf8.decode(bytes);
+    return utf8Decoder.decode(bytes);
   } catch {
     return undefined;
   }
@@ -85,16 +85,16 @@ export function escapeLines(text: string): string {
 }
 
 /** Matches a colour code of `paint`, a line feed, a tab, or a character to escape. */
-const lineParts = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
+const lineTokenPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacters}]`, 'g');
 
 /** Escapes every control character except line feeds, tabs and the colours of `paint`. */
 export function sanitize(lines: string): string {
-  return lines.replace(lineParts, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexEscape(part)));
+  return lines.replace(lineTokenPattern, (part) => (part.length > 1 || /[\n\t]/.test(part) ? part : hexEscape(part)));
 }
 
 /** The value as JSON on one line, without control characters. */
 export function toJsonLine(value: unknown): string {
-  return visibleJson(JSON.stringify(value));
+  return escapeHiddenInJson(JSON.stringify(value));
 }
 
 /** A field `name` with the text, or `<name>Base64` if the bytes are not UTF-8. */

@@ -72,4 +72,4 @@ export function clientAddress({ address, isLocal }: Origin): string {
 }
 
 /** The header with the error code of the 403 response that rejects a connection before its first frame. */
-export const codeHeader = 'kvorum-code';
+export const errorCodeHeader = 'kvorum-code';

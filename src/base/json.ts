@@ -29,7 +29,7 @@ class JsonParser {
   private readonly text: string;
   private readonly options: JsonOptions;
   private offset = 0;
-  private values = 0;
+  private valueCount = 0;
 
   constructor(text: string, options: JsonOptions) {
     this.text = text;
@@ -46,17 +46,17 @@ class JsonParser {
   private value(depth: number): unknown {
     const { valuesMax = Infinity, parseNumber = Number } = this.options;
     if (depth > depthMax) throw this.error(`values are nested more than ${depthMax} levels deep`);
-    if (++this.values > valuesMax) throw new RangeError(`it has more than ${valuesMax} values`);
+    if (++this.valueCount > valuesMax) throw new RangeError(`it has more than ${valuesMax} values`);
     if (this.accept('{')) {
       const keyOffsets = new Map<string, number>();
       const properties: [string, unknown][] = [];
-      this.items('}', () => properties.push(this.property(keyOffsets, depth)));
+      this.parseItems('}', () => properties.push(this.property(keyOffsets, depth)));
       // Unlike an assignment, this makes `__proto__` an ordinary property.
       return Object.fromEntries(properties);
     }
     if (this.accept('[')) {
       const items: unknown[] = [];
-      this.items(']', () => items.push(this.value(depth + 1)));
+      this.parseItems(']', () => items.push(this.value(depth + 1)));
       return items;
     }
     if (this.peek() === '"') return this.string();
@@ -66,7 +66,7 @@ class JsonParser {
     return /^[tfn]/.test(written) ? JSON.parse(written) : parseNumber(written);
   }
 
-  private items(close: string, item: () => void): void {
+  private parseItems(close: string, item: () => void): void {
     if (this.accept(close)) return;
     for (;;) {
       item();

@@ -4,11 +4,11 @@
 export const sharedBytesMin = 8_192;
 
 /** Remembers the most recently used values, up to a total size. Equal names must mean equal content. */
-export class SharedValues<Value> {
+export class LruValueCache<Value> {
   private readonly bytesMax: number;
   /** The least recently used entry is first. */
-  private readonly entries = new Map<string, { readonly value: Value; readonly bytes: number }>();
-  private bytes = 0;
+  private readonly entries = new Map<string, { readonly value: Value; readonly totalBytes: number }>();
+  private totalBytes = 0;
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
@@ -17,21 +17,21 @@ export class SharedValues<Value> {
   /** Returns the value of this name, and creates it if it is not remembered. `valueBytes` is its size. */
   getOrCreate(name: string, valueBytes: number, create: () => Value): Value {
     const known = this.entries.get(name);
-    const entry = known ?? { value: create(), bytes: valueBytes + name.length };
-    if (known === undefined) this.bytes += entry.bytes;
+    const entry = known ?? { value: create(), totalBytes: valueBytes + name.length };
+    if (known === undefined) this.totalBytes += entry.totalBytes;
     else this.entries.delete(name);
     this.entries.set(name, entry);
-    for (const [oldest, { bytes }] of this.entries) {
-      if (this.bytes <= this.bytesMax) break;
+    for (const [oldest, { totalBytes }] of this.entries) {
+      if (this.totalBytes <= this.bytesMax) break;
       this.entries.delete(oldest);
-      this.bytes -= bytes;
+      this.totalBytes -= totalBytes;
     }
     return entry.value;
   }
 
   clear(): void {
     this.entries.clear();
-    this.bytes = 0;
+    this.totalBytes = 0;
   }
 }
 

@@ -9,11 +9,14 @@ export const hiddenCharacters =
   '\\u0000-\\u001f\\u007f-\\u009f\\u061c\\u200e\\u200f\\u2028-\\u202e\\u2066-\\u2069\\ufeff';
 
 /** Line feeds are kept: in JSON output they never occur inside a string. */
-const hiddenInJson = new RegExp(`(?!\\n)[${hiddenCharacters}]`, 'g');
+const hiddenInJsonPattern = new RegExp(`(?!\\n)[${hiddenCharacters}]`, 'g');
 
 /** Escapes the hidden characters that JSON allows in strings. The result parses to the same values. */
-export function visibleJson(json: string): string {
-  return json.replace(hiddenInJson, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+export function escapeHiddenInJson(json: string): string {
+  return json.replace(
+    hiddenInJsonPattern,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 }
 
 /**

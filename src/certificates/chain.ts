@@ -9,7 +9,7 @@ import { isCaCertificate, isSelfIssued, isSignedBy } from './x509.js';
 export interface Chain {
   readonly leaf: X509Certificate;
   /** The other certificates that came with the leaf. */
-  readonly presented: readonly X509Certificate[];
+  readonly presentedCertificates: readonly X509Certificate[];
   /** From the leaf to the nearest trust anchor or, if there is none, as far as issuers are known. */
   readonly path: readonly X509Certificate[];
   /**
@@ -30,11 +30,11 @@ const presentedCertificatesMax = 16;
  */
 export function buildChain(
   leaf: X509Certificate,
-  presented: readonly X509Certificate[],
+  presentedCertificates: readonly X509Certificate[],
   cas: readonly X509Certificate[],
 ): Chain {
   const candidates = new Map<string, X509Certificate>();
-  for (const one of [...cas, ...presented.filter(isCaCertificate)]) {
+  for (const one of [...cas, ...presentedCertificates.filter(isCaCertificate)]) {
     if (!candidates.has(one.fingerprint256)) candidates.set(one.fingerprint256, one);
   }
   // A breadth-first search: the loop also visits the paths that it appends.
@@ -49,7 +49,7 @@ export function buildChain(
   const trusted = paths.find(({ top }) => cas.includes(top) && isTrustAnchor(top, cas));
   const path = (trusted ?? paths.at(-1))?.path ?? [leaf];
   const issuers = paths.slice(1).map(({ top }) => top);
-  return { leaf, presented, path, issuers, isTrusted: trusted !== undefined };
+  return { leaf, presentedCertificates, path, issuers, isTrusted: trusted !== undefined };
 }
 
 /**

@@ -5,10 +5,17 @@
 import type { X509Certificate } from 'node:crypto';
 import { parseElements, objectId, tags, type Element } from './der.js';
 import { formatIpAddress } from './hosts.js';
-import { extensionIds, findExtension, parseExtensions, nameTags, oneLine, purposes } from './x509.js';
+import {
+  extensionIds,
+  findExtension,
+  parseExtensions,
+  nameTags,
+  formatDistinguishedName,
+  purposeOids,
+} from './x509.js';
 
 /** The role of a certificate in a TLS connection: client or server. */
-export type Purpose = keyof typeof purposes;
+export type Purpose = keyof typeof purposeOids;
 
 const nameConstraintsId = '2.5.29.30';
 const netscapeTypeId = '2.16.840.1.113730.1.1';
@@ -41,14 +48,14 @@ export function findConstraintProblem(
       findExtensionProblem(ca) ??
       findPathLengthProblem(ca, cas.slice(0, index)) ??
       findNameProblem(ca, leaf);
-    if (fault !== undefined) return `its CA (${oneLine(ca.subject)}) ${fault}`;
+    if (fault !== undefined) return `its CA (${formatDistinguishedName(ca.subject)}) ${fault}`;
   }
   return undefined;
 }
 
 /** Node's `keyUsage` is the extended key usage. A certificate without that extension allows everything. */
 export function allowsPurpose({ keyUsage }: X509Certificate, purpose: Purpose): boolean {
-  return keyUsage === undefined || keyUsage.includes(purposes[purpose]);
+  return keyUsage === undefined || keyUsage.includes(purposeOids[purpose]);
 }
 
 function findPurposeProblem(certificate: X509Certificate, needed: readonly Purpose[]): string | undefined {
@@ -110,13 +117,13 @@ function findNameProblem(ca: X509Certificate, leaf: X509Certificate): string | u
   return undefined;
 }
 
-type Name = Pick<Element, 'tag' | 'content'>;
+type GeneralName = Pick<Element, 'tag' | 'content'>;
 
 /**
  * Returns the names to which name constraints apply. If the alternative names include no DNS name, OpenSSL
  * also checks a common name that looks like a DNS name.
  */
-function constrainedNames(leaf: X509Certificate): Name[] {
+function constrainedNames(leaf: X509Certificate): GeneralName[] {
   const kinds: readonly number[] = Object.values(nameTags);
   const names = extensionFields(leaf, extensionIds.subjectNames).filter(({ tag }) => kinds.includes(tag));
   const commonName = /^CN=([\w-]+(?:\.[\w-]+)+)$/m.exec(leaf.subject)?.[1];
@@ -124,7 +131,7 @@ function constrainedNames(leaf: X509Certificate): Name[] {
   return [...names, { tag: nameTags.dns, content: Buffer.from(commonName) }];
 }
 
-function isInSubtree({ tag, content }: Name, base: Uint8Array): boolean {
+function isInSubtree({ tag, content }: GeneralName, base: Uint8Array): boolean {
   if (tag === nameTags.address) {
     // The base is an address followed by its mask.
     const differs = (byte: number, at: number): boolean =>

@@ -8,7 +8,7 @@ import { buildChain, isTrustAnchor, type Chain } from './chain.js';
 import { allowsPurpose, findConstraintProblem, type Purpose } from './constraints.js';
 import { objectId, sequence } from './der.js';
 import { encodePem, readCertificates, readKey, type NamedText } from './pem.js';
-import { expiryMsOf, isCaCertificate, isSelfIssued, oneLine, purposes } from './x509.js';
+import { parseExpiryMs, isCaCertificate, isSelfIssued, formatDistinguishedName, purposeOids } from './x509.js';
 
 export type { NamedText };
 
@@ -76,13 +76,13 @@ export class Credentials {
     const inFile = sortByValidity(readCertificates(certificate), time);
     this.#key = readKey(key, passphrase);
     const leaf = findLeaf(inFile, this.#key, certificate.source, key.source);
-    checkTimes(leaf, certificate.source, time);
+    checkValidityPeriod(leaf, certificate.source, time);
     const chain = chooseChain(leaf, inFile, sortByValidity(cas, time), time);
     if (!chain.isTrusted) throw untrustedError(chain, cas, certificate.source, ca.source);
     for (const one of chain.path.slice(1)) {
-      checkTimes(one, `a CA in ${cas.includes(one) ? ca.source : certificate.source}`, time);
+      checkValidityPeriod(one, `a CA in ${cas.includes(one) ? ca.source : certificate.source}`, time);
     }
-    this.chain = { ...chain, presented: certificatesToPresent(chain, nowMs) };
+    this.chain = { ...chain, presentedCertificates: certificatesToPresent(chain, nowMs) };
   }
 
   /** This side's certificate. */
@@ -92,7 +92,7 @@ export class Credentials {
 
   /** When this side's certificate expires, in Unix milliseconds. */
   get expiresAtMs(): number | undefined {
-    return this.certificate === undefined ? undefined : expiryMsOf(this.certificate);
+    return this.certificate === undefined ? undefined : parseExpiryMs(this.certificate);
   }
 
   /**
@@ -111,13 +111,13 @@ export class Credentials {
   hasValidAnchor({ issuers }: Chain, nowMs: number): boolean {
     const { cas } = this;
     const time = { nowMs, clockSkewMs: 0 };
-    return issuers.some((one) => cas.includes(one) && isCurrent(one, time) && isTrustAnchor(one, cas));
+    return issuers.some((one) => cas.includes(one) && isWithinValidity(one, time) && isTrustAnchor(one, cas));
   }
 
   toTlsMaterial(): TlsMaterial {
     const ca = this.#ca;
     if (this.chain === undefined || this.#key === undefined) return { ca };
-    const cert = [this.chain.leaf, ...this.chain.presented].join('');
+    const cert = [this.chain.leaf, ...this.chain.presentedCertificates].join('');
     return { ca, cert, key: this.#key.export({ type: 'pkcs8', format: 'pem' }).toString() };
   }
 }
@@ -131,12 +131,12 @@ export class Credentials {
 function encodeTrustAnchor(ca: X509Certificate): string {
   const allowed = (['server', 'client'] as const).filter((purpose) => allowsPurpose(ca, purpose));
   if (allowed.length === 0) return '';
-  const settings = sequence(sequence(...allowed.map((purpose) => objectId(purposes[purpose]))));
+  const settings = sequence(sequence(...allowed.map((purpose) => objectId(purposeOids[purpose]))));
   return encodePem('TRUSTED CERTIFICATE', Buffer.concat([ca.raw, settings]));
 }
 
-function isCurrent(certificate: X509Certificate, { nowMs, clockSkewMs }: ValidityClock): boolean {
-  return Date.parse(certificate.validFrom) <= nowMs + clockSkewMs && nowMs <= expiryMsOf(certificate);
+function isWithinValidity(certificate: X509Certificate, { nowMs, clockSkewMs }: ValidityClock): boolean {
+  return Date.parse(certificate.validFrom) <= nowMs + clockSkewMs && nowMs <= parseExpiryMs(certificate);
 }
 
 /**
@@ -144,8 +144,8 @@ function isCurrent(certificate: X509Certificate, { nowMs, clockSkewMs }: Validit
  * certificate and its predecessor.
  */
 function sortByValidity(certificates: readonly X509Certificate[], time: ValidityClock): X509Certificate[] {
-  const rank = (one: X509Certificate): number => Number(isCurrent(one, time));
-  return [...certificates].sort((a, b) => rank(b) - rank(a) || expiryMsOf(b) - expiryMsOf(a));
+  const rank = (one: X509Certificate): number => Number(isWithinValidity(one, time));
+  return [...certificates].sort((a, b) => rank(b) - rank(a) || parseExpiryMs(b) - parseExpiryMs(a));
 }
 
 function findLeaf(
@@ -172,7 +172,7 @@ function chooseChain(
   cas: readonly X509Certificate[],
   time: ValidityClock,
 ): Chain {
-  const isValid = (one: X509Certificate): boolean => isCurrent(one, time);
+  const isValid = (one: X509Certificate): boolean => isWithinValidity(one, time);
   const any = buildChain(leaf, inFile, cas);
   const { path, isTrusted } = buildChain(leaf, inFile.filter(isValid), cas.filter(isValid));
   // Leaving out an expired root must not turn the intermediate below it into a trust anchor.
@@ -185,7 +185,7 @@ function chooseChain(
  * which OpenSSL would add anyway.
  */
 function certificatesToPresent({ path, issuers }: Chain, nowMs: number): X509Certificate[] {
-  const all = [...path.slice(1), ...issuers.filter((one) => nowMs <= expiryMsOf(one))];
+  const all = [...path.slice(1), ...issuers.filter((one) => nowMs <= parseExpiryMs(one))];
   const distinct = new Map(all.map((one) => [one.fingerprint256, one]));
   const intermediates = [...distinct.values()].filter((one) => !isSelfIssued(one));
   return intermediates.length > 0 ? intermediates : path.slice(1);
@@ -200,18 +200,18 @@ function checkCas(cas: readonly X509Certificate[], source: string, time: Validit
   if (nonCa !== undefined) {
     throw new KvorumError(
       'CONFIG',
-      `${source} has a certificate that may not sign others (${oneLine(nonCa.subject)}): a CA needs basicConstraints CA:TRUE and the key usage keyCertSign`,
+      `${source} has a certificate that may not sign others (${formatDistinguishedName(nonCa.subject)}): a CA needs basicConstraints CA:TRUE and the key usage keyCertSign`,
     );
   }
-  if (cas.some((one) => isCurrent(one, time))) return;
-  for (const ca of cas) checkTimes(ca, source, time);
+  if (cas.some((one) => isWithinValidity(one, time))) return;
+  for (const ca of cas) checkValidityPeriod(ca, source, time);
 }
 
-function checkTimes(certificate: X509Certificate, source: string, time: ValidityClock): void {
-  if (isCurrent(certificate, time)) return;
+function checkValidityPeriod(certificate: X509Certificate, source: string, time: ValidityClock): void {
+  if (isWithinValidity(certificate, time)) return;
   const { subject, validFrom, validTo } = certificate;
-  const label = `${source} (${oneLine(subject)})`;
-  if (expiryMsOf(certificate) < time.nowMs) {
+  const label = `${source} (${formatDistinguishedName(subject)})`;
+  if (parseExpiryMs(certificate) < time.nowMs) {
     const advice = isCaCertificate(certificate) ? '' : ': renew it (kvorum cert renew)';
     throw new KvorumError('CONFIG', `${label} has expired (it was valid until ${validTo})${advice}`);
   }
@@ -223,13 +223,15 @@ function checkTimes(certificate: X509Certificate, source: string, time: Validity
 
 /** Explains where the chain breaks off. */
 function untrustedError(
-  { leaf, path, presented }: Chain,
+  { leaf, path, presentedCertificates }: Chain,
   cas: readonly X509Certificate[],
   source: string,
   caSource: string,
 ): KvorumError {
   const top = path.at(-1) ?? leaf;
-  const sameSubject = [...cas, ...presented].filter((one) => one.subject === top.issuer && !path.includes(one));
+  const sameSubject = [...cas, ...presentedCertificates].filter(
+    (one) => one.subject === top.issuer && !path.includes(one),
+  );
   const signer = sameSubject.find((one) => top.verify(one.publicKey));
   let cause = `: add that CA to ${caSource} or, if it is an intermediate, to ${source}`;
   if (signer !== undefined && !isCaCertificate(signer)) {
@@ -244,6 +246,6 @@ function untrustedError(
   }
   return new KvorumError(
     'CONFIG',
-    `${source} was not issued by a CA in ${caSource}, but by ${oneLine(top.issuer)}${cause}`,
+    `${source} was not issued by a CA in ${caSource}, but by ${formatDistinguishedName(top.issuer)}${cause}`,
   );
 }

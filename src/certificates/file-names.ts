@@ -16,17 +16,17 @@ export interface CommonFiles {
   /** The private key of the signing CA. */
   readonly caKeyFile: string;
   /** The private key of the next CA during a rotation. */
-  readonly nextKey: string;
+  readonly nextCaKeyFile: string;
   /** The deny list (deny-list.ts). */
-  readonly denied: string;
+  readonly denyListFile: string;
 }
 
 export function commonFiles(directory: string): CommonFiles {
   return {
     caFile: join(directory, 'ca.crt'),
     caKeyFile: join(directory, 'ca.key'),
-    nextKey: join(directory, 'ca-next.key'),
-    denied: join(directory, 'denied'),
+    nextCaKeyFile: join(directory, 'ca-next.key'),
+    denyListFile: join(directory, 'denied'),
   };
 }
 

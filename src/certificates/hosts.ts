@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 /** The maximum number of hosts in one certificate. */
 export const hostsMax = 100;
 
-export const hostRule = 'a host name (letters, digits, "-", "_" and dots) or an IP address, without a port';
+export const hostRuleText = 'a host name (letters, digits, "-", "_" and dots) or an IP address, without a port';
 
 const labelPattern = '(?!-)[a-z0-9_-]{1,63}(?<!-)';
 /** An all-digit last label indicates a malformed IP address, not a name. */

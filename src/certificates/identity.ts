@@ -11,7 +11,7 @@ const namePattern = new RegExp(`^${nameSyntax}$`);
 const pathPattern = new RegExp(`^(node|user)/(${nameSyntax})$`);
 
 /** The rule for cluster and user names, worded to follow "must be". Node ids satisfy it too. */
-export const nameRule = '1 to 64 letters, digits, ".", "_" or "-", the first one a letter or a digit';
+export const nameRuleText = '1 to 64 letters, digits, ".", "_" or "-", the first one a letter or a digit';
 
 export function isName(text: string): boolean {
   return namePattern.test(text);

@@ -16,7 +16,7 @@ import { KvorumError } from '../base/errors.js';
 import { bitString, element, parseElements, objectId, sequence, tags } from './der.js';
 import { parseIpAddress } from './hosts.js';
 import { isName, identityUri } from './identity.js';
-import { extensionIds, findExtension, fieldTags, nameTags, purposes, rawSubject } from './x509.js';
+import { extensionIds, findExtension, fieldTags, nameTags, purposeOids, rawSubject } from './x509.js';
 
 export interface Validity {
   readonly fromMs: number;
@@ -37,7 +37,7 @@ export interface Subject {
   readonly publicKey: KeyObject;
 }
 
-export interface Leaf extends Subject {
+export interface LeafSpec extends Subject {
   readonly validity: Validity;
 }
 
@@ -47,8 +47,8 @@ export interface Leaf extends Subject {
  */
 const nameCharactersMax = 64;
 const ecdsaWithSha256 = sequence(objectId('1.2.840.10045.4.3.2'));
-const commonName = objectId('2.5.4.3');
-const organization = objectId('2.5.4.10');
+const commonNameOid = objectId('2.5.4.3');
+const organizationOid = objectId('2.5.4.10');
 /** The tag of `keyIdentifier` in the authority key identifier extension. */
 const keyIdTag = 0x80;
 /** Key usage bit strings. The first byte counts the unused bits. */
@@ -82,10 +82,10 @@ export function caClusterName(ca: X509Certificate): string | undefined {
 }
 
 /** Issues a leaf certificate in PEM. Throws `CONFIG` unless the CA has an EC key. */
-export function issue({ certificate, key }: SigningCa, leaf: Leaf): string {
+export function issue({ certificate, key }: SigningCa, leaf: LeafSpec): string {
   const { identity, hosts, publicKey, validity } = leaf;
   const isNode = identity.kind === 'node';
-  const uses = (isNode ? [purposes.server, purposes.client] : [purposes.client]).map(objectId);
+  const uses = (isNode ? [purposeOids.server, purposeOids.client] : [purposeOids.client]).map(objectId);
   const uri = element(nameTags.uri, Buffer.from(identityUri(identity), 'latin1'));
   const issuerKeyId = findExtension(certificate, extensionIds.subjectKeyId);
   const signerKeyId =
@@ -96,7 +96,7 @@ export function issue({ certificate, key }: SigningCa, leaf: Leaf): string {
     extension(extensionIds.basicConstraints, sequence(), true),
     extension(extensionIds.keyUsage, leafKeyUsage, true),
     extension(extensionIds.extendedKeyUsage, sequence(...uses)),
-    extension(extensionIds.subjectNames, sequence(uri, ...hosts.map(hostName))),
+    extension(extensionIds.subjectNames, sequence(uri, ...hosts.map(encodeHostName))),
     extension(extensionIds.subjectKeyId, element(tags.octetString, computeKeyId(publicKey))),
     extension(extensionIds.authorityKeyId, sequence(element(keyIdTag, signerKeyId))),
   ];
@@ -150,7 +150,7 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
 function encodeName(cluster: string, own: string): Uint8Array {
   const part = (kind: Uint8Array, text: string): Uint8Array =>
     element(tags.set, sequence(kind, element(tags.utf8String, Buffer.from(text.slice(0, nameCharactersMax)))));
-  return sequence(part(organization, `kvorum ${cluster}`), part(commonName, own));
+  return sequence(part(organizationOid, `kvorum ${cluster}`), part(commonNameOid, own));
 }
 
 /** RFC 5280 §4.1.2.5: two digits for the year until 2049. */
@@ -169,7 +169,7 @@ function computeKeyId(key: KeyObject): Uint8Array {
   return createHash('sha1').update(bits.subarray(1)).digest();
 }
 
-function hostName(host: string): Uint8Array {
+function encodeHostName(host: string): Uint8Array {
   return isIP(host) === 0
     ? element(nameTags.dns, Buffer.from(host, 'latin1'))
     : element(nameTags.address, parseIpAddress(host));

@@ -7,14 +7,14 @@ import { fromByteString, toByteString, type ByteString } from '../base/bytes.js'
 export const saltBytes = 16;
 
 const schemeByte = '\x01';
-const keyBytes = 32;
+const derivedKeyBytes = 32;
 /** 16 MiB of memory per hash. */
 const scryptCost = { N: 2 ** 14, r: 8, p: 1 } as const;
 
 /** Runs on the thread pool. */
 export function hashPassword(password: Uint8Array, salt: Uint8Array): Promise<ByteString> {
   return new Promise((resolve, reject) => {
-    scrypt(password, salt, keyBytes, scryptCost, (error, key) =>
+    scrypt(password, salt, derivedKeyBytes, scryptCost, (error, key) =>
       error === null ? resolve(encodeHash(salt, key)) : reject(error),
     );
   });
@@ -22,11 +22,11 @@ export function hashPassword(password: Uint8Array, salt: Uint8Array): Promise<By
 
 /** Blocks the event loop for tens of milliseconds. */
 export function hashPasswordSync(password: Uint8Array, salt: Uint8Array): ByteString {
-  return encodeHash(salt, scryptSync(password, salt, keyBytes, scryptCost));
+  return encodeHash(salt, scryptSync(password, salt, derivedKeyBytes, scryptCost));
 }
 
 /** The salt of a hash. If there is no hash, the salt is all zeros, so that a password check can still run. */
-export function saltOf(hash: ByteString | undefined): Uint8Array {
+export function extractSalt(hash: ByteString | undefined): Uint8Array {
   return hash === undefined ? new Uint8Array(saltBytes) : fromByteString(hash.slice(1, 1 + saltBytes));
 }
 

@@ -19,7 +19,7 @@ import { normalizeHost, hostsMax } from './hosts.js';
 import { parseIdentityUri, identityUri } from './identity.js';
 import type { Subject } from './issue.js';
 
-const pattern = new RegExp(
+const requestPemPattern = new RegExp(
   '^(kvorum certificate request 1\\n' +
     'identity (\\S+)\\n' +
     '(?:hosts (\\S+(?: \\S+)*)\\n)?' +
@@ -42,7 +42,7 @@ export function createRequest({ identity, hosts }: Omit<Subject, 'publicKey'>, k
 export function readRequest({ source, text }: NamedText): Subject {
   const reject = (problem: string): KvorumError => new KvorumError('CONFIG', `${source} ${problem}`);
   const [, signedText, uri = '', hostList = '', keyText = '', signature = ''] =
-    pattern.exec(text.replaceAll('\r\n', '\n')) ?? [];
+    requestPemPattern.exec(text.replaceAll('\r\n', '\n')) ?? [];
   if (signedText === undefined) {
     throw reject('is not a certificate request, or has an unsupported format: create it with this version of kvorum');
   }

@@ -8,21 +8,21 @@ import { KvorumError } from '../base/errors.js';
 import { buildPeerChain, type Chain } from './chain.js';
 import { allowsPurpose } from './constraints.js';
 import { parseIdentityPath, parseIdentityUri, identityScheme, identityUri } from './identity.js';
-import { isSelfIssued, oneLine, parseSubjectNames } from './x509.js';
+import { isSelfIssued, formatDistinguishedName, parseSubjectNames } from './x509.js';
 
 export interface IdentityRules {
   /** The name of the cluster. */
   readonly cluster: string;
   /** Maps lower-case DNS names to `node/<id>` or `user/<name>`, for certificates without a kvorum URI. */
-  readonly names: ReadonlyMap<string, string>;
+  readonly identityByDnsName: ReadonlyMap<string, string>;
   /** The deny list: URIs, and SHA-256 fingerprints of certificates and keys. */
-  readonly denied: ReadonlySet<string>;
+  readonly denyList: ReadonlySet<string>;
 }
 
 /** The maximum number of certificates in a chain, including the leaf and the root. */
 const chainLengthMax = 5;
 const rsaBitsMin = 2_048;
-const curves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1']);
+const allowedCurves: ReadonlySet<string> = new Set(['prime256v1', 'secp384r1', 'secp521r1']);
 const describedCharactersMax = 120;
 
 /**
@@ -44,20 +44,20 @@ export function verifyCertificate(
   }
   for (const one of [leaf, ...chain.issuers]) {
     const caLabel = one === leaf ? undefined : `its CA (${sanitize(one.subject)})`;
-    const key = publicKeyOf(one);
+    const key = tryGetPublicKey(one);
     if (key === undefined) throw reject('its key cannot be read');
     const fault = one !== leaf && isUnsentRoot(one, chain) ? undefined : findKeyWeakness(key);
     if (fault !== undefined) throw reject(caLabel === undefined ? fault : `${caLabel} is not accepted: ${fault}`);
-    if (rules.denied.size === 0) continue;
-    if (rules.denied.has(fingerprintOf(one))) throw deny(caLabel ?? 'its fingerprint');
-    if (rules.denied.has(keyFingerprintOf(key))) throw deny(caLabel ? `the key of ${caLabel}` : 'its key');
+    if (rules.denyList.size === 0) continue;
+    if (rules.denyList.has(certificateFingerprint(one))) throw deny(caLabel ?? 'its fingerprint');
+    if (rules.denyList.has(computeKeyFingerprint(key))) throw deny(caLabel ? `the key of ${caLabel}` : 'its key');
   }
   if (leaf.ca) throw reject('it is a CA certificate');
   const identity = requireIdentity(leaf, rules);
   if (identity.cluster !== rules.cluster) {
     throw reject(`it belongs to the cluster ${identity.cluster}, not ${rules.cluster}`);
   }
-  if (rules.denied.has(identityUri(identity))) throw deny(identityUri(identity));
+  if (rules.denyList.has(identityUri(identity))) throw deny(identityUri(identity));
   if (identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
     throw reject(
       'a user certificate must not be usable by a server: its extended key usage must be clientAuth without serverAuth',
@@ -70,8 +70,8 @@ export function verifyCertificate(
  * Whether `ca` is a root that comes only from the CA file. Such a root is exempt from the key strength rules,
  * because the operator chose to trust it.
  */
-function isUnsentRoot(ca: X509Certificate, { presented }: Chain): boolean {
-  return isSelfIssued(ca) && !presented.some((one) => one.fingerprint256 === ca.fingerprint256);
+function isUnsentRoot(ca: X509Certificate, { presentedCertificates }: Chain): boolean {
+  return isSelfIssued(ca) && !presentedCertificates.some((one) => one.fingerprint256 === ca.fingerprint256);
 }
 
 const untrustedMessage = 'its CA is not trusted here';
@@ -109,15 +109,15 @@ export function certificateRejection(
 }
 
 /** SHA-256, 64 hexadecimal digits in lower case. */
-export function fingerprintOf({ fingerprint256 }: X509Certificate): string {
+export function certificateFingerprint({ fingerprint256 }: X509Certificate): string {
   return fingerprint256.replaceAll(':', '').toLowerCase();
 }
 
 /**
  * The fingerprint of the public key (SubjectPublicKeyInfo), shared by all its certificates. Formatted like
- * `fingerprintOf`.
+ * `certificateFingerprint`.
  */
-export function keyFingerprintOf(key: KeyObject): string {
+export function computeKeyFingerprint(key: KeyObject): string {
   const bytes = key.export({ type: 'spki', format: 'der' });
   return createHash('sha256').update(bytes).digest('hex');
 }
@@ -126,7 +126,7 @@ export function keyFingerprintOf(key: KeyObject): string {
  * Returns the public key, or `undefined` if OpenSSL cannot parse it. OpenSSL reports that error only when
  * `publicKey` is accessed.
  */
-function publicKeyOf(certificate: X509Certificate): KeyObject | undefined {
+function tryGetPublicKey(certificate: X509Certificate): KeyObject | undefined {
   try {
     return certificate.publicKey;
   } catch {
@@ -134,7 +134,7 @@ function publicKeyOf(certificate: X509Certificate): KeyObject | undefined {
   }
 }
 
-function requireIdentity(leaf: X509Certificate, { cluster, names }: IdentityRules): Identity {
+function requireIdentity(leaf: X509Certificate, { cluster, identityByDnsName }: IdentityRules): Identity {
   const { uris, hosts } = parseSubjectNames(leaf);
   const kvorumUris = uris.filter((uri) => uri.toLowerCase().startsWith(identityScheme));
   if (kvorumUris.length > 1) {
@@ -146,7 +146,7 @@ function requireIdentity(leaf: X509Certificate, { cluster, names }: IdentityRule
     if (identity === undefined) throw certificateRejection(leaf, `${sanitize(uri)} names neither a node nor a user`);
     return identity;
   }
-  const mapped = new Set(hosts.flatMap((host) => names.get(host) ?? []));
+  const mapped = new Set(hosts.flatMap((host) => identityByDnsName.get(host) ?? []));
   const [path] = mapped;
   const identity = path === undefined ? undefined : parseIdentityPath(cluster, path);
   if (identity !== undefined && mapped.size === 1) return identity;
@@ -163,7 +163,7 @@ export function findKeyWeakness(key: KeyObject): string | undefined {
   const { asymmetricKeyType: kind = 'unknown', asymmetricKeyDetails: details } = key;
   if (kind.startsWith('ed')) return undefined;
   if (kind === 'ec')
-    return curves.has(details?.namedCurve ?? '')
+    return allowedCurves.has(details?.namedCurve ?? '')
       ? undefined
       : `its curve is ${details?.namedCurve}, which is not supported`;
   if (!kind.startsWith('rsa')) return `${kind} keys are not supported`;
@@ -173,5 +173,5 @@ export function findKeyWeakness(key: KeyObject): string | undefined {
 
 /** Sanitizes an untrusted name for a message: one line, no control characters, bounded length. */
 function sanitize(name: string): string {
-  return oneLine(name).replace(/\p{C}/gu, '?').slice(0, describedCharactersMax);
+  return formatDistinguishedName(name).replace(/\p{C}/gu, '?').slice(0, describedCharactersMax);
 }

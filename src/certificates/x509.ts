@@ -15,7 +15,7 @@ export const extensionIds = {
 } as const;
 
 /** The OIDs of the extended key usages. */
-export const purposes = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const;
+export const purposeOids = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.7.3.2' } as const;
 
 /** The tags of the GeneralName choices. */
 export const nameTags = { dns: 0x82, uri: 0x86, address: 0x87 } as const;
@@ -104,7 +104,7 @@ export function isCaCertificate(certificate: X509Certificate): boolean {
 }
 
 /** The expiry in Unix milliseconds. */
-export function expiryMsOf({ validTo }: X509Certificate): number {
+export function parseExpiryMs({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
@@ -112,6 +112,6 @@ export function expiryMsOf({ validTo }: X509Certificate): number {
  * Formats a subject or issuer for display. Many certificates have only alternative names, and Node returns
  * `undefined` for their empty subject despite its type declarations.
  */
-export function oneLine(name: string | undefined): string {
+export function formatDistinguishedName(name: string | undefined): string {
   return name === undefined ? '(no name)' : name.replaceAll('\n', ', ');
 }

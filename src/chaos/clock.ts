@@ -3,21 +3,21 @@
 // another machine or boot are not.
 
 export class RunClock {
-  private readonly base: bigint;
+  private readonly originNs: bigint;
 
-  /** `base` is the run's time zero as given by another process (`baseText`). The default is now. */
+  /** `base` is the run's time zero as given by another process (`serializedOrigin`). The default is now. */
   constructor(base: bigint = process.hrtime.bigint()) {
-    this.base = base;
+    this.originNs = base;
   }
 
   /** Time zero, serialized for other processes. */
-  get baseText(): string {
-    return String(this.base);
+  get serializedOrigin(): string {
+    return String(this.originNs);
   }
 
   /** Nanoseconds since the run began. Stays below 2^53 for 104 days. */
   nowNs(): number {
-    return Number(process.hrtime.bigint() - this.base);
+    return Number(process.hrtime.bigint() - this.originNs);
   }
 }
 

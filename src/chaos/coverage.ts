@@ -10,7 +10,7 @@ import { operationsPerSecond, type ChaosEvidence } from './run.js';
 import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from './format.js';
 
 /** A count and its required minimum. */
-export interface Measure {
+export interface CoverageMeasure {
   readonly name: 'writes' | 'reads' | 'faults' | 'leader changes';
   readonly found: number;
   readonly least: number;
@@ -33,7 +33,7 @@ export interface Coverage {
   readonly isEnough: boolean;
   /** A short summary. */
   readonly words: string;
-  readonly measures: readonly Measure[];
+  readonly measures: readonly CoverageMeasure[];
   /** The fraction of the load time that had a leader, 0 to 1. */
   readonly ledShare: number;
   readonly gaps: readonly LeaderGap[];
@@ -81,7 +81,11 @@ function unexplainedChanges({ changes }: LeadershipAnalysis): readonly LeaderCha
   return changes.filter(({ faults }) => faults.length === 0);
 }
 
-function computeMeasures({ plan, loadFromNs, loadToNs }: ChaosEvidence, stats: ChaosStats, changes: number): Measure[] {
+function computeMeasures(
+  { plan, loadFromNs, loadToNs }: ChaosEvidence,
+  stats: ChaosStats,
+  changes: number,
+): CoverageMeasure[] {
   // An interrupted run is measured against its actual duration.
   const lengthMs = Math.min(plan.durationMs, (loadToNs - loadFromNs) / 1e6);
   const due = plan.faults.filter(({ atMs }) => atMs < lengthMs);
@@ -118,7 +122,7 @@ function describeLeaderChanges(leadership: LeadershipAnalysis): string {
 }
 
 function describeShortfall(
-  missed: readonly Measure[],
+  missed: readonly CoverageMeasure[],
   stats: ChaosStats,
   { gaps, ledShare }: LeadershipAnalysis,
   { loadFromNs }: ChaosEvidence,
@@ -137,7 +141,7 @@ function describeShortfall(
 }
 
 /** A node that is unresponsive for less than this time has only sent one status response late. */
-const silentMsMin = 1_000;
+const unresponsiveMsMin = 1_000;
 
 function computeNodeCoverage(evidence: ChaosEvidence): NodeCoverage[] {
   const { faults, loadFromNs, loadToNs } = evidence;
@@ -151,7 +155,7 @@ function computeNodeCoverage(evidence: ChaosEvidence): NodeCoverage[] {
     if (own.length === 0) {
       notes.push(`none of ${formatCount(done.length, 'fault')} hit this node (targets are chosen at random)`);
     }
-    if (silentMs >= silentMsMin) {
+    if (silentMs >= unresponsiveMsMin) {
       notes.push(
         `it did not respond for ${formatDuration(silentMs)} with no fault on it, which suggests an overloaded machine`,
       );

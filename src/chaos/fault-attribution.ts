@@ -29,21 +29,21 @@ const participatingStates: ReadonlySet<string> = new Set(['leader', 'follower', 
 
 export class Outages {
   readonly nodes: readonly string[];
-  private readonly size: number;
-  private readonly phases = new Map<string, NodePhase[]>();
+  private readonly clusterSize: number;
+  private readonly phasesByNode = new Map<string, NodePhase[]>();
   private readonly outages: readonly Outage[];
 
   constructor({ faults, phases, plan }: Pick<ChaosEvidence, 'faults' | 'phases' | 'plan'>) {
-    this.size = plan.nodes;
-    for (const phase of phases) appendTo(this.phases, phase.node, phase);
-    this.nodes = [...this.phases.keys()].sort();
+    this.clusterSize = plan.nodes;
+    for (const phase of phases) appendTo(this.phasesByNode, phase.node, phase);
+    this.nodes = [...this.phasesByNode.keys()].sort();
     this.outages = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.outagesCausedBy(fault));
   }
 
   /** Selects the obstacles that overlap the period, for point-in-time queries. */
   within(fromNs: number, toNs: number): OutageWindow {
     const near = this.outages.filter((obstacle) => obstacle.fromNs <= toNs && obstacle.untilNs >= fromNs);
-    return new OutageWindow(near, this.nodes, this.size);
+    return new OutageWindow(near, this.nodes, this.clusterSize);
   }
 
   /**
@@ -57,7 +57,7 @@ export class Outages {
   ): { readonly duringFaultNs: number; readonly outsideFaultNs: number } {
     const own = this.outages.filter(({ target }) => target[0] === node && target.length === 1);
     let [duringFaultNs, outsideFaultNs] = [0, 0];
-    for (const phase of this.phases.get(node) ?? []) {
+    for (const phase of this.phasesByNode.get(node) ?? []) {
       const [from, to] = [Math.max(phase.fromNs, fromNs), Math.min(phase.toNs, toNs)];
       if (phase.state !== 'down' || to <= from) continue;
       const isHeld = own.some((obstacle) => obstacle.fromNs <= to && obstacle.untilNs >= from);
@@ -85,7 +85,7 @@ export class Outages {
 
   /** When the node was first seen participating after `afterNs`, or `Infinity`. */
   private recoveredAt(node: string, afterNs: number): number {
-    const back = this.phases.get(node)?.find(({ state, fromNs, toNs }) => {
+    const back = this.phasesByNode.get(node)?.find(({ state, fromNs, toNs }) => {
       // A phase that began before the fault is recorded as lasting until the next poll, so it does not show
       // that the node has recovered.
       return participatingStates.has(state) && (fromNs >= afterNs || toNs > afterNs + pollNs);
@@ -98,12 +98,12 @@ export class Outages {
 export class OutageWindow {
   private readonly outages: readonly Outage[];
   private readonly nodes: readonly string[];
-  private readonly size: number;
+  private readonly clusterSize: number;
 
   constructor(obstacles: readonly Outage[], nodes: readonly string[], size: number) {
     this.outages = obstacles;
     this.nodes = nodes;
-    this.size = size;
+    this.clusterSize = size;
   }
 
   /**
@@ -119,7 +119,7 @@ export class OutageWindow {
    * The faults that prevented the node from leading at `atNs`, if any. A fault counts for `afterNs` after its
    * end.
    */
-  blocking(node: string, atNs: number, afterNs = 0): readonly FaultRecord[] {
+  faultsBlocking(node: string, atNs: number, afterNs = 0): readonly FaultRecord[] {
     const active = this.outages.filter(({ fromNs, untilNs }) => fromNs <= atNs && atNs <= untilNs + afterNs);
     const ofNode = active.filter(({ target }) => target.length === 1 && target[0] === node);
     if (ofNode.length > 0) return distinctFaults(ofNode);
@@ -127,18 +127,18 @@ export class OutageWindow {
     const between = (other: string): Outage[] =>
       active.filter(({ target }) => target.includes(other) && (target.length === 1 || target.includes(node)));
     const lost = others.filter((other) => between(other).length > 0);
-    const majority = Math.floor(this.size / 2) + 1;
-    return this.size - lost.length >= majority ? [] : distinctFaults(lost.flatMap(between));
+    const majority = Math.floor(this.clusterSize / 2) + 1;
+    return this.clusterSize - lost.length >= majority ? [] : distinctFaults(lost.flatMap(between));
   }
 
   /** The faults that prevented every node from leading at `atNs`. Empty if some node could have led. */
-  blockingAll(atNs: number): readonly FaultRecord[] {
+  faultsBlockingAll(atNs: number): readonly FaultRecord[] {
     const cuts = new OutageWindow(
       this.outages.filter(({ fault }) => !delayOnlyFaults.has(fault.kind)),
       this.nodes,
-      this.size,
+      this.clusterSize,
     );
-    const each = this.nodes.map((node) => cuts.blocking(node, atNs));
+    const each = this.nodes.map((node) => cuts.faultsBlocking(node, atNs));
     return each.some((faults) => faults.length === 0) ? [] : [...new Set(each.flat())];
   }
 }

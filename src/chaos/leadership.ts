@@ -77,7 +77,7 @@ function explainLeaderChange(last: Leadership, next: Leadership, observations: O
   const window = observations.outages.within(ledNs - faultAftermathNs, lostNs);
   const faults = window
     .boundaries(ledNs, lostNs)
-    .map((atNs) => window.blocking(last.node, atNs, faultAftermathNs))
+    .map((atNs) => window.faultsBlocking(last.node, atNs, faultAftermathNs))
     .find((found) => found.length > 0);
   const nodeStatus = (): string =>
     describeNode(last.node, Math.max(last.fromNs, ledNs - warningLookbackNs), lostNs, observations);
@@ -121,7 +121,7 @@ function explainGap(
   let blockedNs = 0;
   for (const [i, from] of boundaries.slice(0, -1).entries()) {
     const to = boundaries[i + 1] ?? from;
-    const faults = window.blockingAll((from + to) / 2);
+    const faults = window.faultsBlockingAll((from + to) / 2);
     if (faults.length > 0) blockedNs += to - from;
     for (const fault of faults) blocking.add(fault);
   }

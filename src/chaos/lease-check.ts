@@ -30,9 +30,9 @@ export interface LeaseRecord {
 export interface LeaseCheckResult {
   /** One message per violation. */
   readonly problems: readonly string[];
-  /** `revoked` and `abandoned` count only leases known to have had keys. */
-  readonly revoked: number;
-  readonly abandoned: number;
+  /** `revokedCount` and `abandonedCount` count only leases known to have had keys. */
+  readonly revokedCount: number;
+  readonly abandonedCount: number;
   /** The number of reads made while a lease was alive. Each of them must find all keys of the lease. */
   readonly reads: number;
   /** The number of deletions whose atomicity was checked in the store's history. */
@@ -42,7 +42,7 @@ export interface LeaseCheckResult {
 /** `left` lists the lease keys that still existed long after all faults ended. */
 export function checkLeaseRecords(records: readonly LeaseRecord[], left: readonly string[]): LeaseCheckResult {
   const written = records.filter((record) => record.written === 'ok');
-  const revoked = written.filter((record) => record.revoked).length;
+  const revokedCount = written.filter((record) => record.revoked).length;
   return {
     problems: [
       ...written.flatMap((record) =>
@@ -50,8 +50,8 @@ export function checkLeaseRecords(records: readonly LeaseRecord[], left: readonl
       ),
       ...left.map((key) => `${key} still exists although its lease is no longer renewed`),
     ],
-    revoked,
-    abandoned: written.length - revoked,
+    revokedCount,
+    abandonedCount: written.length - revokedCount,
     reads: written.flatMap(({ reads }) => reads).filter(({ isAlive }) => isAlive).length,
     deletions: written.filter(({ deletion }) => deletion !== undefined).length,
   };

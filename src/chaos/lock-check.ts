@@ -46,7 +46,7 @@ export interface LockCheckResult {
   readonly elections: number;
   readonly writes: number;
   /** Guarded writes that were rejected. */
-  readonly refused: number;
+  readonly rejectedWrites: number;
 }
 
 export function checkLockRecords(records: readonly LockRecord[]): LockCheckResult {
@@ -67,9 +67,9 @@ export function checkLockRecords(records: readonly LockRecord[]): LockCheckResul
   for (const { c, token, revision, holder } of findStaleWrites(done)) {
     problems.push(`${c} wrote revision ${revision} with stale token ${token}, after a write with token ${holder}`);
   }
-  const refused = writes.filter(({ out }) => out === 'fail').length;
+  const rejectedWrites = writes.filter(({ out }) => out === 'fail').length;
   const elections = held.filter(({ isElected }) => isElected).length;
-  return { problems, acquisitions: held.length, elections, writes: done.length, refused };
+  return { problems, acquisitions: held.length, elections, writes: done.length, rejectedWrites };
 }
 
 /** Lower and upper bounds on the number of revisions that these records created. */

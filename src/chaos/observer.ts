@@ -62,14 +62,14 @@ export class Observer {
   private readonly tls: TlsOptions | undefined;
   private readonly clock: RunClock;
   private readonly clients = new Map<string, KvorumClient>();
-  private readonly latest = new Map<string, NodeReport>();
+  private readonly latestReports = new Map<string, NodeReport>();
   /** When each node's latest status was requested. */
   private readonly latestRequestedNs = new Map<string, number>();
   private readonly latestPhases = new Map<string, NodePhase>();
   private readonly latestWarnings = new Map<string, NodeWarning>();
-  private readonly hashes = new Map<number, { readonly hash: string; readonly node: string }>();
-  private readonly stopping = new AbortController();
-  private polling: Promise<unknown> = Promise.resolve();
+  private readonly hashByIndex = new Map<number, { readonly hash: string; readonly node: string }>();
+  private readonly stopController = new AbortController();
+  private pollingDone: Promise<unknown> = Promise.resolve();
 
   constructor(nodes: readonly ObservedNode[], tls: TlsOptions | undefined, clock: RunClock) {
     this.nodes = nodes;
@@ -85,30 +85,32 @@ export class Observer {
       const client = await connect({ endpoints: [address], tls, endpointsOnly: true, lazy: true, limits });
       this.clients.set(id, client);
     }
-    this.polling = Promise.all(this.nodes.map(({ id }) => this.watch(id)));
+    this.pollingDone = Promise.all(this.nodes.map(({ id }) => this.pollNode(id)));
   }
 
   async stop(): Promise<void> {
-    this.stopping.abort();
+    this.stopController.abort();
     await Promise.all([...this.clients.values()].map((client) => client.close()));
-    await this.polling;
+    await this.pollingDone;
   }
 
   /** The reachable node that claims leadership in the highest term. */
   get leader(): string | undefined {
-    const leaders = [...this.latest.entries()].filter(([, { reachable, role }]) => reachable && role === 'leader');
+    const leaders = [...this.latestReports.entries()].filter(
+      ([, { reachable, role }]) => reachable && role === 'leader',
+    );
     leaders.sort(([, a], [, b]) => (b.term ?? 0) - (a.term ?? 0));
     return leaders[0]?.[0];
   }
 
   /** The newest report of a node; `undefined` before the first. */
   report(nodeId: string): NodeReport | undefined {
-    return this.latest.get(nodeId);
+    return this.latestReports.get(nodeId);
   }
 
   /** Records a node's report of a new leader: another node, itself, or none. */
   leaderChanged(nodeId: string, leaderId: string | undefined, term: number): void {
-    if (this.stopping.signal.aborted) return;
+    if (this.stopController.signal.aborted) return;
     const nowNs = this.clock.nowNs();
     if (leaderId !== nodeId) this.recordLeaderLoss(nodeId, nowNs);
     else if (!this.leaderships.some((known) => known.term === term && known.node === nodeId)) {
@@ -118,36 +120,36 @@ export class Observer {
 
   /** Whether the node's latest status was requested after `afterNs` and shows it as running. */
   isHealthy(nodeId: string, afterNs: number): boolean {
-    const report = this.latest.get(nodeId);
+    const report = this.latestReports.get(nodeId);
     const requestedNs = this.latestRequestedNs.get(nodeId) ?? 0;
     return requestedNs > afterNs && report?.reachable === true && report.state === 'running';
   }
 
   /** Why the nodes have not converged, or `undefined` if they all have the same state and a leader. */
   disagreement(): string | undefined {
-    const reports = this.nodes.map(({ id }) => ({ id, report: this.latest.get(id) }));
+    const reports = this.nodes.map(({ id }) => ({ id, report: this.latestReports.get(id) }));
     const missing = reports.filter(({ report }) => report?.reachable !== true);
     if (missing.length > 0) return `no response from ${missing.map(({ id }) => id).join(', ')}`;
     const busy = reports.filter(({ report }) => report?.state !== 'running');
     if (busy.length > 0) return busy.map(({ id, report }) => `${id} is ${report?.state ?? '?'}`).join(', ');
     if (this.leader === undefined) return 'no leader';
     const states = reports.map(({ report }) => JSON.stringify([report?.stateHashIndex, report?.stateHash]));
-    if (new Set(states).size > 1) return `applied indexes or state hashes differ: ${this.indexes()}`;
+    if (new Set(states).size > 1) return `applied indexes or state hashes differ: ${this.describeIndexes()}`;
     if (new Set(reports.map(({ report }) => report?.revision)).size > 1) return 'revisions differ';
     return undefined;
   }
 
-  private indexes(): string {
-    return this.nodes.map(({ id }) => `${id} ${this.latest.get(id)?.appliedIndex ?? '?'}`).join(', ');
+  private describeIndexes(): string {
+    return this.nodes.map(({ id }) => `${id} ${this.latestReports.get(id)?.appliedIndex ?? '?'}`).join(', ');
   }
 
-  private async watch(nodeId: string): Promise<void> {
-    const { signal } = this.stopping;
+  private async pollNode(nodeId: string): Promise<void> {
+    const { signal } = this.stopController;
     while (!signal.aborted) {
       const requestedNs = this.clock.nowNs();
       const report = await this.fetchStatus(nodeId);
       if (signal.aborted) return;
-      this.latest.set(nodeId, report);
+      this.latestReports.set(nodeId, report);
       this.latestRequestedNs.set(nodeId, requestedNs);
       this.recordReport(nodeId, report);
       await pause(intervalMs, signal);
@@ -222,11 +224,11 @@ export class Observer {
   /** The state hash at an index must be the same on every node and at all times. */
   private recordHash(node: string, { stateHash, stateHashIndex }: NodeReport): void {
     if (stateHash === undefined || stateHashIndex === undefined) return;
-    const known = this.hashes.get(stateHashIndex);
+    const known = this.hashByIndex.get(stateHashIndex);
     if (known === undefined) {
-      this.hashes.set(stateHashIndex, { hash: stateHash, node });
-      const oldest = this.hashes.size > hashesMax ? this.hashes.keys().next().value : undefined;
-      if (oldest !== undefined) this.hashes.delete(oldest);
+      this.hashByIndex.set(stateHashIndex, { hash: stateHash, node });
+      const oldest = this.hashByIndex.size > hashesMax ? this.hashByIndex.keys().next().value : undefined;
+      if (oldest !== undefined) this.hashByIndex.delete(oldest);
     } else if (known.hash !== stateHash) {
       this.addProblem(
         `state hashes differ at index ${stateHashIndex}: ${known.node} has ${known.hash}, ${node} has ${stateHash}`,

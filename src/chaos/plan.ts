@@ -5,7 +5,7 @@
 import { Prng } from '../base/prng.js';
 
 /** The target of a fault: one node, chosen by role, or several nodes. */
-export type Scope = 'leader' | 'follower' | 'any' | 'majority' | 'all';
+export type FaultScope = 'leader' | 'follower' | 'any' | 'majority' | 'all';
 
 interface FaultKind {
   /** A short description for users. */
@@ -15,7 +15,7 @@ interface FaultKind {
   readonly weight: number;
   /** Shortest and longest duration. */
   readonly ms: readonly [number, number];
-  readonly scopes: readonly Scope[];
+  readonly scopes: readonly FaultScope[];
   /** `all`: the fault targets every node, regardless of its scope. */
   readonly victims: 'scope' | 'all';
   /** `process`: while it is active, no other fault may stop, pause or start its nodes. */
@@ -247,7 +247,7 @@ export interface PlannedFault {
   /** The start time, in milliseconds after the load begins. */
   readonly atMs: number;
   readonly durationMs: number;
-  readonly scope: Scope;
+  readonly scope: FaultScope;
   /** The seed for choices that are made when the fault starts. */
   readonly dice: number;
 }
@@ -271,23 +271,23 @@ export interface PlanOptions {
 }
 
 /** The fault-free time at the start and at the end of the load. */
-const quietMs = 1_500;
-const gapMs = [500, 4_000] as const;
+const faultFreeMarginMs = 1_500;
+const faultGapRangeMs = [500, 4_000] as const;
 /** The fraction of the load time after which the fatal fault starts. */
-const fatalShare = 0.4;
+const fatalFaultStartFraction = 0.4;
 /** The time reserved for the fatal fault and the recovery from it. */
-const fatalMs = 12_000;
+const fatalFaultBudgetMs = 12_000;
 /** After this many faults the plan pauses, so that all nodes can catch up. */
 const faultsPerBurst = 8;
-const restMs = 5_000;
+const burstPauseMs = 5_000;
 
 export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions): ChaosPlan {
   const prng = new Prng(seed);
   const faults: PlannedFault[] = [];
   const deck = names.flatMap((name) => Array.from({ length: faultKinds[name].weight }, () => name));
-  const endMs = durationMs - quietMs;
-  const fatalAtMs = Math.max(quietMs, Math.round(fatalShare * durationMs));
-  let atMs: number = deck.length === 0 ? fatalAtMs : quietMs;
+  const endMs = durationMs - faultFreeMarginMs;
+  const fatalAtMs = Math.max(faultFreeMarginMs, Math.round(fatalFaultStartFraction * durationMs));
+  let atMs: number = deck.length === 0 ? fatalAtMs : faultFreeMarginMs;
   const chosen = names.filter((name) => fatalFaults.includes(name));
   let fatal = chosen.length > 1 ? prng.pick(chosen) : chosen[0];
   while (deck.length > 0 || fatal !== undefined) {
@@ -299,17 +299,17 @@ export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions
       kind,
       atMs,
       durationMs: prng.integer(ms[0], ms[1]),
-      scope: prng.pick<Scope>(scopes),
+      scope: prng.pick<FaultScope>(scopes),
       dice: prng.uint32(),
     };
     if (atMs >= endMs) break;
     faults.push({ ...fault, durationMs: Math.min(fault.durationMs, endMs - atMs) });
-    atMs += prng.integer(gapMs[0], gapMs[1]);
+    atMs += prng.integer(faultGapRangeMs[0], faultGapRangeMs[1]);
     if (due !== undefined) {
       fatal = undefined;
-      atMs += fatalMs;
+      atMs += fatalFaultBudgetMs;
     }
-    if (faults.length % faultsPerBurst === 0) atMs += restMs;
+    if (faults.length % faultsPerBurst === 0) atMs += burstPauseMs;
   }
   return { version: 1, seed, nodes, durationMs, faults };
 }

@@ -3,7 +3,7 @@
 // up to the backup's revision exists once, every later write is gone, and new operations continue from that
 // state. This file performs no I/O.
 
-import { revisionsRaisedByMin, revisionRaiseUnit } from '../kv/backup/writer.js';
+import { revisionBumpMin, revisionBumpStep } from '../kv/backup/writer.js';
 import type { HistoryOperation } from '../sim/history/file.js';
 import type { ClusterLoss } from './faults/cluster-loss.js';
 import type { OrderRecord } from './order-check.js';
@@ -11,12 +11,12 @@ import { isEffectiveWrite } from './report/stats.js';
 
 export interface SplitHistory {
   /** The history of the lost cluster. */
-  readonly first: readonly HistoryOperation[];
+  readonly beforeRestore: readonly HistoryOperation[];
   /**
    * The history of the restored cluster: the operations in the backup, with shifted revisions, and all later
    * ones.
    */
-  readonly second: readonly HistoryOperation[];
+  readonly afterRestore: readonly HistoryOperation[];
   /**
    * The numbers of acknowledged writes that the restored cluster must have (`keptWrites`) and must not have
    * (`lostWrites`).
@@ -33,8 +33,8 @@ export interface SplitHistory {
 export function splitAtRestore(operations: readonly HistoryOperation[], loss: ClusterLoss): SplitHistory {
   const backedUpBeforeNs = lastBackedUpCallNs(operations, loss.revision);
   const shift = findRevisionShift(operations, loss.revision);
-  const first: HistoryOperation[] = [];
-  const second: HistoryOperation[] = [];
+  const beforeRestore: HistoryOperation[] = [];
+  const afterRestore: HistoryOperation[] = [];
   let [keptWrites, lostWrites] = [0, 0];
   for (const operation of operations) {
     const { call, ret, out } = operation;
@@ -42,29 +42,29 @@ export function splitAtRestore(operations: readonly HistoryOperation[], loss: Cl
     // The response reveals nothing, and the operation may have been applied before the backup was taken, so
     // the restored cluster's history includes it too.
     if (out.st === 'unknown' || (out.st === 'fail' && out.v === undefined)) {
-      if (isOfFirst) first.push(operation);
-      second.push(operation);
+      if (isOfFirst) beforeRestore.push(operation);
+      afterRestore.push(operation);
       continue;
     }
     const revision = out.rev ?? out.mod;
     if (revision === undefined) {
-      if (!isOfFirst) second.push(operation);
+      if (!isOfFirst) afterRestore.push(operation);
       // The operation spans the loss, so either cluster may have responded.
       if (ret === null || ret > loss.lostNs) continue;
-      first.push(operation);
-      if (ret < backedUpBeforeNs) second.push(operation);
-    } else if (revision > revisionsRaisedByMin) {
-      if (!expectsLostRevision(operation)) second.push(operation);
+      beforeRestore.push(operation);
+      if (ret < backedUpBeforeNs) afterRestore.push(operation);
+    } else if (revision > revisionBumpMin) {
+      if (!expectsLostRevision(operation)) afterRestore.push(operation);
     } else {
-      first.push(operation);
+      beforeRestore.push(operation);
       const isKept = revision <= loss.revision;
-      if (isKept) second.push(shiftRevisions(operation, shift));
+      if (isKept) afterRestore.push(shiftRevisions(operation, shift));
       if (!isEffectiveWrite(operation)) continue;
       if (isKept) keptWrites++;
       else lostWrites++;
     }
   }
-  return { first, second, keptWrites, lostWrites, backedUpBeforeNs };
+  return { beforeRestore, afterRestore, keptWrites, lostWrites, backedUpBeforeNs };
 }
 
 /** Marks the orders from just before the loss as unknown, because the backup may not contain them. */
@@ -99,10 +99,10 @@ function lastBackedUpCallNs(operations: readonly HistoryOperation[], revision: n
 function findRevisionShift(operations: readonly HistoryOperation[], savedRevision: number): number {
   for (const { out } of operations) {
     const revision = out.rev ?? out.mod ?? 0;
-    if (revision <= revisionsRaisedByMin) continue;
-    return Math.round((revision - savedRevision) / revisionRaiseUnit) * revisionRaiseUnit;
+    if (revision <= revisionBumpMin) continue;
+    return Math.round((revision - savedRevision) / revisionBumpStep) * revisionBumpStep;
   }
-  return revisionsRaisedByMin;
+  return revisionBumpMin;
 }
 
 function shiftRevisions(operation: HistoryOperation, shift: number): HistoryOperation {

@@ -20,7 +20,7 @@ import { FaultInjector, type FaultRecord } from './faults/injector.js';
 import type { ClusterLoss } from './faults/cluster-loss.js';
 import type { Links } from './links.js';
 import { waitForExpiry } from './load/leaseholder.js';
-import { describe } from './load/load.js';
+import { toOutcomeFields } from './load/load.js';
 import type { LoadReport } from './load/messages.js';
 import { readFinalInventory } from './load/shop.js';
 import { Observer, type Leadership, type NodePhase, type ObservedNode, type NodeWarning } from './observer.js';
@@ -121,7 +121,7 @@ const loadStopTimeoutMs = 12_000;
 const keyTtlMs = 12_000;
 /** The approximate total request rate against a cluster that responds immediately. */
 export const operationsPerSecond = 400;
-export const finalClient = 'final';
+export const finalReadClientId = 'final';
 
 export class ChaosRun {
   private readonly options: ChaosOptions;
@@ -130,9 +130,9 @@ export class ChaosRun {
   /** The observer of the cluster before it was lost. */
   private observerBeforeLoss: Observer | undefined;
   private loss: ClusterLoss | undefined;
-  private mirrored: MirrorResult | undefined;
+  private mirrorResult: MirrorResult | undefined;
   private readonly injector: FaultInjector;
-  private readonly interrupting = new AbortController();
+  private readonly interruptController = new AbortController();
   private readonly operations: HistoryOperation[] = [];
   private readonly orders: OrderRecord[] = [];
   private readonly watcherRecords: WatcherRecord[] = [];
@@ -144,12 +144,12 @@ export class ChaosRun {
   private readonly exits: UnexpectedExit[] = [];
   private readonly detectedCorruptions: DetectedCorruption[] = [];
   private pendingChange: Promise<unknown> = Promise.resolve();
-  private readonly loads: LoadProcess[] = [];
+  private readonly loadProcesses: LoadProcess[] = [];
   private loadProblem: string | undefined;
   /** Set if a load process exited unexpectedly. Its last operations are missing. */
   private loadFailure: string | undefined;
   private isInterrupted = false;
-  private stopping = false;
+  private isStopping = false;
 
   constructor(options: ChaosOptions) {
     this.options = options;
@@ -187,8 +187,8 @@ export class ChaosRun {
   /** Records an unexpected exit of a node and restarts it, so that the run continues. */
   nodeEnded(exit: UnexpectedExit): void {
     this.exits.push(exit);
-    void pause(500, this.interrupting.signal).then(() => {
-      if (!this.stopping && !this.interrupting.signal.aborted) this.options.control?.start(exit.nodeId);
+    void pause(500, this.interruptController.signal).then(() => {
+      if (!this.isStopping && !this.interruptController.signal.aborted) this.options.control?.start(exit.nodeId);
     });
   }
 
@@ -219,7 +219,7 @@ export class ChaosRun {
    */
   async run(): Promise<ChaosEvidence> {
     const { plan, mirror, onPhase } = this.options;
-    const { signal } = this.interrupting;
+    const { signal } = this.interruptController;
     try {
       await this.startNodes();
       if (mirror !== undefined) onPhase('starting the mirror');
@@ -277,7 +277,7 @@ export class ChaosRun {
       finalInventory,
       faults,
       ...(this.loss === undefined ? {} : { loss: this.loss }),
-      ...(this.mirrored === undefined ? {} : { mirrored: this.mirrored }),
+      ...(this.mirrorResult === undefined ? {} : { mirrored: this.mirrorResult }),
       phases: seen.flatMap(({ phases }) => phases),
       leaderships: seen.flatMap(({ leaderships }) => leaderships),
       warnings: seen.flatMap(({ warnings }) => warnings),
@@ -285,7 +285,7 @@ export class ChaosRun {
       exits,
       detectedCorruptions,
       ...(this.loadFailure === undefined ? {} : { loadFailure: this.loadFailure }),
-      interrupted: this.interrupting.signal.aborted,
+      interrupted: this.interruptController.signal.aborted,
       endNs: this.clock.nowNs(),
     };
   }
@@ -300,13 +300,13 @@ export class ChaosRun {
     for (const { id } of control?.nodes ?? []) control?.start(id);
     await this.observer.start();
     const reason = await this.waitForConvergence(bootstrapTimeoutMs);
-    if (reason === undefined || this.interrupting.signal.aborted) return;
+    if (reason === undefined || this.interruptController.signal.aborted) return;
     throw new KvorumError('UNAVAILABLE', `the cluster was not ready after ${bootstrapTimeoutMs} ms: ${reason}`);
   }
 
   /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
   private async waitForConvergence(timeoutMs: number): Promise<string | undefined> {
-    const { signal } = this.interrupting;
+    const { signal } = this.interruptController;
     const endNs = this.clock.nowNs() + timeoutMs * 1e6;
     let reason = this.disagreement();
     while (reason !== undefined && this.clock.nowNs() < endNs && !signal.aborted) {
@@ -352,7 +352,7 @@ export class ChaosRun {
           hasLongTimeouts,
           http: hasLongTimeouts ? undefined : this.httpMode(),
           seed: seeds.uint32(),
-          clockBase: this.clock.baseText,
+          clockBase: this.clock.serializedOrigin,
           pauseMs: (clients / operationsPerSecond) * 1_000,
           compacts: this.options.control !== undefined,
         };
@@ -365,9 +365,9 @@ export class ChaosRun {
             load.send({ kind: 'start', settings });
             resolve();
           });
-          this.loads.push(load);
+          this.loadProcesses.push(load);
           void load.ended.then(({ isCleanExit, exitDescription }) => {
-            if (!this.stopping && !isCleanExit) this.onLoadExit(`load process ${id} ended with ${exitDescription}`);
+            if (!this.isStopping && !isCleanExit) this.onLoadExit(`load process ${id} ended with ${exitDescription}`);
             resolve();
           });
         });
@@ -418,16 +418,16 @@ export class ChaosRun {
   }
 
   private endEarly(): void {
-    this.interrupting.abort();
+    this.interruptController.abort();
     this.injector.stop();
   }
 
   private async stopLoads(): Promise<void> {
-    const abort = this.interrupting.signal.aborted;
-    for (const load of this.loads) load.send({ kind: 'stop', abort });
-    const ended = Promise.all(this.loads.map((load) => load.ended)).then(() => true);
-    if (await Promise.race([ended, pause(loadStopTimeoutMs, this.interrupting.signal)])) return;
-    for (const load of this.loads) load.send({ kind: 'stop', abort: true });
+    const abort = this.interruptController.signal.aborted;
+    for (const load of this.loadProcesses) load.send({ kind: 'stop', abort });
+    const ended = Promise.all(this.loadProcesses.map((load) => load.ended)).then(() => true);
+    if (await Promise.race([ended, pause(loadStopTimeoutMs, this.interruptController.signal)])) return;
+    for (const load of this.loadProcesses) load.send({ kind: 'stop', abort: true });
     if (await Promise.race([ended, pause(loadStopTimeoutMs)])) return;
     this.loadProblem ??= 'a load process did not exit when asked to stop';
   }
@@ -436,7 +436,7 @@ export class ChaosRun {
     this.options.onPhase('waiting for the nodes to converge');
     const startNs = this.clock.nowNs();
     const reason = await this.waitForConvergence(convergeTimeoutMs);
-    if (this.interrupting.signal.aborted) return { kind: 'skipped' };
+    if (this.interruptController.signal.aborted) return { kind: 'skipped' };
     if (reason !== undefined) return { kind: 'not', reason: `after ${convergeTimeoutMs} ms: ${reason}` };
     return { kind: 'converged', afterMs: (this.clock.nowNs() - startNs) / 1e6 };
   }
@@ -455,9 +455,9 @@ export class ChaosRun {
       for (const [index, k] of keys.entries()) {
         const call = this.clock.nowNs();
         try {
-          const entry = await client.get(k, { signal: this.interrupting.signal });
-          const out = { st: 'ok', ...describe(entry) } as const;
-          const operation = { c: finalClient, op: 'get', k, call, ret: this.clock.nowNs(), out } as const;
+          const entry = await client.get(k, { signal: this.interruptController.signal });
+          const out = { st: 'ok', ...toOutcomeFields(entry) } as const;
+          const operation = { c: finalReadClientId, op: 'get', k, call, ret: this.clock.nowNs(), out } as const;
           this.operations.push(operation);
           onOperations([operation]);
         } catch (error) {
@@ -468,7 +468,7 @@ export class ChaosRun {
       }
       this.finalInventory = await this.readInventory(client);
       if (kind === 'converged') {
-        const { signal } = this.interrupting;
+        const { signal } = this.interruptController;
         this.leasedKeysLeft = await waitForExpiry(client, `${keyPrefix}leased/`, expiryTimeoutMs, signal);
       }
     } finally {
@@ -479,7 +479,7 @@ export class ChaosRun {
 
   private async readInventory(client: KvorumClient): Promise<FinalInventory | undefined> {
     try {
-      return await readFinalInventory(client, `${this.options.keyPrefix}shop/`, this.interrupting.signal);
+      return await readFinalInventory(client, `${this.options.keyPrefix}shop/`, this.interruptController.signal);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       return undefined;
@@ -490,15 +490,15 @@ export class ChaosRun {
     const { mirror, onPhase } = this.options;
     if (mirror === undefined) return;
     onPhase('switching over to the mirror');
-    this.mirrored = await mirror.finish(this.interrupting.signal);
+    this.mirrorResult = await mirror.finish(this.interruptController.signal);
   }
 
   private async stopAll(): Promise<void> {
     const { control, links, mirror, onPhase } = this.options;
-    this.stopping = true;
+    this.isStopping = true;
     onPhase('stopping');
-    for (const load of this.loads) load.kill();
-    await Promise.all(this.loads.map((load) => load.ended));
+    for (const load of this.loadProcesses) load.kill();
+    await Promise.all(this.loadProcesses.map((load) => load.ended));
     await this.pendingChange;
     await this.observer.stop();
     await mirror?.stop();

@@ -13,7 +13,7 @@ import { isEffectiveWrite } from './report/stats.js';
 import type { FaultRecord } from './faults/injector.js';
 import { checkOrders, totalStock, orderRevisionBounds } from './order-check.js';
 import { splitAtRestore, markUncertainOrders, type SplitHistory } from './restore-check.js';
-import { finalClient, type ChaosEvidence } from './run.js';
+import { finalReadClientId, type ChaosEvidence } from './run.js';
 import { computeCoverage, type Coverage } from './coverage.js';
 import { checkLockRecords, lockRevisionBounds } from './lock-check.js';
 import { checkLeaseRecords, leaseRevisionBounds } from './lease-check.js';
@@ -58,7 +58,7 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
   const { loss } = evidence;
   const split = loss === undefined ? undefined : splitAtRestore(evidence.operations, loss);
   // These checks use the history before the loss. The final reads belong to the restored cluster.
-  const first = split === undefined ? evidence : { ...evidence, operations: split.first };
+  const first = split === undefined ? evidence : { ...evidence, operations: split.beforeRestore };
   const ofHistory = [
     ...[checkLinearizable, checkRevisions, checkAppliedOnce].map((check) => check(first)),
     split === undefined ? checkDurable(evidence) : checkRestore(evidence, split),
@@ -219,10 +219,10 @@ function checkDurable({ operations, convergence, unreadKeys }: ChaosEvidence): C
   const unread = new Set(unreadKeys);
   const final = new Map<string, FinalState>();
   for (const { c, k, out } of operations) {
-    if (c !== finalClient) continue;
+    if (c !== finalReadClientId) continue;
     final.set(k, { value: out.v ?? null, version: out.ver ?? 0, rev: out.mod ?? 0 });
   }
-  const earlier = operations.filter(({ c, k }) => c !== finalClient && !unread.has(k));
+  const earlier = operations.filter(({ c, k }) => c !== finalReadClientId && !unread.has(k));
   if (final.size === 0 && (convergence.kind !== 'converged' || unread.size > 0)) {
     const description = 'there was no final read to compare with';
     return { name, result: 'skipped', words: description, proof: [] };
@@ -234,7 +234,7 @@ function checkDurable({ operations, convergence, unreadKeys }: ChaosEvidence): C
 /** Checks that the restored cluster has the backup's contents and continues that history. */
 function checkRestore(evidence: ChaosEvidence, split: SplitHistory): CheckOutcome {
   const name = 'restored';
-  const second = { ...evidence, operations: split.second };
+  const second = { ...evidence, operations: split.afterRestore };
   const checks = [checkLinearizable, checkRevisions, checkAppliedOnce, checkDurable].map((check) => check(second));
   const wrong = checks.find(({ result }) => result === 'violated') ?? checks.find(({ result }) => result !== 'holds');
   if (wrong !== undefined) return { ...wrong, name, words: `${wrong.name}: ${wrong.words}` };
@@ -300,28 +300,29 @@ function checkAtomicity(
  */
 function checkWatches({ watcherRecords, operations }: ChaosEvidence): CheckOutcome {
   const name = 'watches';
-  const { problems, watchers, changes, expected, gone, delaysMs } = checkWatcherRecords(
+  const { problems, watchers, changes, expectedChanges, resyncCount, delaysMs } = checkWatcherRecords(
     watcherRecords,
     operations.filter(isEffectiveWrite),
   );
   if (problems.length > 0) return toViolation(name, problems);
-  if (expected === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
+  if (expectedChanges === 0) return { name, result: 'skipped', words: 'no watcher received a write', proof: [] };
   const delay = (share: number): string => formatDuration(delaysMs[Math.floor(share * (delaysMs.length - 1))] ?? 0);
   const resyncNote =
-    gone === 0
+    resyncCount === 0
       ? ''
-      : `, except for compacted history, where ${formatCount(gone, 'resync')} delivered the current state instead`;
-  const description = `${formatCount(watchers, 'watcher')} received ${formatCount(changes, 'change')}, each once and in order, and missed none of ${formatCount(expected, 'acknowledged write')}${resyncNote}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
+      : `, except for compacted history, where ${formatCount(resyncCount, 'resync')} delivered the current state instead`;
+  const description = `${formatCount(watchers, 'watcher')} received ${formatCount(changes, 'change')}, each once and in order, and missed none of ${formatCount(expectedChanges, 'acknowledged write')}${resyncNote}; delay after the acknowledgement: median ${delay(0.5)}, 99th percentile ${delay(0.99)}, maximum ${delay(1)}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 
 /** Checks mutual exclusion, and that a former holder's guarded writes are rejected. */
 function checkLocks({ lockRecords }: ChaosEvidence): CheckOutcome {
   const name = 'locks';
-  const { problems, acquisitions: times, elections: terms, writes, refused } = checkLockRecords(lockRecords);
+  const { problems, acquisitions: times, elections: terms, writes, rejectedWrites } = checkLockRecords(lockRecords);
   if (problems.length > 0) return toViolation(name, problems);
   if (times === 0) return { name, result: 'skipped', words: 'the lock was never acquired', proof: [] };
-  const late = refused === 0 ? '' : `; ${formatCount(refused, 'write')} rejected, usually because the lock was lost`;
+  const late =
+    rejectedWrites === 0 ? '' : `; ${formatCount(rejectedWrites, 'write')} rejected, usually because the lock was lost`;
   const elected = terms === 0 ? '' : `, ${formatNumber(terms)} of them by election`;
   const description = `the lock was acquired ${formatCount(times, 'time')} without overlap${elected}; ${formatCount(writes, 'guarded write')}, each by the current holder${late}`;
   return { name, result: 'holds', words: description, proof: [] };
@@ -330,11 +331,14 @@ function checkLocks({ lockRecords }: ChaosEvidence): CheckOutcome {
 /** Checks that lease keys exist while the holder may rely on them, are deleted atomically, and expire. */
 function checkLeases({ leaseRecords, leasedKeysLeft }: ChaosEvidence): CheckOutcome {
   const name = 'leases';
-  const { problems, revoked, abandoned, reads, deletions } = checkLeaseRecords(leaseRecords, leasedKeysLeft ?? []);
+  const { problems, revokedCount, abandonedCount, reads, deletions } = checkLeaseRecords(
+    leaseRecords,
+    leasedKeysLeft ?? [],
+  );
   if (problems.length > 0) return toViolation(name, problems);
   if (reads === 0) return { name, result: 'skipped', words: 'no keys were read under a live lease', proof: [] };
   const end = leasedKeysLeft === undefined ? 'the final read failed' : 'no key outlived its lease';
-  const description = `${formatCount(revoked + abandoned, 'lease')} with attached keys; none expired early in ${formatCount(reads, 'read')}; ${formatNumber(revoked)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandoned)} abandoned or lost; ${end}`;
+  const description = `${formatCount(revokedCount + abandonedCount, 'lease')} with attached keys; none expired early in ${formatCount(reads, 'read')}; ${formatNumber(revokedCount)} revoked, ${formatNumber(deletions)} of them verified to delete their keys atomically; ${formatNumber(abandonedCount)} abandoned or lost; ${end}`;
   return { name, result: 'holds', words: description, proof: [] };
 }
 

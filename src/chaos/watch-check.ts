@@ -32,9 +32,9 @@ export interface WatchCheckResult {
   readonly watchers: number;
   readonly changes: number;
   /** The number of acknowledged writes that watchers were required to receive. */
-  readonly expected: number;
+  readonly expectedChanges: number;
   /** The number of resyncs. */
-  readonly gone: number;
+  readonly resyncCount: number;
   /** The delays from a write's acknowledgement to its delivery, ascending. */
   readonly delaysMs: readonly number[];
 }
@@ -48,14 +48,14 @@ export function checkWatcherRecords(
   for (const record of records) appendTo(byWatcher, record.c, record);
   const problems: string[] = [];
   const delaysMs: number[] = [];
-  let expected = 0;
+  let expectedChanges = 0;
   for (const [c, own] of byWatcher) {
     const history = buildWatcherHistory(own);
     for (const problem of history.problems) problems.push(`${c} ${problem}`);
     for (const { op, k, v = null, ret, out } of acknowledged) {
       const { rev } = out;
       if (rev === undefined || !history.covers(rev)) continue;
-      expected++;
+      expectedChanges++;
       const change = history.changes.get(`${rev} ${k}`);
       if (change === undefined) problems.push(`${c} missed revision ${rev} (${op} ${k})`);
       else if (change.v !== v)
@@ -67,8 +67,8 @@ export function checkWatcherRecords(
     problems,
     watchers: byWatcher.size,
     changes: records.filter(({ kind }) => kind === 'change').length,
-    expected,
-    gone: records.filter(({ kind }) => kind === 'gone').length,
+    expectedChanges,
+    resyncCount: records.filter(({ kind }) => kind === 'gone').length,
     delaysMs: delaysMs.sort((a, b) => a - b),
   };
 }

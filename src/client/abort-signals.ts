@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../base/errors.js';
 import type { ClientEngine } from './engine/engine.js';
-import type { EngineDone, EngineRequest } from './engine/requests.js';
+import type { EngineCallback, EngineRequest } from './engine/requests.js';
 
 /** An operation that a signal can cancel. */
 export interface Cancellable {
@@ -32,7 +32,7 @@ class SignalListener {
   }
 
   stop(): void {
-    listeners.delete(this.signal);
+    listenerBySignal.delete(this.signal);
     try {
       this.signal.removeEventListener('abort', this.listener);
     } catch {
@@ -47,7 +47,7 @@ class SignalListener {
   }
 }
 
-const listeners = new WeakMap<AbortSignal, SignalListener>();
+const listenerBySignal = new WeakMap<AbortSignal, SignalListener>();
 
 export function isAborted(signal: AbortSignal | undefined): boolean {
   if (signal === undefined) return false;
@@ -68,11 +68,11 @@ export function abortReason(signal: AbortSignal | undefined): unknown {
 }
 
 /** Cancels `call` when the signal aborts. Throws INVALID_ARGUMENT if no listener can be added. */
-export function listenTo(signal: AbortSignal, call: Cancellable): void {
-  let listener = listeners.get(signal);
+export function cancelOnAbort(signal: AbortSignal, call: Cancellable): void {
+  let listener = listenerBySignal.get(signal);
   if (listener === undefined) {
     listener = new SignalListener(signal);
-    listeners.set(signal, listener);
+    listenerBySignal.set(signal, listener);
   }
   listener.calls.add(call);
 }
@@ -81,13 +81,13 @@ export function listenTo(signal: AbortSignal, call: Cancellable): void {
 export function checkListenable(signal: AbortSignal | undefined): void {
   if (signal === undefined) return;
   const call = { cancel: () => undefined };
-  listenTo(signal, call);
+  cancelOnAbort(signal, call);
   stopListening(signal, call);
 }
 
 /** Unregisters a finished call, and removes the listener after the last one. */
 export function stopListening(signal: AbortSignal, call: Cancellable): void {
-  const listener = listeners.get(signal);
+  const listener = listenerBySignal.get(signal);
   if (listener === undefined) return;
   listener.calls.delete(call);
   if (listener.calls.size === 0) listener.stop();
@@ -102,7 +102,7 @@ export function submitAbortable(
   request: EngineRequest,
   timeoutMs: number,
   signal: AbortSignal,
-  done: EngineDone,
+  done: EngineCallback,
 ): void {
   if (isAborted(signal)) {
     const cause = abortReason(signal);
@@ -111,7 +111,7 @@ export function submitAbortable(
   }
   let pending: Cancellable | undefined = undefined;
   const call = { cancel: (cause: unknown): void => pending?.cancel(cause) };
-  listenTo(signal, call);
+  cancelOnAbort(signal, call);
   pending = engine.submitCancellable(request, timeoutMs, (result) => {
     stopListening(signal, call);
     done(result);

@@ -9,7 +9,7 @@ import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
-import { copiedValue, valueSizeLimit } from './copied-value.js';
+import { allowLargeValue, valueSizeLimit } from './copied-value.js';
 import { storeLimits, type ClientLimits } from './engine/limits.js';
 import type { UpdateFunction } from './api.js';
 import type { RegisterFunction } from './leases/types.js';
@@ -201,7 +201,7 @@ export function checkValue(value: unknown, name = 'value'): Uint8Array {
   const bytes = checkBytes(value, name);
   if (bytes.length <= storeLimits.valueBytesMax) return typeof value === 'string' ? bytes : copyBytes(bytes);
   const valueBytesMax = valueSizeLimit(value);
-  if (bytes.length <= valueBytesMax) return copiedValue(bytes);
+  if (bytes.length <= valueBytesMax) return allowLargeValue(bytes);
   const message = `${name} has ${bytes.length} bytes, its limit is ${valueBytesMax}; split it across several keys`;
   throw new KvorumError('TOO_LARGE', message, { details: { bytes: bytes.length, bytesMax: valueBytesMax } });
 }

@@ -20,7 +20,7 @@ export interface CallContext {
 
 /** The maximum length of a key in `details`. */
 const shownKeyCharactersMax = 100;
-const unprintable = /[\p{C}\p{Z}\\"]/gu;
+const unprintablePattern = /[\p{C}\p{Z}\\"]/gu;
 const decoder = new TextDecoder();
 
 /**
@@ -30,7 +30,7 @@ const decoder = new TextDecoder();
 export function formatKey(key: ByteString): string {
   const text = decoder.decode(fromByteString(key.slice(0, 4 * shownKeyCharactersMax)));
   const short = text.length > shownKeyCharactersMax ? `${text.slice(0, shownKeyCharactersMax)}…` : text;
-  return short.replace(unprintable, (character) =>
+  return short.replace(unprintablePattern, (character) =>
     character === ' ' ? ' ' : `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
   );
 }
@@ -54,7 +54,11 @@ export function withKeyContext(operation: string, key: ByteString, error: Kvorum
 }
 
 /** The error for a write that was applied but whose previous entry could not be read. */
-export function previousError(error: KvorumError, operation: ClientOperation, revision: Revision): KvorumError {
+export function previousEntryReadError(
+  error: KvorumError,
+  operation: ClientOperation,
+  revision: Revision,
+): KvorumError {
   const { code, cause, details } = callError(error, { kind: 'write', operation });
   const message = `the write took effect, but the previous entry could not be read: ${error.message}`;
   const allDetails = { ...details, revision };

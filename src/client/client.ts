@@ -23,8 +23,8 @@ import type { Collection } from './collections/types.js';
 import { deleteInParts } from './delete-in-parts.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClientEvents } from './engine/env.js';
-import type { EngineResponses, EngineDone, EngineRequest, RequestKind } from './engine/requests.js';
-import { transactionTooLarge } from './engine/transaction-limits.js';
+import type { EngineResponses, EngineCallback, EngineRequest, RequestKind } from './engine/requests.js';
+import { findTransactionLimitError } from './engine/transaction-limits.js';
 import { Entry } from './entry.js';
 import { remainingRange } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
@@ -118,7 +118,7 @@ export class KvorumClient implements Kvorum {
   readonly #ttlKeys: TtlKeys;
   readonly #recipes: Recipes;
   readonly #listeners = new Listeners();
-  #closed: Promise<void> | undefined;
+  #closePromise: Promise<void> | undefined;
 
   /**
    * Takes ownership of a started engine. `release` frees the transport and is called after the engine has
@@ -349,7 +349,7 @@ export class KvorumClient implements Kvorum {
     const query = parseWatchQuery({ key, ranges, prefix, start, end, current: true });
     const view = new OpenLiveView(this.#engine, query, this.#timeoutMs);
     try {
-      await view.filled(timeoutMs, signal);
+      await view.waitForSnapshot(timeoutMs, signal);
     } catch (error) {
       view.close();
       throw error;
@@ -552,8 +552,8 @@ export class KvorumClient implements Kvorum {
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#close();
-    return this.#closed;
+    this.#closePromise ??= this.#close();
+    return this.#closePromise;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -630,7 +630,7 @@ export class KvorumClient implements Kvorum {
     const timed = this.#prepareTtlWrite({ kind: 'transaction', operation }, ttlsMs, options);
     // Check the size first, so that no lease is granted for a transaction that is too large to send. A
     // placeholder id works because all lease ids have the same encoded size.
-    const tooLarge = transactionTooLarge(
+    const tooLarge = findTransactionLimitError(
       withLeases(operation, () => 1),
       check.checkGuard(options.guard),
     );
@@ -678,8 +678,8 @@ export class KvorumClient implements Kvorum {
     const timeoutMs = check.checkTimeout(options.timeoutMs, this.#timeoutMs);
     const signal = check.checkSignal(options.signal);
     const pending = new Promise<EngineResponses[Kind] | KvorumError>((resolve) => {
-      if (signal === undefined) this.#engine.submit(request, timeoutMs, resolve as EngineDone);
-      else submitAbortable(this.#engine, request, timeoutMs, signal, resolve as EngineDone);
+      if (signal === undefined) this.#engine.submit(request, timeoutMs, resolve as EngineCallback);
+      else submitAbortable(this.#engine, request, timeoutMs, signal, resolve as EngineCallback);
     });
     if (isTraced()) traceRequest(request, pending);
     return pending;

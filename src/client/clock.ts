@@ -24,7 +24,7 @@ export function createClientClock(engine: ClientEngine): ClientClock {
       if (typeof callback !== 'function') {
         throw check.invalid(`setTimer takes a function, not ${check.describeArgument(callback)}`);
       }
-      return engine.deadline(engine.nowMs() + checkDelay(ms), (isClosed) => {
+      return engine.setDeadline(engine.nowMs() + checkDelay(ms), (isClosed) => {
         // In `kvorum/testing`, the end of a wait pauses virtual time until pending promise callbacks have
         // run. This empty wait gives the promises that `callback` settles that chance.
         engine.beginWait();
@@ -45,7 +45,7 @@ function sleep(engine: ClientEngine, ms: number, signal: AbortSignal | undefined
     const scope = new WaitScope();
     scope.endWith(signal, (cause) => new KvorumError('ABORTED', 'sleep was aborted', { cause }));
     engine.beginWait();
-    const cancel = engine.deadline(engine.nowMs() + ms, (isClosed) => {
+    const cancel = engine.setDeadline(engine.nowMs() + ms, (isClosed) => {
       if (isClosed) {
         scope.stop(new KvorumError('CLOSED', 'sleep: the client was closed'));
         return;

@@ -4,7 +4,14 @@
 import { randomBytes } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
 import { startupClockSkewMs } from '../certificates/credentials.js';
-import { isAborted, listenTo, abortReason, stopListening, submitAbortable, checkListenable } from './abort-signals.js';
+import {
+  isAborted,
+  cancelOnAbort,
+  abortReason,
+  stopListening,
+  submitAbortable,
+  checkListenable,
+} from './abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './call-errors.js';
 import { KvorumClient } from './client.js';
@@ -13,7 +20,7 @@ import type { ClientEnv, ClientNetwork } from './engine/env.js';
 import { defaultCallTimeoutMs, resolveLimits } from './engine/limits.js';
 import { withEnvironment } from './environment.js';
 import { IdleExitEngine } from './idle-exit.js';
-import type { EngineDone, EngineGet } from './engine/requests.js';
+import type { EngineCallback, EngineGet } from './engine/requests.js';
 import { platform } from './links/platform.js';
 import { CredentialSource, readCredentials, type TlsCredentials } from './links/tls-credentials.js';
 import { checkTokenOption } from './links/token-source.js';
@@ -82,7 +89,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - startedAtMs));
   const failure = await Promise.race([reachLeader(engine, leftMs, signal), allUntrusted]);
   if (failure === undefined) return client;
-  const seen = { description: engine.describe(), endpoints: engine.reasons() };
+  const seen = { description: engine.describe(), endpoints: engine.stateByAddress() };
   await client.close();
   throw connectError(failure, timeoutMs, seen);
 }
@@ -140,7 +147,7 @@ async function withDeadline<T>(pending: Promise<T>, timeoutMs: number, signal: A
       reject(new KvorumError('UNAVAILABLE', `tls returned no certificates within ${timeoutMs} ms`));
     const timer = platform.setTimeout(onTimeout, timeoutMs);
     const call = { cancel };
-    if (signal !== undefined) listenTo(signal, call);
+    if (signal !== undefined) cancelOnAbort(signal, call);
     if (isAborted(signal)) cancel(abortReason(signal));
     stop = () => {
       platform.clearTimeout(timer);
@@ -161,7 +168,7 @@ function reachLeader(
   signal: AbortSignal | undefined,
 ): Promise<KvorumError | undefined> {
   return new Promise((resolve) => {
-    const done: EngineDone = (result) => resolve(result instanceof KvorumError ? result : undefined);
+    const done: EngineCallback = (result) => resolve(result instanceof KvorumError ? result : undefined);
     if (signal === undefined) engine.submit(leaderProbe, timeoutMs, done);
     else submitAbortable(engine, leaderProbe, timeoutMs, signal, done);
   });

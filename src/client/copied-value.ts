@@ -3,17 +3,17 @@
 
 import { kvLimits } from '../kv/commands.js';
 
-const copiedValues = new WeakSet<object>();
+const allowedLargeValues = new WeakSet<object>();
 
 /** Allows a put of these bytes up to `kvLimits.largeValueBytesMax`. They must not change afterwards. */
-export function copiedValue(bytes: Uint8Array): Uint8Array {
-  if (bytes.length > kvLimits.valueBytesMax) copiedValues.add(bytes);
+export function allowLargeValue(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > kvLimits.valueBytesMax) allowedLargeValues.add(bytes);
   return bytes;
 }
 
 /** The size limit of a value that a caller passed. */
 export function valueSizeLimit(value: unknown): number {
-  return typeof value === 'object' && value !== null && copiedValues.has(value)
+  return typeof value === 'object' && value !== null && allowedLargeValues.has(value)
     ? kvLimits.largeValueBytesMax
     : kvLimits.valueBytesMax;
 }

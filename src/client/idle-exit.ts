@@ -4,13 +4,13 @@
 import { timeoutMsMax } from '../wire/limits.js';
 import { ClientEngine, type EngineOptions } from './engine/engine.js';
 import type { ClientEnv } from './engine/env.js';
-import type { EngineDone, EngineRequest } from './engine/requests.js';
+import type { EngineCallback, EngineRequest } from './engine/requests.js';
 import { platform } from './links/platform.js';
 
 export class IdleExitEngine extends ClientEngine {
-  readonly #hold = platform.setTimeout(() => undefined, timeoutMsMax).unref();
+  readonly #keepAliveTimer = platform.setTimeout(() => undefined, timeoutMsMax).unref();
   readonly #whenDrained: (done: () => void) => void;
-  #inFlight = 0;
+  #inFlightCount = 0;
 
   /** `whenDrained` calls back once all sockets have closed. */
   constructor(env: ClientEnv, options: EngineOptions, whenDrained: (done: () => void) => void) {
@@ -18,7 +18,7 @@ export class IdleExitEngine extends ClientEngine {
     this.#whenDrained = whenDrained;
   }
 
-  protected override beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
+  protected override beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
     this.#begin();
     return (result) => {
       this.#end();
@@ -44,10 +44,10 @@ export class IdleExitEngine extends ClientEngine {
 
   #begin(): void {
     // Restart the timer, so that it outlasts the longest possible call.
-    if (this.#inFlight++ === 0) this.#hold.refresh().ref();
+    if (this.#inFlightCount++ === 0) this.#keepAliveTimer.refresh().ref();
   }
 
   #end(): void {
-    if (--this.#inFlight === 0) this.#hold.unref();
+    if (--this.#inFlightCount === 0) this.#keepAliveTimer.unref();
   }
 }

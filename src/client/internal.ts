@@ -1,7 +1,7 @@
 // The internal entry point of the client: all that the kit and the gateway use beyond the public API of
 // `client/index.ts`. The package does not export it.
 
-export { isAborted, listenTo, abortReason, stopListening, submitAbortable } from './abort-signals.js';
+export { isAborted, cancelOnAbort, abortReason, stopListening, submitAbortable } from './abort-signals.js';
 export { readNodeWallMs } from './access/access.js';
 export {
   copyOptions,
@@ -24,10 +24,10 @@ export { ClientEngine } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';
 export { defaultCallTimeoutMs } from './engine/limits.js';
 export type { PendingRequest, SentRequest } from './engine/pending-request.js';
-export { requestRule, type EngineDone, type EngineRequest, type EngineResponses } from './engine/requests.js';
+export { requestRule, type EngineCallback, type EngineRequest, type EngineResponses } from './engine/requests.js';
 export { errorFromResponse, retryActionFor } from './engine/retry-policy.js';
 export { rejectedStream, validateStreamRequest } from './engine/streams.js';
-export { transactionTooLarge } from './engine/transaction-limits.js';
+export { findTransactionLimitError } from './engine/transaction-limits.js';
 export { outcomeToJson, statusToJson } from './json.js';
 export { nextKey, remainingRange } from './key-order.js';
 export { revokeAfter } from './leases/holders.js';
@@ -36,7 +36,7 @@ export { CredentialSource, readCredentials, type PemInput, type TlsCredentials }
 export { TlsDial } from './links/tls.js';
 export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
-export { findConflicting, conflicts, permitsOf, type Mode } from './recipes/modes.js';
+export { findConflicting, conflicts, permitCount, type ContenderMode } from './recipes/modes.js';
 export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
 export { parseRangeStep, toTransactionOperation } from './transactions/operations.js';

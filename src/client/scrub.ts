@@ -29,7 +29,7 @@ export function scrubNode(
       if (result instanceof Error) reject(result);
       else resolve(result);
     };
-    const idleTimeout = engine.alarm(() => {
+    const idleTimeout = engine.createTimer(() => {
       end(new KvorumError('TIMEOUT', `node ${nodeId} reported no progress for ${timeoutMs} ms`));
     });
     const data = (payload: Uint8Array): void => {

@@ -13,7 +13,7 @@ import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, PutOperation } from '../kv/commands.js';
 import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
 import { randomPause } from './clock.js';
-import { isAborted, abortReason, stopListening, listenTo } from './abort-signals.js';
+import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-signals.js';
 import * as check from './arguments.js';
 import { updateError } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
@@ -37,28 +37,28 @@ type Waiter = (error?: KvorumError) => void;
 /** This client's queue of updates for one key. */
 interface UpdateQueue {
   /** In arrival order. */
-  readonly waiting: Set<Waiter>;
+  readonly waiters: Set<Waiter>;
   /** The number of writes in the current burst. */
   burstWrites: number;
   /** The total duration of those writes. */
   burstMs: number;
   /** The preceding update's write, within a burst. */
-  written: Written | undefined;
+  lastWrite: CompletedWrite | undefined;
 }
 
-interface Written {
+interface CompletedWrite {
   readonly record: KeyRecord;
   /** When the write was sent. The record was current at some time after this. */
-  readonly sentMs: number;
+  readonly sentAtMs: number;
   /** The number of conflicts before the write succeeded. */
-  readonly conflicts: number;
+  readonly conflictCount: number;
 }
 
 interface CasResult {
   /** The key's state after the update. */
   readonly record: KeyRecord | undefined;
   /** `undefined` if the update wrote nothing. */
-  readonly written: Written | undefined;
+  readonly completedWrite: CompletedWrite | undefined;
 }
 
 const burstWritesMax = 16;
@@ -71,10 +71,10 @@ const writeMsMax = 1_000;
 export class Updates {
   readonly #engine: ClientEngine;
   /** The queues of keys that have an update running, or that are yielding to other clients after a burst. */
-  readonly #active = new Map<ByteString, UpdateQueue>();
+  readonly #activeQueues = new Map<ByteString, UpdateQueue>();
   /** The other queues, least recently used first. At most `idleUpdateQueuesMax`. */
-  readonly #idle = new Map<ByteString, UpdateQueue>();
-  #waiting = 0;
+  readonly #idleQueues = new Map<ByteString, UpdateQueue>();
+  #waiterCount = 0;
 
   constructor(engine: ClientEngine) {
     this.#engine = engine;
@@ -83,22 +83,22 @@ export class Updates {
   async run(update: Update): Promise<Entry | undefined> {
     const { key } = update;
     const calledMs = this.#engine.nowMs();
-    const active = this.#active.get(key);
+    const active = this.#activeQueues.get(key);
     const error = active === undefined ? undefined : await this.#wait(active, update);
     if (error !== undefined) throw updateError(error, key);
     const queue = active ?? this.#take(key);
-    const before = queue.written;
-    queue.written = undefined;
+    const before = queue.lastWrite;
+    queue.lastWrite = undefined;
     let yieldMs = 0;
     try {
-      const { record, written } = await this.#casLoop(update, calledMs, before);
-      if (written !== undefined) {
+      const { record, completedWrite } = await this.#casLoop(update, calledMs, before);
+      if (completedWrite !== undefined) {
         // A win after a conflict means that another client's burst has ended and a new one starts here.
-        if (written.conflicts > 0) beginBurst(queue);
+        if (completedWrite.conflictCount > 0) beginBurst(queue);
         queue.burstWrites++;
-        queue.burstMs += this.#sinceMs(written.sentMs);
+        queue.burstMs += this.#elapsedMs(completedWrite.sentAtMs);
         if (queue.burstWrites < burstWritesMax) {
-          queue.written = written;
+          queue.lastWrite = completedWrite;
         } else {
           yieldMs = queue.burstMs / queue.burstWrites;
           beginBurst(queue);
@@ -112,20 +112,20 @@ export class Updates {
   }
 
   /** Runs compare-and-swap attempts until one succeeds. `before` is the preceding update's write. */
-  async #casLoop(update: Update, calledMs: number, before: Written | undefined): Promise<CasResult> {
+  async #casLoop(update: Update, calledMs: number, before: CompletedWrite | undefined): Promise<CasResult> {
     const { key, fn, timeoutMs } = update;
     const deadlineMs = calledMs + timeoutMs;
     // A write that this client sent after the call started is as fresh as a read.
-    const isNew = before !== undefined && before.sentMs >= calledMs;
+    const isNew = before !== undefined && before.sentAtMs >= calledMs;
     let record = isNew ? before.record : await this.#read(update, deadlineMs);
-    for (let conflicts = 0; ; conflicts++) {
-      const sentMs = this.#engine.nowMs();
-      if (conflicts > 0 && sentMs >= deadlineMs) {
-        const message = `other clients changed the key ${conflicts} times within ${timeoutMs} ms, so this update changed nothing; increase timeoutMs or spread the writes over several keys`;
-        throw updateError(new KvorumError('TIMEOUT', message, { details: { conflicts } }), key);
+    for (let conflictCount = 0; ; conflictCount++) {
+      const sentAtMs = this.#engine.nowMs();
+      if (conflictCount > 0 && sentAtMs >= deadlineMs) {
+        const message = `other clients changed the key ${conflictCount} times within ${timeoutMs} ms, so this update changed nothing; increase timeoutMs or spread the writes over several keys`;
+        throw updateError(new KvorumError('TIMEOUT', message, { details: { conflicts: conflictCount } }), key);
       }
       const value = check.checkUpdateResult(fn(copyToEntry(record)));
-      if (value === undefined) return { record, written: undefined };
+      if (value === undefined) return { record, completedWrite: undefined };
       const condition = { kind: 'modRevision', revision: record?.modRevision ?? 0 } as const;
       const put = { kind: 'put', key, value, condition } as const;
       // An update keeps the key attached to its lease.
@@ -135,10 +135,11 @@ export class Updates {
       if (response instanceof KvorumError) throw updateError(response, key);
       if (response.code === 'OK') {
         record = recordAfterPut(key, value, response.revision, record);
-        return { record, written: { record, sentMs, conflicts } };
+        return { record, completedWrite: { record, sentAtMs, conflictCount } };
       }
       record = response.current;
-      if (conflicts > 0) record = await this.#pollUntilStable(update, deadlineMs, record, this.#sinceMs(sentMs));
+      if (conflictCount > 0)
+        record = await this.#pollUntilStable(update, deadlineMs, record, this.#elapsedMs(sentAtMs));
     }
   }
 
@@ -162,7 +163,7 @@ export class Updates {
       if (found?.modRevision === record?.modRevision) break;
       // The winning client's writes may be faster than this client's failed write was.
       const writes = (found?.version ?? 0) - (record?.version ?? 0);
-      if (writes > 0) paceMs = Math.min(paceMs, this.#sinceMs(polledMs) / writes);
+      if (writes > 0) paceMs = Math.min(paceMs, this.#elapsedMs(polledMs) / writes);
       record = found;
     }
     return record;
@@ -178,52 +179,52 @@ export class Updates {
     return Math.max(1, deadlineMs - this.#engine.nowMs());
   }
 
-  #sinceMs(beforeMs: number): number {
+  #elapsedMs(beforeMs: number): number {
     return Math.min(this.#engine.nowMs() - beforeMs, writeMsMax);
   }
 
   #take(key: ByteString): UpdateQueue {
-    const queue = this.#idle.get(key) ?? {
-      waiting: new Set(),
+    const queue = this.#idleQueues.get(key) ?? {
+      waiters: new Set(),
       burstWrites: 0,
       burstMs: 0,
-      written: undefined,
+      lastWrite: undefined,
     };
-    this.#idle.delete(key);
-    this.#active.set(key, queue);
+    this.#idleQueues.delete(key);
+    this.#activeQueues.set(key, queue);
     return queue;
   }
 
   /** Starts the next waiting update, or marks the queue idle. */
   #leave(key: ByteString, queue: UpdateQueue): void {
-    const [next] = queue.waiting;
+    const [next] = queue.waiters;
     if (next !== undefined) {
       next();
       return;
     }
-    this.#active.delete(key);
-    queue.written = undefined;
-    this.#idle.set(key, queue);
-    const [oldest] = this.#idle.size > idleUpdateQueuesMax ? this.#idle.keys() : [];
-    if (oldest !== undefined) this.#idle.delete(oldest);
+    this.#activeQueues.delete(key);
+    queue.lastWrite = undefined;
+    this.#idleQueues.set(key, queue);
+    const [oldest] = this.#idleQueues.size > idleUpdateQueuesMax ? this.#idleQueues.keys() : [];
+    if (oldest !== undefined) this.#idleQueues.delete(oldest);
   }
 
   /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
-  #wait({ waiting }: UpdateQueue, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
-    if (this.#waiting >= updatesWaitingMax) {
+  #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: Update): Promise<KvorumError | undefined> {
+    if (this.#waiterCount >= updatesWaitingMax) {
       const message = `${updatesWaitingMax} updates of this client are already queued, which is the limit; wait for some to finish`;
       return Promise.resolve(new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax } }));
     }
     return new Promise((resolve) => {
       const end: Waiter = (error) => {
-        waiting.delete(end);
-        this.#waiting--;
+        waiters.delete(end);
+        this.#waiterCount--;
         this.#engine.endWait();
         alarm.clear();
         if (signal !== undefined) stopListening(signal, call);
         resolve(error);
       };
-      const alarm = this.#engine.alarm(() => {
+      const alarm = this.#engine.createTimer(() => {
         const message = `timed out after ${timeoutMs} ms waiting for this client's earlier updates of the key; nothing was changed`;
         end(new KvorumError('TIMEOUT', message));
       });
@@ -231,9 +232,9 @@ export class Updates {
         cancel: (cause: unknown) =>
           end(new KvorumError('ABORTED', 'the update was aborted while it was queued', { cause })),
       };
-      if (signal !== undefined) listenTo(signal, call);
-      waiting.add(end);
-      this.#waiting++;
+      if (signal !== undefined) cancelOnAbort(signal, call);
+      waiters.add(end);
+      this.#waiterCount++;
       this.#engine.beginWait();
       alarm.set(this.#engine.nowMs() + timeoutMs);
       if (isAborted(signal)) call.cancel(abortReason(signal));

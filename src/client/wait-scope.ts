@@ -3,13 +3,13 @@
 // up.
 
 import { KvorumError } from '../base/errors.js';
-import { isAborted, listenTo, abortReason, stopListening } from './abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from './abort-signals.js';
 import type { ClientEngine } from './engine/engine.js';
 import { timeoutMsMax } from '../wire/limits.js';
 
 export class WaitScope {
   readonly #cleanups: (() => void)[] = [];
-  readonly #waiting = new Set<(error: KvorumError) => void>();
+  readonly #pendingRejects = new Set<(error: KvorumError) => void>();
   #end: KvorumError | undefined;
 
   /** The error that ended the scope, if it has ended. */
@@ -21,13 +21,13 @@ export class WaitScope {
   endWith(signal: AbortSignal | undefined, errorOf: (cause: unknown) => KvorumError): void {
     if (signal === undefined) return;
     const call = { cancel: (cause: unknown): void => this.#finish(errorOf(cause)) };
-    listenTo(signal, call);
+    cancelOnAbort(signal, call);
     this.#cleanups.push(() => stopListening(signal, call));
     if (isAborted(signal)) call.cancel(abortReason(signal));
   }
 
   endAfter(engine: ClientEngine, timeMs: number, errorOf: () => KvorumError): void {
-    const alarm = engine.alarm(() => this.#finish(errorOf()));
+    const alarm = engine.createTimer(() => this.#finish(errorOf()));
     this.#cleanups.push(() => alarm.clear());
     alarm.set(engine.nowMs() + timeMs);
   }
@@ -42,16 +42,16 @@ export class WaitScope {
         onCancel?.();
         reject(error);
       };
-      if (this.#end === undefined) this.#waiting.add(stop);
+      if (this.#end === undefined) this.#pendingRejects.add(stop);
       else stop(this.#end);
-      const settled = (): void => void this.#waiting.delete(stop);
+      const settled = (): void => void this.#pendingRejects.delete(stop);
       awaited.then(resolve, reject).finally(settled);
     });
   }
 
   /** Calls `listener` synchronously when the scope ends. */
   onEnd(listener: (error: KvorumError) => void): void {
-    if (this.#end === undefined) this.#waiting.add(listener);
+    if (this.#end === undefined) this.#pendingRejects.add(listener);
     else listener(this.#end);
   }
 
@@ -69,7 +69,7 @@ export class WaitScope {
     if (this.#end !== undefined) return;
     this.#end = error;
     this.close();
-    for (const stop of [...this.#waiting]) stop(error);
+    for (const stop of [...this.#pendingRejects]) stop(error);
   }
 }
 

@@ -6,7 +6,16 @@ import { AccessScreen } from './access/screen.js';
 import { ClusterScreen, HealthBadge } from './cluster/screen.js';
 import { status } from './data/cluster.js';
 import { linkTo, route } from './data/route.js';
-import { apiBase, config, isReadOnly, isSignInOpen, ownBaseUrl, rejection, self, token } from './data/session.js';
+import {
+  apiBase,
+  config,
+  isReadOnly,
+  isSignInOpen,
+  ownBaseUrl,
+  rejection,
+  currentUser,
+  token,
+} from './data/session.js';
 import { HistoryScreen } from './keys/prefix-history.js';
 import { KeysScreen } from './keys/screen.js';
 import { KitScreen } from './kit/screen.js';
@@ -55,7 +64,7 @@ export function App(): VNode {
   const screen = screens.find(({ name }) => name === route.value.screen) ?? screens[0];
   useEffect(() => addEventListener('keydown', onShortcut), []);
   useEffect(() => void (document.title = `${screen.title} · kvorum`), [screen]);
-  const isLockedOut = self.value === undefined && rejection.value !== undefined;
+  const isLockedOut = currentUser.value === undefined && rejection.value !== undefined;
   return (
     <div class="app">
       <aside>
@@ -87,7 +96,7 @@ export function App(): VNode {
 }
 
 function Settings(): VNode {
-  const { isEnabled = false, user } = self.value ?? {};
+  const { isEnabled = false, user } = currentUser.value ?? {};
   return (
     <div class="settings">
       {apiBase.value !== ownBaseUrl && (
@@ -120,7 +129,7 @@ function Settings(): VNode {
 
 function Banners(): VNode {
   const { error } = status.value;
-  const { isEnabled = true, user } = self.value ?? {};
+  const { isEnabled = true, user } = currentUser.value ?? {};
   return (
     <>
       {rejection.value !== undefined ? (

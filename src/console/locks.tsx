@@ -148,8 +148,8 @@ async function proposeRevocation(id: number): Promise<void> {
       </>
     ),
     call: { method: 'DELETE', path },
-    verb: 'Revoke',
-    done: 'The lease was revoked.',
+    confirmLabel: 'Revoke',
+    successMessage: 'The lease was revoked.',
     isDangerous: true,
   });
 }

@@ -70,7 +70,7 @@ export type ResultOf<Request extends Command | Query> = Omit<
 export type WatchEvent = WatchFrame;
 
 /** The connection or call that several watches send to. */
-export interface WatchOutlet {
+export interface WatchTransport {
   /** While it is false, its watches get no events, whatever their credit. */
   readonly isWritable: boolean;
   /** Resolves when it is writable, or its watches have been closed. */
@@ -80,7 +80,7 @@ export interface WatchOutlet {
 /** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
 export interface WatchReader {
   /** The watches of one outlet must have the same principal. */
-  readonly outlet?: WatchOutlet | undefined;
+  readonly outlet?: WatchTransport | undefined;
   /** The next events, in order. Readers of the same events usually get the same array, by which its encoding can be shared. It must not be changed. Pass `bytes` to `consumed` once they have left the process. */
   events(events: readonly WatchEvent[], bytes: number): void;
   /**

@@ -8,7 +8,7 @@ import type { ServerNode } from '../server/node.js';
 import type { Backend, BackendEnv, Principal } from './backend.js';
 
 /** Brackets the time during which a caller waits. The test cluster advances virtual time only then. */
-export interface Activity {
+export interface WaitTracker {
   begin(): void;
   end(): void;
 }
@@ -16,7 +16,7 @@ export interface Activity {
 export interface GatewayContext {
   readonly node: ServerNode;
   readonly env: BackendEnv;
-  readonly activity?: Activity | undefined;
+  readonly activity?: WaitTracker | undefined;
 }
 
 /**

@@ -21,7 +21,7 @@ const retryMs = 100;
 export class Credentials {
   private readonly context: GatewayContext;
   /** Fails a pending call. */
-  private readonly pending = new Set<(error: KvorumError) => void>();
+  private readonly pendingRejects = new Set<(error: KvorumError) => void>();
   private isClosed = false;
 
   constructor(context: GatewayContext) {
@@ -61,7 +61,7 @@ export class Credentials {
   /** Fails all pending calls. */
   close(): void {
     this.isClosed = true;
-    for (const fail of this.pending) fail(stoppedError());
+    for (const fail of this.pendingRejects) fail(stoppedError());
   }
 
   /** Each login has its own caller, which carries the client's address to the leader. */
@@ -70,7 +70,7 @@ export class Credentials {
     const caller = new PrincipalCaller(anonymous, address);
     try {
       return await this.call<ResponseFrame>((done) => {
-        caller.requests.set(frame.requestId, done);
+        caller.responseHandlers.set(frame.requestId, done);
         node.request(caller, frame);
       });
     } finally {
@@ -83,12 +83,12 @@ export class Credentials {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw stoppedError();
       const done = (result: T | KvorumError): void => {
-        if (!this.pending.delete(done)) return;
+        if (!this.pendingRejects.delete(done)) return;
         activity?.end();
         if (result instanceof KvorumError) reject(result);
         else resolve(result);
       };
-      this.pending.add(done);
+      this.pendingRejects.add(done);
       activity?.begin();
       start(done);
     });

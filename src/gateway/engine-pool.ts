@@ -29,7 +29,7 @@ export class PooledEngine {
   readonly engine: GatewayEngine;
   readonly createdMs: number;
   /** The calls that are using the engine. */
-  users = 0;
+  refCount = 0;
   wasUsed = true;
   private cachedClient: KvorumClient | undefined;
 
@@ -44,7 +44,7 @@ export class PooledEngine {
   }
 
   release(): void {
-    this.users--;
+    this.refCount--;
     this.wasUsed = true;
   }
 }
@@ -71,7 +71,7 @@ export class EnginePool {
     if (known === undefined && principal.address !== undefined && this.engines.size >= addressEnginesMax)
       return this.acquire(withoutAddress(principal));
     const pooled = known ?? this.create(key, principal);
-    pooled.users++;
+    pooled.refCount++;
     return pooled;
   }
 
@@ -98,7 +98,7 @@ export class EnginePool {
     const newestMs = this.context.env.clock.nowMs() - engineIdleMs;
     for (const [key, pooled] of this.engines) {
       if (pooled.createdMs > newestMs) return false;
-      if (pooled.users > 0) continue;
+      if (pooled.refCount > 0) continue;
       this.remove(key, pooled);
       return true;
     }
@@ -115,7 +115,7 @@ export class EnginePool {
     this.sweepTimer = this.context.env.timers.set(engineIdleMs, () => {
       this.sweepTimer = undefined;
       for (const [key, pooled] of this.engines) {
-        if (pooled.users === 0 && !pooled.wasUsed) this.remove(key, pooled);
+        if (pooled.refCount === 0 && !pooled.wasUsed) this.remove(key, pooled);
         pooled.wasUsed = false;
       }
       this.scheduleSweep();

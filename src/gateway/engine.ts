@@ -9,7 +9,7 @@ import {
   type ClientNetwork,
   type ClientNetworkHandler,
   type Connection,
-  type EngineDone,
+  type EngineCallback,
   type EngineRequest,
   type LinkId,
   type PendingRequest,
@@ -77,7 +77,7 @@ class InProcessNetwork implements ClientNetwork {
 
 export class GatewayEngine extends ClientEngine {
   /** Resolves once the first attempt to connect has ended, after which the members are known. */
-  readonly dialed: Promise<void>;
+  readonly firstDial: Promise<void>;
   private onDialed: () => void = () => undefined;
   private readonly gateway: GatewayContext;
   private readonly network: InProcessNetwork;
@@ -88,7 +88,7 @@ export class GatewayEngine extends ClientEngine {
     super({ ...gateway.env, network }, { endpoints: ['local'], dialsMembers: false, limits });
     this.gateway = gateway;
     this.network = network;
-    this.dialed = new Promise((resolve) => (this.onDialed = resolve));
+    this.firstDial = new Promise((resolve) => (this.onDialed = resolve));
   }
 
   /** Fails all pending requests without closing the session, which needs a running node. */
@@ -129,7 +129,7 @@ export class GatewayEngine extends ClientEngine {
     );
   }
 
-  protected override beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
+  protected override beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
     const { activity } = this.gateway;
     if (activity === undefined) return done;
     activity.begin();

@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../base/errors.js';
 import type { KvorumClient } from '../client/index.js';
-import { submitAbortable, type EngineDone } from '../client/internal.js';
+import { submitAbortable, type EngineCallback } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type {
   Backend,
@@ -31,7 +31,7 @@ import { checkCommand, checkTimeout } from './validation.js';
 import { Watches } from './watches.js';
 
 /** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
-const probe = { kind: 'get', key: '\0' } as const;
+const probeQuery = { kind: 'get', key: '\0' } as const;
 
 export class Gateway implements Backend {
   readonly env: BackendEnv;
@@ -62,7 +62,7 @@ export class Gateway implements Backend {
       const timeoutMs = checkTimeout(call);
       checkCommand(command);
       const pooled = this.engines.acquire(call.principal);
-      const done: EngineDone = (result) => {
+      const done: EngineCallback = (result) => {
         pooled.release();
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as ResultOf<Request>);
@@ -77,7 +77,7 @@ export class Gateway implements Backend {
   }
 
   async readIndex(call: Call): Promise<Revision> {
-    return (await this.query(probe, call)).revision;
+    return (await this.query(probeQuery, call)).revision;
   }
 
   /**
@@ -86,7 +86,7 @@ export class Gateway implements Backend {
    */
   async waitForRevision(revision: Revision, call: Call): Promise<void> {
     if ((this.context.node.stateMachine?.revision ?? -1) >= revision) return;
-    await this.query({ ...probe, minRevision: revision }, call);
+    await this.query({ ...probeQuery, minRevision: revision }, call);
   }
 
   watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
@@ -96,7 +96,7 @@ export class Gateway implements Backend {
   async withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T> {
     const pooled = this.engines.acquire(principal);
     try {
-      await this.waitFor(pooled.engine.dialed);
+      await this.waitFor(pooled.engine.firstDial);
       return await use(pooled.client);
     } catch (error) {
       throw KvorumError.is(error) ? closedToUnavailable(error) : error;

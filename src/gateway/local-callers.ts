@@ -7,14 +7,14 @@ import type { TimerHandle } from '../base/env.js';
 import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
 import type { StreamCaller } from '../server/api/streams.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
-import type { Principal, WatchOutlet } from './backend.js';
+import type { Principal, WatchTransport } from './backend.js';
 import { principalKey, withoutAddress, type GatewayContext } from './context.js';
 
 /** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
 const limits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
 
 /** A caller without requests or streams is released within this time. */
-const sweepMs = 10_000;
+const sweepIntervalMs = 10_000;
 
 /** The handlers run inside the node, so they must not call it. */
 export class PrincipalCaller implements StreamCaller {
@@ -24,8 +24,8 @@ export class PrincipalCaller implements StreamCaller {
   readonly supportsSlots = false;
   readonly supportsHealth = true;
   readonly isGone = false;
-  readonly requests = new Map<number, (response: ResponseFrame) => void>();
-  readonly streams = new Map<number, (frame: StreamData | StreamEnd) => void>();
+  readonly responseHandlers = new Map<number, (response: ResponseFrame) => void>();
+  readonly streamHandlers = new Map<number, (frame: StreamData | StreamEnd) => void>();
   lastId = 0;
 
   constructor(principal: Principal, address = principal.address ?? '') {
@@ -39,29 +39,29 @@ export class PrincipalCaller implements StreamCaller {
   }
 
   isCancelled(requestId: number): boolean {
-    return !this.requests.has(requestId);
+    return !this.responseHandlers.has(requestId);
   }
 
   respond(response: ResponseFrame): void {
-    const handler = this.requests.get(response.requestId);
-    this.requests.delete(response.requestId);
+    const handler = this.responseHandlers.get(response.requestId);
+    this.responseHandlers.delete(response.requestId);
     handler?.(response);
   }
 
   sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
     for (const frame of frames) {
-      this.streams.get(frame.requestId)?.(frame);
-      if (frame.kind === 'streamEnd') this.streams.delete(frame.requestId);
+      this.streamHandlers.get(frame.requestId)?.(frame);
+      if (frame.kind === 'streamEnd') this.streamHandlers.delete(frame.requestId);
     }
   }
 }
 
 class OutletCaller extends PrincipalCaller {
   private readonly context: GatewayContext;
-  private readonly outlet: WatchOutlet;
+  private readonly outlet: WatchTransport;
   private isWaiting = false;
 
-  constructor(principal: Principal, context: GatewayContext, outlet: WatchOutlet) {
+  constructor(principal: Principal, context: GatewayContext, outlet: WatchTransport) {
     super(principal);
     this.context = context;
     this.outlet = outlet;
@@ -82,7 +82,7 @@ class OutletCaller extends PrincipalCaller {
 
 export class PrincipalCallers {
   private readonly context: GatewayContext;
-  private readonly callers = new Map<string | WatchOutlet, PrincipalCaller>();
+  private readonly callers = new Map<string | WatchTransport, PrincipalCaller>();
   private sweepTimer: TimerHandle | undefined;
 
   constructor(context: GatewayContext) {
@@ -90,7 +90,7 @@ export class PrincipalCallers {
   }
 
   /** The caller stays valid as long as it has a request or a stream. */
-  of(principal: Principal, outlet?: WatchOutlet): PrincipalCaller {
+  of(principal: Principal, outlet?: WatchTransport): PrincipalCaller {
     const key = outlet ?? principalKey(principal);
     let caller = this.callers.get(key);
     if (caller === undefined) {
@@ -108,10 +108,10 @@ export class PrincipalCallers {
     const code = 'UNAVAILABLE';
     for (const caller of this.callers.values()) {
       this.context.node.local.release(caller);
-      for (const requestId of [...caller.requests.keys()])
+      for (const requestId of [...caller.responseHandlers.keys()])
         caller.respond({ kind: 'error', requestId, code, message, outcome: 'none' });
       caller.sendFrames(
-        [...caller.streams.keys()].map((requestId) => ({ kind: 'streamEnd', requestId, code, message })),
+        [...caller.streamHandlers.keys()].map((requestId) => ({ kind: 'streamEnd', requestId, code, message })),
       );
     }
     this.callers.clear();
@@ -119,10 +119,10 @@ export class PrincipalCallers {
 
   private scheduleSweep(): void {
     if (this.sweepTimer !== undefined || this.callers.size === 0) return;
-    this.sweepTimer = this.context.env.timers.set(sweepMs, () => {
+    this.sweepTimer = this.context.env.timers.set(sweepIntervalMs, () => {
       this.sweepTimer = undefined;
       for (const [key, caller] of this.callers) {
-        if (caller.requests.size > 0 || caller.streams.size > 0) continue;
+        if (caller.responseHandlers.size > 0 || caller.streamHandlers.size > 0) continue;
         this.callers.delete(key);
         this.context.node.local.release(caller);
       }

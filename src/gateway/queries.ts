@@ -6,7 +6,7 @@ import { KvorumError } from '../base/errors.js';
 import {
   errorFromResponse,
   isAborted,
-  listenTo,
+  cancelOnAbort,
   abortReason,
   requestRule,
   retryActionFor,
@@ -30,7 +30,7 @@ export class Queries {
   readonly context: GatewayContext;
   readonly callers: PrincipalCallers;
   /** The queries that wait to be retried. */
-  readonly delayed = new Set<PendingQuery>();
+  readonly queriesAwaitingRetry = new Set<PendingQuery>();
   isClosed = false;
 
   constructor(context: GatewayContext, callers: PrincipalCallers) {
@@ -48,7 +48,7 @@ export class Queries {
   /** Fails the queries that wait to be retried, and prevents further retries. */
   close(): void {
     this.isClosed = true;
-    for (const query of this.delayed) query.fail(stoppedError());
+    for (const query of this.queriesAwaitingRetry) query.fail(stoppedError());
   }
 }
 
@@ -85,7 +85,7 @@ class PendingQuery {
 
   start(): void {
     const { signal } = this.call;
-    if (signal !== undefined) listenTo(signal, this);
+    if (signal !== undefined) cancelOnAbort(signal, this);
     this.owner.context.activity?.begin();
     if (isAborted(signal)) this.cancel(abortReason(signal));
     else this.send(this.frame.timeoutMs);
@@ -96,8 +96,8 @@ class PendingQuery {
   }
 
   fail(error: KvorumError): void {
-    this.caller?.requests.delete(this.requestId);
-    if (this.owner.delayed.delete(this)) this.owner.context.env.timers.clear(this.retryTimer);
+    this.caller?.responseHandlers.delete(this.requestId);
+    if (this.owner.queriesAwaitingRetry.delete(this)) this.owner.context.env.timers.clear(this.retryTimer);
     this.finish();
     this.reject(error);
   }
@@ -112,7 +112,7 @@ class PendingQuery {
     const requestId = ++caller.lastId;
     this.caller = caller;
     this.requestId = requestId;
-    caller.requests.set(requestId, (response) => {
+    caller.responseHandlers.set(requestId, (response) => {
       if (response.kind === 'error') return this.onRejected(response);
       this.finish();
       this.resolve(response);
@@ -127,9 +127,9 @@ class PendingQuery {
       this.fail(errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none'));
       return;
     }
-    this.owner.delayed.add(this);
+    this.owner.queriesAwaitingRetry.add(this);
     this.retryTimer = timers.set(this.retryMs, () => {
-      this.owner.delayed.delete(this);
+      this.owner.queriesAwaitingRetry.delete(this);
       this.send(Math.max(1, Math.ceil(this.deadlineMs - clock.nowMs())));
     });
     this.retryMs = Math.min(retryMsMax, 2 * this.retryMs);

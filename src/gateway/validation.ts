@@ -3,7 +3,7 @@
 // one call, instead of stopping the node.
 
 import { KvorumError } from '../base/errors.js';
-import { defaultCallTimeoutMs, transactionTooLarge } from '../client/internal.js';
+import { defaultCallTimeoutMs, findTransactionLimitError } from '../client/internal.js';
 import { clientCommand, type SessionHeader } from '../kv/commands.js';
 import { clientFrames, type ClientFrame } from '../wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../wire/commands/command-codec.js';
@@ -43,7 +43,7 @@ export function checkCommand(command: Command): void {
   const { operation, guard } = command;
   if (operation.kind === 'closeSession' || (operation.kind === 'transaction') !== (command.kind === 'transaction'))
     throw new KvorumError('INVALID_ARGUMENT', `a ${command.kind} command cannot hold a ${operation.kind}`);
-  const tooLarge = operation.kind === 'transaction' ? transactionTooLarge(operation, guard) : undefined;
+  const tooLarge = operation.kind === 'transaction' ? findTransactionLimitError(operation, guard) : undefined;
   if (tooLarge !== undefined) throw tooLarge;
   runValidation(() =>
     decodeClientCommand(encodeCommand(clientCommand(placeholderSession, operation, guard, undefined))),

@@ -58,7 +58,7 @@ class LocalWatch implements WatchHandle {
     if (this.isEnded) return;
     const { caller, requestId } = this;
     this.isEnded = true;
-    caller.streams.delete(requestId);
+    caller.streamHandlers.delete(requestId);
     this.context.node.local.closeStream(caller, { kind: 'closeStream', requestId });
   }
 
@@ -97,11 +97,11 @@ export class Watches {
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
     const { node } = this.context;
     const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
-    if (argument instanceof KvorumError) return this.rejected(argument, reader);
+    if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
     const caller = this.callers.of(principal, reader.outlet);
     const watch = new LocalWatch(this.context, caller, reader);
     const { requestId } = watch;
-    caller.streams.set(requestId, (frame) => {
+    caller.streamHandlers.set(requestId, (frame) => {
       watch.queuedFrames++;
       if (this.queue.push({ watch, frame }) === 1) this.deliverLater();
     });
@@ -116,7 +116,7 @@ export class Watches {
   }
 
   /** Not inlined in `open`, whose closures would then keep the pooled argument alive as long as the watch. */
-  private rejected(error: KvorumError, reader: WatchReader): WatchHandle {
+  private createRejectedWatch(error: KvorumError, reader: WatchReader): WatchHandle {
     const ended = { data: () => undefined, end: () => reader.end(error) };
     const handle = rejectedStream(error, ended, (callback) => this.context.env.timers.defer(callback));
     return { consumed: () => undefined, syncedRevision: () => undefined, close: () => handle.close() };

@@ -23,12 +23,12 @@ export interface EntryToApply {
 }
 
 /** The state before an entry. */
-export interface EntryBase {
+export interface StateBeforeEntry {
   readonly clusterTimeMs: number;
   readonly wallTimeMs: number;
   readonly formatLevel: number;
-  readonly stateHigh: number;
-  readonly stateLow: number;
+  readonly stateHashHigh: number;
+  readonly stateHashLow: number;
 }
 
 /** An entry being applied. */
@@ -42,7 +42,7 @@ export interface ApplyContext {
   /** The results so far. The length is the position of the current command. */
   readonly results: CommandResult[];
   /** The running hash of the effects so far. */
-  readonly effects: Hash64;
+  readonly effectsHash: Hash64;
   /** The current command's prefetch, if it needs a range. */
   prefetch: Prefetch | undefined;
   /** The sender of the current command; `undefined` if anonymous. */
@@ -56,10 +56,10 @@ export interface ApplyContext {
 }
 
 /** Starts an entry: advances the timestamps and chains its index into the state hash. */
-export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyContext {
+export function createApplyContext(entry: EntryToApply, base: StateBeforeEntry): ApplyContext {
   const { index, term, times } = entry;
   assert(times !== undefined || entry.commands.length === 0, () => `entry ${index} has commands but no timestamps`);
-  const effects = new Hash64(base.stateHigh, base.stateLow).number(index);
+  const effectsHash = new Hash64(base.stateHashHigh, base.stateHashLow).number(index);
   let { clusterTimeMs, wallTimeMs, formatLevel } = base;
   if (times !== undefined) {
     assert(
@@ -69,12 +69,12 @@ export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyC
     // Neither time goes backwards, whatever the leader wrote.
     clusterTimeMs = Math.max(clusterTimeMs, times.clusterTimeMs);
     wallTimeMs = Math.max(wallTimeMs, times.wallTimeMs);
-    effects.number(clusterTimeMs).number(wallTimeMs);
+    effectsHash.number(clusterTimeMs).number(wallTimeMs);
   }
   if (entry.formatLevel !== undefined) {
     assert(index === 1, () => `entry ${index} sets the initial format level, which only entry 1 may do`);
     formatLevel = entry.formatLevel;
-    effects.number(formatLevel);
+    effectsHash.number(formatLevel);
   }
   return {
     index,
@@ -83,7 +83,7 @@ export function createApplyContext(entry: EntryToApply, base: EntryBase): ApplyC
     wallTimeMs,
     formatLevel,
     results: [],
-    effects,
+    effectsHash,
     prefetch: undefined,
     principal: undefined,
     isRoot: false,

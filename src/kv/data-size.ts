@@ -8,7 +8,7 @@ import { sliceKeysMax } from './reading/pages.js';
 import type { Head } from './records/schema.js';
 import { putSize, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
-import { scan, type Pace, type ScanSource, type Visit } from './reading/scan.js';
+import { scan, type Throttle, type ScanSource, type Visit } from './reading/scan.js';
 
 /** Bytes charged for a key's metadata, so that many small keys count too. */
 const keyOverheadBytes = 64;
@@ -47,7 +47,7 @@ export class DataSize {
 
   /** `applied` describes the store's state; it is `undefined` for a new store. Throws CORRUPT. */
   load(store: Pick<OrderedStore, 'getSync'>, applied: ContentHashFields | undefined): void {
-    const isEmpty = applied === undefined || (applied.contentHigh === 0 && applied.contentLow === 0);
+    const isEmpty = applied === undefined || (applied.contentHashHigh === 0 && applied.contentHashLow === 0);
     const saved = isEmpty ? { dataBytes: 0, isCurrent: true } : readSavedSize(store.getSync(sizeKey), applied);
     if (saved?.isCurrent === true) this.baseBytes = saved.dataBytes;
     else this.outdatedBytes = saved?.dataBytes ?? 0;
@@ -61,7 +61,7 @@ export class DataSize {
   }
 
   /** Scans the keys at the current revision. Fails like a range read. */
-  measure(source: ScanSource, pace: Pace, done: Done): void {
+  measure(source: ScanSource, pace: Throttle, done: Done): void {
     let baseBytes = -this.growthBytes;
     const visit: Visit = (key, { valueBytes }) => {
       baseBytes += entryDataBytes(key, valueBytes);

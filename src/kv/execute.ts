@@ -6,16 +6,16 @@
 
 import { defined } from '../base/assert.js';
 import type { ClientCommand, ClientOperation, Command, CommandResult, Epoch, LeaderCommand } from './commands.js';
-import { newestFeatureOf, type CommandLevels } from './format-level.js';
+import { findNewestFeature, type CommandLevels } from './format-level.js';
 import { liveHead } from './operations/keys/condition.js';
 import { leaderCommandRules, operationRules } from './operations/index.js';
 import type { Prefetch } from './operations/prefetch.js';
 import type { OperationRule, Scope } from './operations/rule.js';
 import type { ApplyContext } from './apply-context.js';
-import { isValidHeader, type Session, type Verdict } from './tables/sessions.js';
+import { isValidHeader, type Session, type SessionCheckResult } from './tables/sessions.js';
 
 // These numbers are part of the state hash and must never change.
-const codeNumbers: Readonly<Record<CommandResult['code'], number>> = {
+const resultCodeNumbers: Readonly<Record<CommandResult['code'], number>> = {
   OK: 0,
   CONFLICT: 1,
   STALE: 2,
@@ -57,7 +57,7 @@ export class Executor {
       if (result !== undefined && context.prefetch !== undefined) endPrefetch(context, context.prefetch);
       return result;
     }
-    context.effects.number(codeNumbers.UNSUPPORTED);
+    context.effectsHash.number(resultCodeNumbers.UNSUPPORTED);
     return scope.txn.result('UNSUPPORTED', 0);
   }
 
@@ -71,13 +71,13 @@ export class Executor {
     if (context.activeSession !== undefined) return this.write(context, command, rule, context.activeSession);
     // A command with a malformed session header is never executed and touches no session.
     const isValid = isValidHeader(header);
-    let verdict: Verdict = isValid
+    let verdict: SessionCheckResult = isValid
       ? sessions.check(header, context.clusterTimeMs, rule.endsSession, context.principal)
       : 'STALE';
     if (verdict === 'execute' && scope.tables.access.state.isEnabled) verdict = this.checkAccess(command);
     let isHeld = true;
     if (verdict === 'execute') {
-      if (!this.isEnabled(context, newestFeatureOf(command, scope.software.commandLevels))) verdict = 'UNSUPPORTED';
+      if (!this.isEnabled(context, findNewestFeature(command, scope.software.commandLevels))) verdict = 'UNSUPPORTED';
       else isHeld = this.isGuardHeld(command);
       if (verdict === 'execute' && isHeld && !this.isPrefetched(context, operation, rule)) return undefined;
     }
@@ -122,9 +122,9 @@ export class Executor {
     result: CommandResult,
   ): CommandResult {
     const { code, revision, count, path } = result;
-    context.effects.number(codeNumbers[code]).number(revision).number(count);
-    if (path !== undefined) context.effects.text(path);
-    if (session !== undefined) this.scope.tables.sessions.hashState(session, sequence, context.effects);
+    context.effectsHash.number(resultCodeNumbers[code]).number(revision).number(count);
+    if (path !== undefined) context.effectsHash.text(path);
+    if (session !== undefined) this.scope.tables.sessions.hashState(session, sequence, context.effectsHash);
     return result;
   }
 
@@ -148,7 +148,7 @@ export class Executor {
    * since. A command without an `authorization` was admitted before access control was enabled. In both cases
    * the rejection is not cached, so the leader can authorize the command again.
    */
-  private checkAccess({ authorization, principal, session }: ClientCommand): Verdict {
+  private checkAccess({ authorization, principal, session }: ClientCommand): SessionCheckResult {
     const { access, sessions } = this.scope.tables;
     if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
     if (!sessions.opensSession(session)) return 'execute';

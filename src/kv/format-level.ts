@@ -81,19 +81,19 @@ export const commandLevels: CommandLevels = {
 };
 
 /** The format levels that a process supports. Mixed-version tests substitute their own values. */
-export interface Software {
+export interface FormatSupport {
   /** The highest supported format level. The process does not touch state that has a higher level. */
   readonly formatLevelMax: number;
   readonly commandLevels: CommandLevels;
 }
 
-export const currentSoftware: Software = { formatLevelMax: formatLevels.max, commandLevels };
+export const currentFormatSupport: FormatSupport = { formatLevelMax: formatLevels.max, commandLevels };
 
 /**
  * The most recently introduced feature that a command uses. It determines the format level that the command
  * needs.
  */
-export function newestFeatureOf(
+export function findNewestFeature(
   { operation, guard }: Pick<ClientCommand, 'operation' | 'guard'>,
   levels: CommandLevels = commandLevels,
 ): LevelGatedKind {
@@ -171,7 +171,7 @@ function hasLeases({ success, failure }: TransactionOperation): boolean {
  */
 export function checkKnownLevel(
   level: number,
-  { formatLevelMax }: Pick<Software, 'formatLevelMax'>,
+  { formatLevelMax }: Pick<FormatSupport, 'formatLevelMax'>,
   what: string,
 ): void {
   if (level <= formatLevelMax) return;

@@ -16,11 +16,11 @@ import { catchKvorumError } from './records/failure.js';
 import {
   decodeTombstone,
   encodeGcProgress,
-  historyPage,
+  historyPageRange,
   noGcProgress,
   parseHistoryKey,
   gcProgressKey,
-  subMax,
+  subRevisionMax,
   supersededEnd,
   tombstoneKey,
   versionKey,
@@ -28,7 +28,7 @@ import {
   type GcProgress,
 } from './records/schema.js';
 import { decodeSuperseded, supersededKey, type PredecessorLink } from './records/superseded.js';
-import { decodeVersion, keyOfVersion } from './records/version-record.js';
+import { decodeVersion, readVersionKey } from './records/version-record.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
 /** Records deleted per batch. A revision is never split, so a batch may hold more. */
@@ -36,8 +36,8 @@ const sliceRecords = 8_192;
 
 /** One batch of deletions, covering history through a revision. */
 interface Slice {
-  through: Revision;
-  readonly superseded: HistoryPosition[];
+  throughRevision: Revision;
+  readonly supersededPositions: HistoryPosition[];
   readonly deletions: HistoryPosition[];
   /** The keys of `G/` records that are fully processed. */
   readonly supersededKeys: ByteString[];
@@ -47,7 +47,7 @@ export class GarbageCollector {
   private readonly store: OrderedStore;
   private readonly compactedRevision: () => Revision;
   /** The progress recorded in the store. */
-  private stored: GcProgress = noGcProgress;
+  private storedProgress: GcProgress = noGcProgress;
   /** Garbage through this revision is deleted, even if the store's record does not show it yet. */
   private collectedThrough: Revision = 0;
   /** The next batch, ready to be written. */
@@ -64,19 +64,22 @@ export class GarbageCollector {
 
   /** Resumes from the stored progress. The last batch may have been interrupted, so it is repeated. */
   begin(stored: GcProgress): void {
-    this.stored = stored;
-    this.collectedThrough = stored.doneThrough;
+    this.storedProgress = stored;
+    this.collectedThrough = stored.doneThroughRevision;
   }
 
   /** History records through this revision may be missing from the store. */
   get startedThrough(): Revision {
-    return this.stored.startedThrough;
+    return this.storedProgress.startedThroughRevision;
   }
 
   /** Whether there is work to do and no batch is in progress. */
   get isDue(): boolean {
     if (this.isGathering || this.slice !== undefined) return false;
-    return this.collectedThrough < this.compactedRevision() || this.stored.doneThrough !== this.stored.startedThrough;
+    return (
+      this.collectedThrough < this.compactedRevision() ||
+      this.storedProgress.doneThroughRevision !== this.storedProgress.startedThroughRevision
+    );
   }
 
   /** True from when a compaction overtakes the current pass until no garbage is left. */
@@ -90,8 +93,8 @@ export class GarbageCollector {
     this.isGathering = true;
     this.passTargetRevision ??= this.compactedRevision();
     const slice: Slice = {
-      through: this.collectedThrough,
-      superseded: [],
+      throughRevision: this.collectedThrough,
+      supersededPositions: [],
       deletions: [],
       supersededKeys: [],
     };
@@ -109,27 +112,30 @@ export class GarbageCollector {
   take(): Iterable<StoreOperation> {
     const { slice, collectedThrough } = this;
     assert(slice !== undefined, 'no garbage collection batch was gathered');
-    const isEmpty = slice.superseded.length === 0 && slice.deletions.length === 0;
+    const isEmpty = slice.supersededPositions.length === 0 && slice.deletions.length === 0;
     // `startedThrough` never decreases, because a restore or an interrupted collection may have left gaps in history
     // beyond this slice.
-    const startedThrough = Math.max(this.stored.startedThrough, slice.through);
-    this.stored = { startedThrough, doneThrough: isEmpty ? slice.through : collectedThrough };
-    const { store, stored } = this;
-    return { [Symbol.iterator]: () => deleteOperations(store, slice, stored) };
+    const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, slice.throughRevision);
+    this.storedProgress = {
+      startedThroughRevision,
+      doneThroughRevision: isEmpty ? slice.throughRevision : collectedThrough,
+    };
+    const { store, storedProgress } = this;
+    return { [Symbol.iterator]: () => deleteOperations(store, slice, storedProgress) };
   }
 
   /** Records that the batch is durable. */
-  written(): void {
+  onBatchWritten(): void {
     assert(this.slice !== undefined, 'a garbage collection batch completed but none was started');
-    this.collectedThrough = this.slice.through;
+    this.collectedThrough = this.slice.throughRevision;
     this.slice = undefined;
     if (this.collectedThrough >= this.compactedRevision()) this.passTargetRevision = undefined;
   }
 
   /** Reads `G/` records until the slice is full. */
   private readSuperseded(slice: Slice, compacted: Revision, done: Done): void {
-    if (slice.through >= compacted || sliceSize(slice) >= sliceRecords) return done(undefined);
-    const start = supersededKey(slice.through + 1);
+    if (slice.throughRevision >= compacted || sliceSize(slice) >= sliceRecords) return done(undefined);
+    const start = supersededKey(slice.throughRevision + 1);
     this.store.fetchRange({ start, end: supersededEnd, limit: 1, reverse: false }, (error, [record]) => {
       if (error !== undefined) return done(error);
       let listedFrom: Revision = Infinity;
@@ -139,14 +145,14 @@ export class GarbageCollector {
       if (corruption !== undefined) return done(corruption);
       // Earlier revisions have no `G/` record: an older release wrote them, or they came with a snapshot.
       const unlistedThrough = Math.min(listedFrom - 1, compacted);
-      if (slice.through >= unlistedThrough) return this.readSuperseded(slice, compacted, done);
-      this.readHistory(slice, { revision: slice.through, sub: subMax }, unlistedThrough, done);
+      if (slice.throughRevision >= unlistedThrough) return this.readSuperseded(slice, compacted, done);
+      this.readHistory(slice, { revision: slice.throughRevision, sub: subRevisionMax }, unlistedThrough, done);
     });
   }
 
   /** Scans history after `position` until the slice is full, stopping at a revision boundary. */
   private readHistory(slice: Slice, position: HistoryPosition, through: Revision, done: Done): void {
-    this.store.fetchRange(historyPage(position, through), (error, records) => {
+    this.store.fetchRange(historyPageRange(position, through), (error, records) => {
       if (error !== undefined) return done(error);
       let next = position;
       let isFull = false;
@@ -162,38 +168,38 @@ export class GarbageCollector {
         }
       });
       if (corruption !== undefined) return done(corruption);
-      slice.through = isFull ? next.revision : through;
+      slice.throughRevision = isFull ? next.revision : through;
       if (isFull || records.length === 0) done(undefined);
       else this.readHistory(slice, next, through, done);
     });
   }
 }
 
-function sliceSize({ superseded, deletions }: Slice): number {
-  return superseded.length + deletions.length;
+function sliceSize({ supersededPositions, deletions }: Slice): number {
+  return supersededPositions.length + deletions.length;
 }
 
 function takeVersion(slice: Slice, version: PredecessorLink): void {
   const { revision, sub, deleted, previousRevision, previousSub } = version;
-  if (previousRevision !== 0) slice.superseded.push({ revision: previousRevision, sub: previousSub });
+  if (previousRevision !== 0) slice.supersededPositions.push({ revision: previousRevision, sub: previousSub });
   if (deleted) slice.deletions.push({ revision, sub });
 }
 
 /** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
 function takeSuperseded(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
-  const { first, last, versions } = decodeSuperseded(key, value);
-  if (first > slice.through + 1) return first;
+  const { firstRevision, lastRevision, versions } = decodeSuperseded(key, value);
+  if (firstRevision > slice.throughRevision + 1) return firstRevision;
   for (const version of versions) {
-    if (version.revision > slice.through && version.revision <= compacted) takeVersion(slice, version);
+    if (version.revision > slice.throughRevision && version.revision <= compacted) takeVersion(slice, version);
   }
-  if (last <= compacted) slice.supersededKeys.push(key);
-  slice.through = Math.min(last, compacted);
-  return first;
+  if (lastRevision <= compacted) slice.supersededKeys.push(key);
+  slice.throughRevision = Math.min(lastRevision, compacted);
+  return firstRevision;
 }
 
 function* deleteOperations(
   store: OrderedStore,
-  { superseded, deletions, supersededKeys }: Slice,
+  { supersededPositions, deletions, supersededKeys }: Slice,
   stored: GcProgress,
 ): Generator<StoreOperation> {
   yield { type: 'put', key: gcProgressKey, value: encodeGcProgress(stored) };
@@ -203,12 +209,12 @@ function* deleteOperations(
     const record = store.getSync(storeKey);
     // An earlier process deleted this record and exited before recording its progress.
     if (record === undefined) continue;
-    const deletedKey = tombstoneKey(keyOfVersion(record, storeKey));
+    const deletedKey = tombstoneKey(readVersionKey(record, storeKey));
     const tombstone = store.getSync(deletedKey);
     // The key may have been recreated or deleted again since.
     const isNewest = tombstone !== undefined && decodeTombstone(tombstone, deletedKey).modRevision === revision;
     if (isNewest) yield { type: 'delete', key: deletedKey };
   }
-  for (const { revision, sub } of superseded) yield { type: 'delete', key: versionKey(revision, sub) };
+  for (const { revision, sub } of supersededPositions) yield { type: 'delete', key: versionKey(revision, sub) };
   for (const { revision, sub } of deletions) yield { type: 'delete', key: versionKey(revision, sub) };
 }

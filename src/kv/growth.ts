@@ -33,7 +33,7 @@ export interface Growth {
   /** The growth on the worst branches. */
   readonly worstCaseBytes: number;
   /** It deletes an existing key, or a range. */
-  readonly deletes: boolean;
+  readonly hasDeletes: boolean;
   /** Every value that it writes is attached to a lease. */
   readonly isLeased: boolean;
   /** It requires the revision of an existing key that it does not write, such as the claim of a task. */
@@ -50,8 +50,8 @@ export function estimateGrowth(operation: PutOperation | TransactionOperation, s
   const selected = new GrowthEstimator(source, 'selected');
   const bytes = selected.step(operation);
   const worstCaseBytes = new GrowthEstimator(source, 'all').step(operation);
-  const { deletes, isLeased, fences, written } = selected;
-  return { bytes, worstCaseBytes, deletes, isLeased, isFenced: fences.some((key) => !written.has(key)) };
+  const { hasDeletes, isLeased, fenceKeys, writtenKeys } = selected;
+  return { bytes, worstCaseBytes, hasDeletes, isLeased, isFenced: fenceKeys.some((key) => !writtenKeys.has(key)) };
 }
 
 function stepBound(step: TransactionStep): number {
@@ -81,14 +81,14 @@ function sum(steps: readonly TransactionStep[], measure: (step: TransactionStep)
 
 /** Adds up the growth of steps. Where it follows both branches of a transaction, the larger one counts. */
 class GrowthEstimator {
-  deletes = false;
+  hasDeletes = false;
   isLeased = true;
-  readonly fences: ByteString[] = [];
-  readonly written = new Set<ByteString>();
+  readonly fenceKeys: ByteString[] = [];
+  readonly writtenKeys = new Set<ByteString>();
   private readonly source: GrowthSource;
   private readonly branches: 'selected' | 'all';
   /** The keys whose deletion is counted on the current path. A transaction may delete a key twice. */
-  private freed = new Set<ByteString>();
+  private freedKeys = new Set<ByteString>();
 
   constructor(source: GrowthSource, branches: 'selected' | 'all') {
     this.source = source;
@@ -102,13 +102,13 @@ class GrowthEstimator {
     const outcomes = this.branches === 'all' ? [undefined] : compare.map((one) => this.evaluate(one));
     if (outcomes.includes(false)) return sum(failure, this.step);
     if (!outcomes.includes(undefined)) return sum(success, this.step);
-    const before = failure.length === 0 ? undefined : new Set(this.freed);
+    const before = failure.length === 0 ? undefined : new Set(this.freedKeys);
     const successBytes = sum(success, this.step);
     if (before === undefined) return Math.max(successBytes, 0);
-    const afterSuccess = this.freed;
-    this.freed = before;
+    const afterSuccess = this.freedKeys;
+    this.freedKeys = before;
     const failureBytes = sum(failure, this.step);
-    for (const key of afterSuccess) this.freed.add(key);
+    for (const key of afterSuccess) this.freedKeys.add(key);
     return Math.max(successBytes, failureBytes);
   }
 
@@ -117,7 +117,7 @@ class GrowthEstimator {
     if (compare.kind === 'unchanged' || compare.kind === 'value' || isSpan(compare.of)) return undefined;
     const isTrue = numberHolds(compare, this.source.liveHead(compare.of));
     const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
-    if (isTrue && isFence) this.fences.push(compare.of);
+    if (isTrue && isFence) this.fenceKeys.push(compare.of);
     return isTrue;
   }
 
@@ -133,7 +133,7 @@ class GrowthEstimator {
       case 'delete':
         return this.delete(step.key);
       case 'deleteRange':
-        this.deletes = true;
+        this.hasDeletes = true;
         return 0;
       case 'get':
       case 'range':
@@ -146,7 +146,7 @@ class GrowthEstimator {
 
   private put(step: PutOperation): number {
     const head = this.source.liveHead(step.key);
-    this.written.add(step.key);
+    this.writtenKeys.add(step.key);
     this.isLeased &&= step.leaseId !== undefined;
     if (step.keepValue === true || (this.branches === 'selected' && !conditionHolds(step.condition, head))) return 0;
     return head === undefined ? stepBound(step) : step.value.length - head.valueBytes;
@@ -154,7 +154,7 @@ class GrowthEstimator {
 
   private mutate(step: MutateStep): number {
     const head = this.source.liveHead(step.key);
-    this.written.add(step.key);
+    this.writtenKeys.add(step.key);
     this.isLeased = false;
     if (head === undefined) return stepBound(step);
     if (step.how === 'append') return step.operand.length;
@@ -166,11 +166,11 @@ class GrowthEstimator {
 
   private delete(key: ByteString): number {
     const head = this.source.liveHead(key);
-    this.written.add(key);
+    this.writtenKeys.add(key);
     if (head === undefined) return 0;
-    this.deletes = true;
-    if (this.freed.has(key)) return 0;
-    this.freed.add(key);
+    this.hasDeletes = true;
+    if (this.freedKeys.has(key)) return 0;
+    this.freedKeys.add(key);
     return -entryDataBytes(key, head.valueBytes);
   }
 }

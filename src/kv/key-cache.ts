@@ -9,7 +9,14 @@
 // pass (the clock algorithm). A hash index maps each key to exactly one bucket of eight slots. A full bucket
 // evicts a key, so keys chosen to collide only cause more store reads.
 
-import { hasByteString, pooledCopy, uint32At, writeByteString, putUint32, type ByteString } from '../base/bytes.js';
+import {
+  matchesByteStringAt,
+  pooledCopy,
+  uint32At,
+  writeByteString,
+  putUint32,
+  type ByteString,
+} from '../base/bytes.js';
 import { headBytes, readHead, writeHead, type Head } from './records/schema.js';
 
 // Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the
@@ -26,7 +33,7 @@ const slotWords = 2;
 const bucketWords = 16;
 /** One bucket per this many cache bytes. With the smallest records, two thirds of the slots are in use. */
 const bytesPerBucket = 512;
-const none = -1;
+const noSlot = -1;
 
 /**
  * Values up to this size are cached without a further admission check. It is also the most unused space that
@@ -69,7 +76,7 @@ export class KeyCache {
   get(key: ByteString): Head | undefined {
     const { ring } = this;
     const at = ring.find(key);
-    if (at === none) return undefined;
+    if (at === noSlot) return undefined;
     ring.records[at + isUsedOffset] = 1;
     return readHead(ring.records, at + keyOffset + key.length);
   }
@@ -78,7 +85,7 @@ export class KeyCache {
   getValue(key: ByteString, head: Head): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
-    if (at === none || ring.records[at + hasValueOffset] === 0) return undefined;
+    if (at === noSlot || ring.records[at + hasValueOffset] === 0) return undefined;
     const valueAt = at + keyOffset + key.length + headBytes(head);
     return pooledCopy(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
@@ -86,30 +93,30 @@ export class KeyCache {
   /** Records the latest state of a key. Must be called for every write. */
   set(key: ByteString, head: Head): void {
     if (this.ring.isFull) this.grow();
-    if (this.ring.find(key) !== none || this.ring.admits()) this.write(key, head, undefined);
+    if (this.ring.find(key) !== noSlot || this.ring.admits()) this.write(key, head, undefined);
   }
 
   /** Caches the value of the key's latest state. The caller has verified its checksum. */
   setValue(key: ByteString, head: Head, value: Uint8Array): void {
     const at = this.ring.find(key);
-    if (at === none || this.ring.records[at + hasValueOffset] === 1) return;
+    if (at === noSlot || this.ring.records[at + hasValueOffset] === 1) return;
     if (value.length > smallValueBytes) {
       if (value.length > this.bytesMax * valueShareMax) return;
-      if (value.length > this.ring.bytes * valueShareMax) this.grow();
+      if (value.length > this.ring.capacityBytes * valueShareMax) this.grow();
       if (!this.ring.admits()) return;
     }
     this.write(key, head, value);
   }
 
   private grow(): void {
-    if (this.ring.bytes < this.bytesMax) this.ring = new Ring(this.bytesMax);
+    if (this.ring.capacityBytes < this.bytesMax) this.ring = new Ring(this.bytesMax);
   }
 
   private write(key: ByteString, head: Head, value: Uint8Array | undefined): void {
     const { ring } = this;
     const valueAt = keyOffset + key.length + headBytes(head);
     const at = ring.reserve(key, valueAt + (value?.length ?? 0));
-    if (at === none) return;
+    if (at === noSlot) return;
     writeHead(ring.records, head, at + keyOffset + key.length);
     ring.records[at + hasValueOffset] = value === undefined ? 0 : 1;
     if (value !== undefined) ring.records.set(value, at + valueAt);
@@ -118,31 +125,31 @@ export class KeyCache {
 
 /** The ring of records and its index. A record is live as long as its slot points to it. */
 class Ring {
-  readonly bytes: number;
+  readonly capacityBytes: number;
   readonly records: Buffer;
   /** Once the ring is full, each new record evicts others. */
   isFull = false;
   private readonly slots: Int32Array;
-  private readonly buckets: number;
-  // Records of the current pass lie before `next`; those of the previous pass lie between `oldest` and `end`.
-  private next = 0;
-  private oldest = 0;
-  private end = 0;
+  private readonly bucketCount: number;
+  // Records of the current pass lie before `writeOffset`; those of the previous pass lie between `oldestOffset` and `end`.
+  private writeOffset = 0;
+  private oldestOffset = 0;
+  private endOffset = 0;
   private admissionCount = 0;
   // The last lookup is remembered, because a write reads its key and then updates it.
   private lastKey: ByteString | undefined;
   private lastHash = 0;
-  private lastSlot = none;
+  private lastSlot = noSlot;
 
   constructor(bytes: number) {
-    this.bytes = bytes;
-    this.buckets = Math.max(1, Math.floor(bytes / bytesPerBucket));
-    this.slots = new Int32Array(this.buckets * bucketWords);
+    this.capacityBytes = bytes;
+    this.bucketCount = Math.max(1, Math.floor(bytes / bytesPerBucket));
+    this.slots = new Int32Array(this.bucketCount * bucketWords);
     this.records = Buffer.allocUnsafeSlow(Math.max(0, bytes - this.slots.byteLength));
   }
 
   get usedBytes(): number {
-    return this.slots.byteLength + Math.max(this.next, this.end);
+    return this.slots.byteLength + Math.max(this.writeOffset, this.endOffset);
   }
 
   /** Whether to admit a key that is not cached. */
@@ -152,32 +159,32 @@ class Ring {
     return this.admissionCount === 0;
   }
 
-  /** The offset of the key's record, or `none`. */
+  /** The offset of the key's record, or `noSlot`. */
   find(key: ByteString): number {
     if (key !== this.lastKey) {
       this.lastKey = key;
       this.lastHash = hashKey(key);
       this.lastSlot = this.findSlot(key, this.lastHash);
     }
-    return this.lastSlot === none ? none : this.recordOffset(this.lastSlot);
+    return this.lastSlot === noSlot ? noSlot : this.recordOffset(this.lastSlot);
   }
 
   /**
    * Returns the offset of a record for the key with at least this length. If it cannot fit, evicts the key
-   * and returns `none`.
+   * and returns `noSlot`.
    */
   reserve(key: ByteString, length: number): number {
     const { records, slots } = this;
     const before = this.find(key);
-    if (before !== none) {
+    if (before !== noSlot) {
       // Reuse the record only if little of it stays unused. This releases the space of a large value, which
       // may never be read again.
       const spareBytes = uint32At(records, before) - length;
       if (spareBytes >= 0 && spareBytes <= smallValueBytes) return before;
       slots[this.lastSlot + 1] = 0;
-      this.lastSlot = none;
+      this.lastSlot = noSlot;
     }
-    if (length > records.length) return none;
+    if (length > records.length) return noSlot;
     const at = this.allocate(length);
     const slot = this.slotFor(this.lastHash);
     slots[slot] = this.lastHash;
@@ -197,21 +204,21 @@ class Ring {
 
   private findSlot(key: ByteString, hash: number): number {
     const { records, slots } = this;
-    const first = (hash % this.buckets) * bucketWords;
+    const first = (hash % this.bucketCount) * bucketWords;
     for (let slot = first; slot < first + bucketWords; slot += slotWords) {
       if (slots[slot] !== hash) continue;
       const at = this.recordOffset(slot);
-      if (at === none || uint32At(records, at + keyLengthOffset) !== key.length) continue;
-      if (hasByteString(records, key, at + keyOffset)) return slot;
+      if (at === noSlot || uint32At(records, at + keyLengthOffset) !== key.length) continue;
+      if (matchesByteStringAt(records, key, at + keyOffset)) return slot;
     }
-    return none;
+    return noSlot;
   }
 
   /** Picks a slot in the hash's bucket: a free one, else preferably one whose key was not used recently. */
   private slotFor(hash: number): number {
-    const first = (hash % this.buckets) * bucketWords;
+    const first = (hash % this.bucketCount) * bucketWords;
     const end = first + bucketWords;
-    for (let slot = first; slot < end; slot += slotWords) if (this.recordOffset(slot) === none) return slot;
+    for (let slot = first; slot < end; slot += slotWords) if (this.recordOffset(slot) === noSlot) return slot;
     for (let slot = first; slot < end; slot += slotWords) {
       if (this.records[this.recordOffset(slot) + isUsedOffset] === 0) return slot;
     }
@@ -222,39 +229,39 @@ class Ring {
   private allocate(length: number): number {
     let sparedBytes = 0;
     for (;;) {
-      const hasOlder = this.oldest < this.end;
-      if (this.next + length <= (hasOlder ? this.oldest : this.records.length)) break;
+      const hasOlder = this.oldestOffset < this.endOffset;
+      if (this.writeOffset + length <= (hasOlder ? this.oldestOffset : this.records.length)) break;
       if (!hasOlder) this.startPass();
       else sparedBytes += this.evictOldest(sparedBytes < secondChanceBytesMax + length);
     }
-    this.next += length;
-    return this.next - length;
+    this.writeOffset += length;
+    return this.writeOffset - length;
   }
 
   private startPass(): void {
     this.isFull = true;
-    this.end = this.next;
-    this.next = 0;
-    this.oldest = 0;
+    this.endOffset = this.writeOffset;
+    this.writeOffset = 0;
+    this.oldestOffset = 0;
   }
 
   /**
    * Evicts the oldest record and returns 0, or gives it a second chance as the newest and returns its length.
    */
   private evictOldest(maySpare: boolean): number {
-    const { records, slots, oldest: at } = this;
+    const { records, slots, oldestOffset: at } = this;
     const slot = uint32At(records, at + slotOffset);
-    this.oldest += uint32At(records, at);
+    this.oldestOffset += uint32At(records, at);
     if (this.recordOffset(slot) !== at) return 0;
     if (!maySpare || records[at + isUsedOffset] === 0) {
       slots[slot + 1] = 0;
       return 0;
     }
     records[at + isUsedOffset] = 0;
-    records.copyWithin(this.next, at, this.oldest);
-    slots[slot + 1] = this.next + 1;
-    this.next += this.oldest - at;
-    return this.oldest - at;
+    records.copyWithin(this.writeOffset, at, this.oldestOffset);
+    slots[slot + 1] = this.writeOffset + 1;
+    this.writeOffset += this.oldestOffset - at;
+    return this.oldestOffset - at;
   }
 }
 

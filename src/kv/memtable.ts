@@ -61,15 +61,15 @@ export class Memtable {
   private usedBytes = blockBytes;
   // Three parallel arrays, sorted by revision and then by `sub`, the position of a write within its revision.
   private readonly revisions: Revision[] = [];
-  private readonly subs: number[] = [];
+  private readonly subRevisions: number[] = [];
   private readonly versions: StoredVersion[] = [];
   /** The newest version or tombstone of each key. */
   private readonly heads = new Map<ByteString, StoredVersion>();
   /** Keys that have or had a tombstone, so the store may hold a tombstone (`T/`) record for them. */
   private readonly everDeletedKeys = new Set<ByteString>();
-  /** Invariant: `sorted` and `unsorted` together are the keys of `heads`, each once. */
-  private sorted: ByteString[] = [];
-  private unsorted: ByteString[] = [];
+  /** Invariant: `sortedKeys` and `unsortedKeys` together are the keys of `heads`, each once. */
+  private sortedKeys: ByteString[] = [];
+  private unsortedKeys: ByteString[] = [];
 
   /** `spareBlocks` is shared by all memtables of a state machine. */
   constructor(spareBlocks: Buffer[]) {
@@ -85,11 +85,11 @@ export class Memtable {
     const { key, valueBytes } = version;
     const stored = valueBytes > packedValueBytesMax ? version : this.pack(version);
     this.revisions.push(version.modRevision);
-    this.subs.push(version.sub);
+    this.subRevisions.push(version.sub);
     this.versions.push(stored);
     const { size } = this.heads;
     this.heads.set(key, stored);
-    if (this.heads.size > size) this.unsorted.push(key);
+    if (this.heads.size > size) this.unsortedKeys.push(key);
     if (version.deleted) this.everDeletedKeys.add(key);
     this.bytes += versionOverheadBytes + 2 * key.length + valueBytes;
   }
@@ -116,7 +116,7 @@ export class Memtable {
 
   versionAt(revision: Revision, sub: number): Version | undefined {
     const at = this.firstIndexFrom(revision, sub);
-    if (this.revisions[at] !== revision || this.subs[at] !== sub) return undefined;
+    if (this.revisions[at] !== revision || this.subRevisions[at] !== sub) return undefined;
     return this.unpackVersion(this.versions[at] as StoredVersion);
   }
 
@@ -141,14 +141,14 @@ export class Memtable {
    * exist.
    */
   collectKeys(span: KeySpan, limit: number, reverse: boolean, keys: ByteString[]): void {
-    if (this.unsorted.length > unsortedKeysMax) this.mergeUnsorted();
+    if (this.unsortedKeys.length > unsortedKeysMax) this.mergeUnsorted();
     const { start, end } = span;
-    let from = lowerBound(this.sorted, start);
-    let to = end === undefined ? this.sorted.length : lowerBound(this.sorted, end);
+    let from = lowerBound(this.sortedKeys, start);
+    let to = end === undefined ? this.sortedKeys.length : lowerBound(this.sortedKeys, end);
     if (reverse) from = Math.max(from, to - limit);
     else to = Math.min(to, from + limit);
-    for (let i = from; i < to; i++) keys.push(this.sorted[i] as ByteString);
-    for (const key of this.unsorted) {
+    for (let i = from; i < to; i++) keys.push(this.sortedKeys[i] as ByteString);
+    for (const key of this.unsortedKeys) {
       if (key >= start && (end === undefined || key < end)) keys.push(key);
     }
   }
@@ -162,8 +162,8 @@ export class Memtable {
     const superseded = new SupersededWriter();
     for (let at = 0; at < this.versions.length; at++) {
       const revision = this.revisions[at] as Revision;
-      const sub = this.subs[at] as number;
-      const value = this.versionRecordOf(this.versions[at] as StoredVersion);
+      const sub = this.subRevisions[at] as number;
+      const value = this.toVersionRecord(this.versions[at] as StoredVersion);
       yield { type: 'put', key: versionKey(revision, sub), value };
       const full = superseded.add(readPredecessorLink(value, revision, sub));
       if (full !== undefined) yield supersededOperation(full);
@@ -176,7 +176,7 @@ export class Memtable {
         yield { type: 'delete', key: liveKey(key) };
         yield { type: 'put', key: tombstoneKey(key), value: encodeTombstone(this.unpackHead(stored)) };
       } else {
-        yield { type: 'put', key: liveKey(key), value: this.liveRecordOf(stored) };
+        yield { type: 'put', key: liveKey(key), value: this.toLiveRecord(stored) };
         if (wasDeleted) yield { type: 'delete', key: tombstoneKey(key) };
       }
     }
@@ -222,14 +222,14 @@ export class Memtable {
     return readVersion(block, uint32At(block, stored % blockBytes), this.unpackHead(stored));
   }
 
-  private versionRecordOf(stored: StoredVersion): Uint8Array {
+  private toVersionRecord(stored: StoredVersion): Uint8Array {
     if (typeof stored !== 'number') return encodeVersion(stored);
     const block = this.blockAt(stored);
     const at = stored % blockBytes;
     return block.subarray(uint32At(block, at), uint32At(block, at + endOffset));
   }
 
-  private liveRecordOf(stored: StoredVersion): Uint8Array {
+  private toLiveRecord(stored: StoredVersion): Uint8Array {
     if (typeof stored !== 'number') return encodeLive(stored);
     const block = this.blockAt(stored);
     const at = stored % blockBytes;
@@ -243,7 +243,7 @@ export class Memtable {
     while (low < high) {
       const middle = (low + high) >>> 1;
       const found = this.revisions[middle] as Revision;
-      if (found < revision || (found === revision && (this.subs[middle] as number) < sub)) low = middle + 1;
+      if (found < revision || (found === revision && (this.subRevisions[middle] as number) < sub)) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -251,14 +251,14 @@ export class Memtable {
 
   private mergeUnsorted(): void {
     // Both runs are sorted, which V8's merge sort detects, so this is close to linear.
-    this.sorted = this.sorted.concat(this.unsorted.sort(compareKeys)).sort(compareKeys);
-    this.unsorted = [];
+    this.sortedKeys = this.sortedKeys.concat(this.unsortedKeys.sort(compareKeys)).sort(compareKeys);
+    this.unsortedKeys = [];
   }
 }
 
 /** Writes a record of superseded versions, which garbage collection reads instead of scanning history. */
 function supersededOperation(superseded: SupersededRecord): StoreOperation {
-  return { type: 'put', key: supersededKey(superseded.last), value: encodeSuperseded(superseded) };
+  return { type: 'put', key: supersededKey(superseded.lastRevision), value: encodeSuperseded(superseded) };
 }
 
 /** Byte order, which for ByteStrings is the order of `<`. */

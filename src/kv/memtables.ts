@@ -23,7 +23,7 @@ import { KeyCache } from './key-cache.js';
 import { PrefixCache } from './prefix-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
-import { decodeVersion, toRecord, verifyAgainstHead } from './records/version-record.js';
+import { decodeVersion, toKeyRecord, verifyAgainstHead } from './records/version-record.js';
 
 /** The most keys that are remembered as absent. With keys of the largest size, they take 2 MiB. */
 const absentKeysMax = 512;
@@ -42,9 +42,9 @@ export interface Candidate {
   readonly version: Version | undefined;
 }
 
-export interface Merged {
+export interface MergeResult {
   /** The part of the span for which the candidates are complete: its start, or its end for a reverse scan. */
-  readonly covered: KeySpan;
+  readonly coveredSpan: KeySpan;
   /** In ascending order, even for a reverse scan. Includes tombstones. */
   readonly candidates: Candidate[];
 }
@@ -66,20 +66,20 @@ export class Memtables {
   private readonly firstHoldAfterFlush: FetchHold[] = [];
   private readonly openHolds = new Set<FetchHold>();
   private nextHold: FetchHold = 1;
-  private readonly keys: KeyCache;
-  private readonly prefixes: PrefixCache;
+  private readonly keyCache: KeyCache;
+  private readonly prefixCache: PrefixCache;
   /**
    * Keys that were recently found to have neither a record nor a tombstone. A transaction looks up a new key
    * both to plan and to write it, and each miss costs two store reads.
    */
-  private readonly absent = new Set<ByteString>();
+  private readonly absentKeys = new Set<ByteString>();
   private readonly absentMax: number;
 
   /** `cacheBytesMax` is the memory budget for cached keys and values. */
   constructor(store: OrderedStore, cacheBytesMax: number) {
     this.store = store;
-    this.keys = new KeyCache(cacheBytesMax);
-    this.prefixes = new PrefixCache(cacheBytesMax);
+    this.keyCache = new KeyCache(cacheBytesMax);
+    this.prefixCache = new PrefixCache(cacheBytesMax);
     this.absentMax = cacheBytesMax === 0 ? 0 : absentKeysMax;
   }
 
@@ -98,15 +98,15 @@ export class Memtables {
 
   /** Memory used by the key cache and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
-    return { keys: this.keys.usedBytes, groups: this.memtables.reduce((sum, { bytes }) => sum + bytes, 0) };
+    return { keys: this.keyCache.usedBytes, groups: this.memtables.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
 
   /** Adds a version or a tombstone to the active memtable. */
   add(version: Version): void {
     this.activeMemtable.add(version);
-    this.absent.delete(version.key);
-    this.keys.set(version.key, version);
-    this.prefixes.onWrite(version.key, !version.deleted);
+    this.absentKeys.delete(version.key);
+    this.keyCache.set(version.key, version);
+    this.prefixCache.onWrite(version.key, !version.deleted);
   }
 
   /**
@@ -155,14 +155,14 @@ export class Memtables {
    * `undefined` if it has neither. Reads the store at most twice.
    */
   head(key: ByteString): Head | undefined {
-    const cached = this.keys.get(key);
+    const cached = this.keyCache.get(key);
     if (cached !== undefined) return cached;
-    if (this.absent.has(key)) return undefined;
+    if (this.absentKeys.has(key)) return undefined;
     const head = this.headInMemory(key) ?? this.headInStore(key);
-    if (head !== undefined) this.keys.set(key, head);
+    if (head !== undefined) this.keyCache.set(key, head);
     else if (this.absentMax > 0) {
-      if (this.absent.size === this.absentMax) this.absent.clear();
-      this.absent.add(key);
+      if (this.absentKeys.size === this.absentMax) this.absentKeys.clear();
+      this.absentKeys.add(key);
     }
     return head;
   }
@@ -172,20 +172,20 @@ export class Memtables {
     const cached = this.cachedRecord(key, head);
     if (cached !== undefined) return cached;
     const found = verifyAgainstHead(head, this.version(key, head.modRevision, head.sub));
-    this.keys.setValue(key, head, found.value);
-    return toRecord(found);
+    this.keyCache.setValue(key, head, found.value);
+    return toKeyRecord(found);
   }
 
   /** The newest record of a key, if the cache has its value. */
-  cached(key: ByteString): KeyRecord | undefined {
-    const head = this.keys.get(key);
+  getCached(key: ByteString): KeyRecord | undefined {
+    const head = this.keyCache.get(key);
     return head === undefined ? undefined : this.cachedRecord(key, head);
   }
 
   /** Caches a fetched and verified value, unless the key has been written since. */
   cacheFetched({ key, modRevision, sub, value }: Version): void {
-    const head = this.keys.get(key);
-    if (head?.modRevision === modRevision && head.sub === sub) this.keys.setValue(key, head, value);
+    const head = this.keyCache.get(key);
+    if (head?.modRevision === modRevision && head.sub === sub) this.keyCache.setValue(key, head, value);
   }
 
   /** A version in history, from memory or the store. Throws CORRUPT if there is none. */
@@ -234,7 +234,7 @@ export class Memtables {
 
   /** The live keys of a span in ascending order, if the prefix cache has them. */
   cachedWithin(span: KeySpan): readonly Candidate[] | undefined {
-    return this.prefixes.keysOf(span)?.map((key) => {
+    return this.prefixCache.keysOf(span)?.map((key) => {
       const version = this.versionInMemory(key);
       return { key, head: version ?? defined(this.head(key), 'a key that exists'), version };
     });
@@ -242,7 +242,7 @@ export class Memtables {
 
   /** Offers the complete list of a span's live keys to the prefix cache. */
   cacheWithin(span: KeySpan, found: readonly Candidate[]): void {
-    this.prefixes.set(
+    this.prefixCache.set(
       span,
       found.map(({ key }) => key),
     );
@@ -259,25 +259,25 @@ export class Memtables {
     reverse: boolean,
     live: readonly StoreRecord[],
     tombstones: readonly StoreRecord[],
-  ): Merged {
+  ): MergeResult {
     const memory = this.keysInMemory(span, limit, reverse);
     const liveAscending = reverse ? live.toReversed() : live;
     const tombstonesAscending = reverse ? tombstones.toReversed() : tombstones;
     // A source that reached its limit may have more keys beyond its last one.
-    let covered = span;
-    if (memory.length === limit) covered = truncateSpan(covered, reverse ? memory[0] : memory.at(-1), reverse);
+    let coveredSpan = span;
+    if (memory.length === limit) coveredSpan = truncateSpan(coveredSpan, reverse ? memory[0] : memory.at(-1), reverse);
     for (const records of [live, tombstones]) {
       const last = records.at(-1);
       if (last !== undefined && records.length >= limit) {
-        covered = truncateSpan(covered, withoutPrefix(last.key), reverse);
+        coveredSpan = truncateSpan(coveredSpan, withoutPrefix(last.key), reverse);
       }
     }
-    return { covered, candidates: this.mergeCovered(covered, memory, liveAscending, tombstonesAscending) };
+    return { coveredSpan, candidates: this.mergeCovered(coveredSpan, memory, liveAscending, tombstonesAscending) };
   }
 
   private cachedRecord(key: ByteString, head: Head): KeyRecord | undefined {
     const { createRevision, modRevision, version, leaseId } = head;
-    const value = this.keys.getValue(key, head);
+    const value = this.keyCache.getValue(key, head);
     return value === undefined ? undefined : { key, value, createRevision, modRevision, version, leaseId };
   }
 

@@ -13,7 +13,7 @@ import { prefixRange, metadataPrefix, versionPrefix } from './records/schema.js'
 import type { OrderedStore, StoreRange, StoreRecord, StoreView } from './store.js';
 import { orderedKinds, type TableKinds } from './tables/index.js';
 
-type Fetched = (error: Error | undefined, records: readonly StoreRecord[]) => void;
+type FetchCallback = (error: Error | undefined, records: readonly StoreRecord[]) => void;
 
 const pageRecords = 1_024;
 const pageBytes = 262_144;
@@ -26,10 +26,10 @@ export class PinnedView implements StoreView {
   readCount = 0;
   private readonly store: OrderedStore;
   private readonly prefixes: readonly ByteString[];
-  private readonly ended: () => void;
+  private readonly onEnded: () => void;
   private spool = new RecordSpool();
   /** The reads that are waiting for `capture` to finish; `undefined` once it has finished. */
-  private waiting: (() => void)[] | undefined = [];
+  private waitingReads: (() => void)[] | undefined = [];
   private failure: Error | undefined;
 
   /**
@@ -39,7 +39,7 @@ export class PinnedView implements StoreView {
   constructor(store: OrderedStore, tables: readonly ByteString[], ended: () => void = () => undefined) {
     this.store = store;
     this.prefixes = [metadataPrefix, ...tables].sort();
-    this.ended = ended;
+    this.onEnded = ended;
   }
 
   /**
@@ -59,15 +59,15 @@ export class PinnedView implements StoreView {
     return this.store.getSync(key);
   }
 
-  fetchRange(range: StoreRange, done: Fetched): void {
+  fetchRange(range: StoreRange, done: FetchCallback): void {
     this.readCount++;
     // Check for expiry after the read, because history may be removed as soon as the view has expired.
-    const respond: Fetched = (error, records) => {
+    const respond: FetchCallback = (error, records) => {
       const failure = this.failure ?? error;
       done(failure, failure === undefined ? records : []);
     };
-    if (this.waiting !== undefined) {
-      this.waiting.push(() => this.fetchRange(range, done));
+    if (this.waitingReads !== undefined) {
+      this.waitingReads.push(() => this.fetchRange(range, done));
     } else if (this.failure === undefined && range.start.startsWith(versionPrefix)) {
       this.store.fetchRange(range, respond);
     } else {
@@ -86,7 +86,7 @@ export class PinnedView implements StoreView {
     this.failure = error;
     this.spool = new RecordSpool();
     this.releaseWaiting();
-    this.ended();
+    this.onEnded();
   }
 
   private copy(position: number, after: ByteString, done: Done): void {
@@ -103,15 +103,15 @@ export class PinnedView implements StoreView {
   }
 
   private releaseWaiting(): void {
-    const { waiting = [] } = this;
-    this.waiting = undefined;
-    for (const read of waiting) read();
+    const { waitingReads = [] } = this;
+    this.waitingReads = undefined;
+    for (const read of waitingReads) read();
   }
 }
 
 /** Returns the key prefixes of all tables. A view for a snapshot must copy all of them. */
 export function tablePrefixes(kinds: TableKinds): ByteString[] {
-  return orderedKinds(kinds).map(({ record }) => record.keys);
+  return orderedKinds(kinds).map(({ record }) => record.keyOrPrefix);
 }
 
 /** Opens a view of an idle store. The caller must not write to the store while the view is open. */

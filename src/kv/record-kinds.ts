@@ -10,7 +10,7 @@ import { accessRecord, type AccessItem } from './records/access-record.js';
 import { isRecordOfKind, type RecordKind } from './records/record-kind.js';
 import {
   appliedKey,
-  corrupt,
+  corruptRecordError,
   decodeApplied,
   decodeLive,
   decodeGcProgress,
@@ -57,24 +57,24 @@ interface RecordValues {
 
 export const recordKinds = {
   live: {
-    keys: livePrefix,
-    inSnapshot: 'derived',
+    keyOrPrefix: livePrefix,
+    snapshotRole: 'derived',
     encode: encodeLive,
     decode: (storeKey, record) => decodeLive(record, storeKey),
   },
   tombstone: {
-    keys: tombstonePrefix,
-    inSnapshot: 'derived',
+    keyOrPrefix: tombstonePrefix,
+    snapshotRole: 'derived',
     encode: encodeTombstone,
     decode: (storeKey, record) => decodeTombstone(record, storeKey),
   },
   version: {
-    keys: versionPrefix,
-    inSnapshot: 'history',
+    keyOrPrefix: versionPrefix,
+    snapshotRole: 'history',
     encode: encodeVersion,
     decode: (storeKey, record) => {
       const position = parseHistoryKey(storeKey);
-      if (position === undefined) throw corrupt(storeKey, 'is not a history record');
+      if (position === undefined) throw corruptRecordError(storeKey, 'is not a history record');
       return decodeVersion(record, undefined, position.revision, position.sub);
     },
   },
@@ -84,27 +84,27 @@ export const recordKinds = {
   configuration: configurationRecord,
   access: accessRecord,
   applied: {
-    keys: appliedKey,
-    inSnapshot: 'end',
+    keyOrPrefix: appliedKey,
+    snapshotRole: 'end',
     encode: encodeApplied,
     decode: (_storeKey, record) => decodeApplied(record),
   },
   superseded: {
-    keys: supersededPrefix,
-    inSnapshot: 'local',
+    keyOrPrefix: supersededPrefix,
+    snapshotRole: 'local',
     encode: encodeSuperseded,
     decode: decodeSuperseded,
   },
   gcProgress: {
-    keys: gcProgressKey,
-    inSnapshot: 'local',
+    keyOrPrefix: gcProgressKey,
+    snapshotRole: 'local',
     encode: encodeGcProgress,
     decode: (_storeKey, record) => decodeGcProgress(record),
   },
   size: sizeRecord,
   staging: {
-    keys: stagingKey,
-    inSnapshot: 'local',
+    keyOrPrefix: stagingKey,
+    snapshotRole: 'local',
     encode: encodeStaging,
     decode: (_storeKey, record) => decodeStaging(record),
   },

@@ -39,7 +39,7 @@ export class RecordSpool {
     let foundBytes = 0;
     for (const { lastKey, bytes } of this.pages) {
       if (lastKey < start) continue;
-      const records = unpack(bytes).filter(({ key }) => key >= start && key < end);
+      const records = unpackPage(bytes).filter(({ key }) => key >= start && key < end);
       found.push(...records);
       foundBytes += recordsBytes(records);
       if (lastKey >= end || found.length >= limit || foundBytes >= bytesMax) break;
@@ -48,7 +48,7 @@ export class RecordSpool {
   }
 }
 
-function unpack(bytes: Buffer): StoreRecord[] {
+function unpackPage(bytes: Buffer): StoreRecord[] {
   const records: StoreRecord[] = [];
   for (let at = 0; at < bytes.length;) {
     const valueAt = at + headerBytes + bytes.readUInt32BE(at);

@@ -1,6 +1,6 @@
 // Defines where revision numbers may have gaps. Each write takes the next revision, so a gap in history
 // normally means that records are missing. `raiseRevision` and a restore skip numbers on purpose, and both
-// move in multiples of `revisionStep`. The end of an intended gap can therefore be recognised from its
+// move in multiples of `revisionBumpUnit`. The end of an intended gap can therefore be recognised from its
 // revision number alone, without any stored state. The same holds for revision 1, which `beginRevisions`
 // leaves empty.
 
@@ -11,7 +11,7 @@ import type { HistoryPosition } from './records/schema.js';
  * Revisions are raised in multiples of this number, which is more revisions than a cluster can write in a
  * second.
  */
-export const revisionStep = 2 ** 20;
+export const revisionBumpUnit = 2 ** 20;
 /**
  * The minimum amount by which revisions are raised after a cluster is lost. No cluster writes this many
  * revisions after its last backup.
@@ -20,7 +20,7 @@ export const revisionMarginMin = 2 ** 32;
 
 /** The revision that `raiseRevision` moves to when asked for at least `revision`. */
 export function roundUpToStep(revision: Revision): Revision {
-  return Math.ceil(revision / revisionStep) * revisionStep;
+  return Math.ceil(revision / revisionBumpUnit) * revisionBumpUnit;
 }
 
 /**
@@ -28,7 +28,7 @@ export function roundUpToStep(revision: Revision): Revision {
  * so, history may have no records for them.
  */
 export function mayFollowGap(revision: Revision): boolean {
-  return revision === 1 || (revision > 0 && revision % revisionStep === 0);
+  return revision === 1 || (revision > 0 && revision % revisionBumpUnit === 0);
 }
 
 /**
@@ -51,11 +51,11 @@ export function isNextPosition(position: HistoryPosition, here: HistoryPosition,
  * Returns the amount to add to `revision`, the last known revision of a lost cluster, so that the sum exceeds
  * every revision that the lost cluster may have issued. After `revision`, that cluster may itself have been
  * restored, which made its revisions jump. Only the wall clock bounds such a jump, so the sum also exceeds
- * `revisionStep` revisions for every second since 1970. A time after the year 2106 is treated as 2106, which
+ * `revisionBumpUnit` revisions for every second since 1970. A time after the year 2106 is treated as 2106, which
  * leaves half of all revision numbers unused.
  */
 export function revisionMarginAfterLoss(revision: Revision, wallTimeMs: number): number {
   const seconds = Math.min(Math.floor(wallTimeMs / 1_000), 2 ** 32);
-  const behindSeconds = Math.max(0, seconds - Math.floor(revision / revisionStep));
-  return revisionMarginMin + behindSeconds * revisionStep;
+  const behindSeconds = Math.max(0, seconds - Math.floor(revision / revisionBumpUnit));
+  return revisionMarginMin + behindSeconds * revisionBumpUnit;
 }

@@ -69,8 +69,8 @@ export class StateHashes {
    * Invariant: slot `i % stateHashesKept` holds index i for the newest indexes without a gap; -1 is empty.
    */
   private readonly indexes = new Float64Array(stateHashesKept).fill(-1);
-  private readonly words = new Uint32Array(2 * stateHashesKept);
-  private newest = -1;
+  private readonly hashWords = new Uint32Array(2 * stateHashesKept);
+  private newestIndex = -1;
 
   /**
    * Records the hash after entry `index`. Except in the first call, `index` must be one more than the
@@ -79,9 +79,9 @@ export class StateHashes {
   push(index: number, high: number, low: number): void {
     const slot = index % stateHashesKept;
     this.indexes[slot] = index;
-    this.words[2 * slot] = high;
-    this.words[2 * slot + 1] = low;
-    this.newest = index;
+    this.hashWords[2 * slot] = high;
+    this.hashWords[2 * slot + 1] = low;
+    this.newestIndex = index;
   }
 
   /** The hash after entry `index`, or `undefined` if it is not in the ring. */
@@ -89,13 +89,13 @@ export class StateHashes {
     if (index < 0) return undefined;
     const slot = index % stateHashesKept;
     if (this.indexes[slot] !== index) return undefined;
-    return hashHex(this.words[2 * slot] ?? 0, this.words[2 * slot + 1] ?? 0);
+    return hashHex(this.hashWords[2 * slot] ?? 0, this.hashWords[2 * slot + 1] ?? 0);
   }
 
   /** Returns up to `count` of the newest pairs of index and hash, oldest first. */
   newestPairs(count: number): (readonly [index: number, hash: string])[] {
     const pairs: (readonly [index: number, hash: string])[] = [];
-    for (let index = Math.max(0, this.newest - count + 1); index <= this.newest; index++) {
+    for (let index = Math.max(0, this.newestIndex - count + 1); index <= this.newestIndex; index++) {
       const hash = this.at(index);
       if (hash !== undefined) pairs.push([index, hash]);
     }

@@ -20,10 +20,10 @@ import type {
 } from './commands.js';
 import { DataSize, type UnmeasuredSize } from './data-size.js';
 import { Executor } from './execute.js';
-import { checkKnownLevel, formatLevels, type Software } from './format-level.js';
+import { checkKnownLevel, formatLevels, type FormatSupport } from './format-level.js';
 import { Memtables } from './memtables.js';
 import { liveHead } from './operations/keys/condition.js';
-import { countKeys, type Counted, type CountQuery } from './reading/count.js';
+import { countKeys, type CountResult, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
   readChanges,
@@ -32,13 +32,13 @@ import {
   type ChangesQuery,
   type KeyHistoryQuery,
 } from './reading/history.js';
-import { readAt, readWithinBudget, revisionError, type Heavy } from './reading/reads.js';
-import { previousRecord, readRevisions, revisionsInMemory, type Revisions } from './reading/revisions.js';
-import type { Pace, ScanSource } from './reading/scan.js';
+import { readAt, readWithinBudget, revisionError, type HeavyRead } from './reading/reads.js';
+import { previousRecord, readRevisions, revisionsInMemory, type RevisionBatch } from './reading/revisions.js';
+import type { Throttle, ScanSource } from './reading/scan.js';
 import { catchKvorumError } from './records/failure.js';
 import {
   appliedKey,
-  corrupt,
+  corruptRecordError,
   decodeApplied,
   decodeGcProgress,
   encodeApplied,
@@ -46,8 +46,8 @@ import {
   parseHistoryKey,
   prunedRevisionOf,
   gcProgressKey,
-  stateStart,
-  subMax,
+  firstStateRecordRange,
+  subRevisionMax,
   type AppliedRecord,
   type Head,
   type HistoryPosition,
@@ -65,15 +65,15 @@ import type { Lease } from './tables/leases.js';
 import type { RevisionTime } from './tables/revision-times.js';
 
 export type { EntryToApply } from './apply-context.js';
-export type { Pace } from './reading/scan.js';
-export type { Heavy } from './reading/reads.js';
+export type { Throttle } from './reading/scan.js';
+export type { HeavyRead } from './reading/reads.js';
 export type { ChangesPage, ChangesQuery, KeyHistoryQuery } from './reading/history.js';
-export type { Counted, CountQuery } from './reading/count.js';
+export type { CountResult, CountQuery } from './reading/count.js';
 export type { RangePage, RangeQuery } from './reading/pages.js';
-export type { Revisions } from './reading/revisions.js';
+export type { RevisionBatch } from './reading/revisions.js';
 
 /**
- * `done` has one result per command. On `needs`, fetch the range, `provide` it and apply the same entry
+ * `done` has one result per command. On `needs`, fetch the range, `provideRecords` it and apply the same entry
  * again. On `more`, yield to the event loop and apply the same entry again.
  */
 export type ApplyStep =
@@ -84,7 +84,7 @@ export type ApplyStep =
 /** The scalar state after one entry. Each entry replaces the whole record, so its fields always agree. */
 interface AppliedState extends Omit<
   AppliedRecord,
-  'tablesHigh' | 'tablesLow' | 'supersededBytes' | 'keepsCompactedChanges' | 'hasLargeValues'
+  'tablesHashHigh' | 'tablesHashLow' | 'supersededBytes' | 'keepsCompactedChanges' | 'hasLargeValues'
 > {
   readonly prunedRevision: Revision;
 }
@@ -98,10 +98,10 @@ const initialState: AppliedState = {
   clusterTimeMs: 0,
   wallTimeMs: 0,
   formatLevel: formatLevels.min,
-  stateHigh: 0,
-  stateLow: 0,
-  contentHigh: 0,
-  contentLow: 0,
+  stateHashHigh: 0,
+  stateHashLow: 0,
+  contentHashHigh: 0,
+  contentHashLow: 0,
 };
 
 /**
@@ -112,64 +112,64 @@ export class StateMachine {
   private readonly memtables: Memtables;
   private readonly txn: WriteTxn;
   private readonly tables: Tables;
-  private readonly software: Software;
+  private readonly software: FormatSupport;
   private readonly executor: Executor;
   private readonly hashes = new StateHashes();
   private readonly dataSize = new DataSize();
   private readonly scanSource: ScanSource;
   /** The default pace: continues as soon as possible, but asynchronously. */
-  private readonly defaultPace: Pace = (proceed) => this.store.fetchMany([], (error) => proceed(error));
+  private readonly defaultPace: Throttle = (proceed) => this.store.fetchMany([], (error) => proceed(error));
   private context: ApplyContext | undefined;
   private isLoaded = false;
   /** What readers see: the state after the last entry that was applied in full. */
-  private applied = initialState;
+  private appliedState = initialState;
   /** The state of the latest flush, in progress or durable. Never ahead of `applied`. */
-  private frozen = initialState;
-  /** The state in the store. Never ahead of `frozen`. */
-  private durable = initialState;
+  private frozenState = initialState;
+  /** The state in the store. Never ahead of `frozenState`. */
+  private durableState = initialState;
   /** The garbage collector for compacted history. */
   readonly gc: GarbageCollector;
 
   /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache. */
-  constructor(store: OrderedStore, software: Software, kinds: TableKinds, cacheBytesMax: number) {
+  constructor(store: OrderedStore, software: FormatSupport, kinds: TableKinds, cacheBytesMax: number) {
     this.store = store;
     this.software = software;
     this.memtables = new Memtables(store, cacheBytesMax);
     this.tables = new Tables(kinds);
     this.txn = new WriteTxn(this.memtables, this.tables, software.commandLevels.compact);
-    this.gc = new GarbageCollector(store, () => this.durable.prunedRevision);
+    this.gc = new GarbageCollector(store, () => this.durableState.prunedRevision);
     const { memtables, txn, tables } = this;
     this.executor = new Executor({ memtables, txn, tables, software });
     this.scanSource = {
       store,
       memtables,
-      newestRevision: () => this.applied.revision,
-      compactedRevision: () => this.applied.compactedRevision,
-      prunedRevision: () => this.applied.prunedRevision,
+      newestRevision: () => this.appliedState.revision,
+      compactedRevision: () => this.appliedState.compactedRevision,
+      prunedRevision: () => this.appliedState.prunedRevision,
     };
   }
 
   get appliedIndex(): number {
-    return this.applied.appliedIndex;
+    return this.appliedState.appliedIndex;
   }
 
   get appliedTerm(): number {
-    return this.applied.term;
+    return this.appliedState.term;
   }
 
   /** The revision of the last change; 0 before the first. */
   get revision(): Revision {
-    return this.applied.revision;
+    return this.appliedState.revision;
   }
 
   /** The oldest readable revision; 0 if nothing is compacted. */
   get compactedRevision(): Revision {
-    return this.applied.compactedRevision;
+    return this.appliedState.compactedRevision;
   }
 
   /** A watch can start after this revision: `compactedRevision`, or the one before if its changes are kept. */
   get prunedRevision(): Revision {
-    return this.applied.prunedRevision;
+    return this.appliedState.prunedRevision;
   }
 
   /**
@@ -177,8 +177,8 @@ export class StateMachine {
    * yet, and `undefined` if the revision is unknown or compacted.
    */
   revisionAt(wallTimeMs: number): Revision | undefined {
-    const revision = this.tables.revisionTimes.revisionAt(wallTimeMs, this.applied.revision);
-    return revision === undefined || revision < this.applied.compactedRevision ? undefined : revision;
+    const revision = this.tables.revisionTimes.revisionAt(wallTimeMs, this.appliedState.revision);
+    return revision === undefined || revision < this.appliedState.compactedRevision ? undefined : revision;
   }
 
   /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
@@ -202,18 +202,18 @@ export class StateMachine {
 
   /** Largest cluster time of all entries applied. */
   get clusterTimeMs(): number {
-    return this.applied.clusterTimeMs;
+    return this.appliedState.clusterTimeMs;
   }
 
   get wallTimeMs(): number {
-    return this.applied.wallTimeMs;
+    return this.appliedState.wallTimeMs;
   }
 
   /**
    * The state's format level; the lowest level before bootstrap. Commands of a higher level have no effect.
    */
   get formatLevel(): number {
-    return this.applied.formatLevel;
+    return this.appliedState.formatLevel;
   }
 
   /** The last applied membership, or `undefined` if it has not changed since bootstrap. */
@@ -228,12 +228,12 @@ export class StateMachine {
 
   /** The hash of all entries and effects through `appliedIndex`, as 16 hexadecimal digits. */
   get stateHash(): string {
-    return hashHex(this.applied.stateHigh, this.applied.stateLow);
+    return hashHex(this.appliedState.stateHashHigh, this.appliedState.stateHashLow);
   }
 
   /** Hash of all current records, 16 hexadecimal digits. */
   get contentHash(): string {
-    return hashHex(this.applied.contentHigh, this.applied.contentLow);
+    return hashHex(this.appliedState.contentHashHigh, this.appliedState.contentHashLow);
   }
 
   /** The number of items in a table, such as open sessions. */
@@ -253,7 +253,7 @@ export class StateMachine {
    * applied, because that entry may end some leases.
    */
   leasesAfter(id: LeaseId, limit: number): readonly Lease[] | undefined {
-    return this.context === undefined ? this.tables.leases.after(id, limit) : undefined;
+    return this.context === undefined ? this.tables.leases.leasesAfter(id, limit) : undefined;
   }
 
   /**
@@ -270,7 +270,7 @@ export class StateMachine {
   }
 
   /** The estimated size of the batch that `freeze` would return now. */
-  get activeBytes(): number {
+  get activeMemtableBytes(): number {
     return this.memtables.active.bytes + this.tables.flushBytes;
   }
 
@@ -281,7 +281,7 @@ export class StateMachine {
 
   /** Index of the last entry whose effects are durable in the store. */
   get durableAppliedIndex(): number {
-    return this.durable.appliedIndex;
+    return this.durableState.appliedIndex;
   }
 
   /** The state hash after `index`, if it is among the 1,024 newest since the start. */
@@ -302,7 +302,7 @@ export class StateMachine {
   load(done: Done): void {
     assert(!this.isLoaded, 'the state machine was already loaded');
     this.isLoaded = true;
-    this.store.fetchRange(stateStart, (error, records) => {
+    this.store.fetchRange(firstStateRecordRange, (error, records) => {
       if (error !== undefined) return done(error);
       let applied: AppliedRecord | undefined;
       const failure = catchKvorumError(() => {
@@ -320,7 +320,7 @@ export class StateMachine {
   }
 
   /**
-   * Applies the entry after `appliedIndex`. After `needs`, nothing of it is visible yet: call `provide` and
+   * Applies the entry after `appliedIndex`. After `needs`, nothing of it is visible yet: call `provideRecords` and
    * apply the same entry again. Commands that were already executed are not repeated.
    */
   applyEntry(entry: EntryToApply): ApplyStep {
@@ -337,13 +337,13 @@ export class StateMachine {
       context.results.push(result);
     }
     const { configuration: payload } = entry;
-    if (payload !== undefined) this.tables.configuration.change({ index, payload }, context.effects);
+    if (payload !== undefined) this.tables.configuration.change({ index, payload }, context.effectsHash);
     this.endEntry(context);
     return { kind: 'done', results: context.results };
   }
 
   /** Supplies the records that `needs` requested, read at any time since. Throws CORRUPT. */
-  provide(range: StoreRange, records: readonly StoreRecord[]): void {
+  provideRecords(range: StoreRange, records: readonly StoreRecord[]): void {
     assert(this.context !== undefined, 'a range is provided but no entry is being applied');
     provideRecords(this.context, range, records);
   }
@@ -363,7 +363,7 @@ export class StateMachine {
   }
 
   /** Scans all keys once, after which `dataBytes` stays current. Fails like `range`. */
-  measureData(pace: Pace, done: Done): void {
+  measureData(pace: Throttle, done: Done): void {
     this.dataSize.measure(this.scanSource, pace, done);
   }
 
@@ -374,7 +374,7 @@ export class StateMachine {
 
   /** The current record of a key. */
   get(key: ByteString): KeyRecord | undefined {
-    return readAt(this.memtables, key, this.applied.revision);
+    return readAt(this.memtables, key, this.appliedState.revision);
   }
 
   /**
@@ -382,16 +382,16 @@ export class StateMachine {
    */
   getAt(key: ByteString, revision: Revision): KeyRecord | undefined {
     this.expectReadable(revision);
-    return readAt(this.memtables, key, revision === 0 ? this.applied.revision : revision);
+    return readAt(this.memtables, key, revision === 0 ? this.appliedState.revision : revision);
   }
 
   /**
    * Like `getAt`, but returns `'heavy'` instead of reading more than `bytesMax` of values or many old
    * versions. The caller can then try `getCached`, and otherwise read the key with `range`.
    */
-  getWithinBudget(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | Heavy {
+  getWithinBudget(key: ByteString, revision: Revision, bytesMax: number): KeyRecord | undefined | HeavyRead {
     this.expectReadable(revision);
-    return readWithinBudget(this.memtables, key, revision === 0 ? this.applied.revision : revision, bytesMax);
+    return readWithinBudget(this.memtables, key, revision === 0 ? this.appliedState.revision : revision, bytesMax);
   }
 
   /**
@@ -399,9 +399,9 @@ export class StateMachine {
    * errors.
    */
   getCached(key: ByteString, revision: Revision): KeyRecord | undefined {
-    const at = revision === 0 ? this.applied.revision : revision;
-    const isReadable = at >= this.compactedRevision && at <= this.applied.revision;
-    const record = isReadable ? this.memtables.cached(key) : undefined;
+    const at = revision === 0 ? this.appliedState.revision : revision;
+    const isReadable = at >= this.compactedRevision && at <= this.appliedState.revision;
+    const record = isReadable ? this.memtables.getCached(key) : undefined;
     return record !== undefined && record.modRevision <= at ? record : undefined;
   }
 
@@ -413,7 +413,7 @@ export class StateMachine {
   range(
     query: RangeQuery,
     done: (error: Error | undefined, page: RangePage) => void,
-    pace: Pace = this.defaultPace,
+    pace: Throttle = this.defaultPace,
   ): void {
     readPage(this.scanSource, query, pace, done);
   }
@@ -421,8 +421,8 @@ export class StateMachine {
   /** Counts the keys of a range at `query.revision`, or at the current revision. Fails like `range`. */
   count(
     query: CountQuery,
-    done: (error: Error | undefined, counted: Counted) => void,
-    pace: Pace = this.defaultPace,
+    done: (error: Error | undefined, counted: CountResult) => void,
+    pace: Throttle = this.defaultPace,
   ): void {
     countKeys(this.scanSource, query, pace, done);
   }
@@ -431,7 +431,7 @@ export class StateMachine {
   keyHistory(
     query: KeyHistoryQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Pace = this.defaultPace,
+    pace: Throttle = this.defaultPace,
   ): void {
     readKeyHistory(this.scanSource, query, pace, done);
   }
@@ -440,7 +440,7 @@ export class StateMachine {
   changes(
     query: ChangesQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Pace = this.defaultPace,
+    pace: Throttle = this.defaultPace,
   ): void {
     readChanges(this.scanSource, query, pace, done);
   }
@@ -449,9 +449,9 @@ export class StateMachine {
    * The next revisions after `after`, up to about one slice. Returns `undefined` if they are no longer in
    * memory; use `readRevisions` then.
    */
-  recentRevisions(after: Revision): Revisions | undefined {
-    if (after < this.durable.prunedRevision) return undefined;
-    return revisionsInMemory(this.memtables, after, this.applied.revision);
+  recentRevisions(after: Revision): RevisionBatch | undefined {
+    if (after < this.durableState.prunedRevision) return undefined;
+    return revisionsInMemory(this.memtables, after, this.appliedState.revision);
   }
 
   /**
@@ -461,7 +461,7 @@ export class StateMachine {
   readRevisions(
     position: HistoryPosition,
     through: Revision,
-    done: (error: Error | undefined, found: Revisions) => void,
+    done: (error: Error | undefined, found: RevisionBatch) => void,
   ): void {
     readRevisions(this.scanSource, position, through, done);
   }
@@ -478,37 +478,37 @@ export class StateMachine {
    */
   freeze(): Iterable<StoreOperation> | undefined {
     assert(this.context === undefined, 'cannot flush while an entry is partly applied');
-    if (this.applied.appliedIndex === this.frozen.appliedIndex && !this.dataSize.isUnsaved) return undefined;
+    if (this.appliedState.appliedIndex === this.frozenState.appliedIndex && !this.dataSize.isUnsaved) return undefined;
     const memtable = this.memtables.freeze();
     const operations: StoreOperation[] = [];
     for (const table of this.tables.all) table.takeOperations(operations);
-    this.dataSize.save(operations, this.txn.content);
+    this.dataSize.save(operations, this.txn.contentHash);
     const tables = this.tables.hash();
     operations.push({
       type: 'put',
       key: appliedKey,
       value: encodeApplied({
-        ...this.applied,
-        tablesHigh: tables.high,
-        tablesLow: tables.low,
+        ...this.appliedState,
+        tablesHashHigh: tables.high,
+        tablesHashLow: tables.low,
         supersededBytes: this.txn.supersededBytes,
-        keepsCompactedChanges: this.applied.prunedRevision < this.applied.compactedRevision,
+        keepsCompactedChanges: this.appliedState.prunedRevision < this.appliedState.compactedRevision,
         hasLargeValues: this.txn.hasLargeValues,
       }),
     });
-    this.frozen = this.applied;
+    this.frozenState = this.appliedState;
     return { [Symbol.iterator]: () => memtable.operations(operations) };
   }
 
   /** Records that the batch of the last `freeze` is durable. */
   flushCompleted(): void {
     this.memtables.markFlushed();
-    this.durable = this.frozen;
+    this.durableState = this.frozenState;
   }
 
   private expectReadable(revision: Revision): void {
     if (revision === 0) return;
-    const rejection = revisionError(revision, this.applied.revision, this.applied.compactedRevision);
+    const rejection = revisionError(revision, this.appliedState.revision, this.appliedState.compactedRevision);
     if (rejection !== undefined) throw rejection;
   }
 
@@ -516,22 +516,22 @@ export class StateMachine {
     const record = this.store.getSync(appliedKey);
     const applied = record === undefined ? undefined : decodeApplied(record);
     if (applied === undefined) {
-      if (hasState) throw corrupt(appliedKey, 'is missing although the store is not empty');
+      if (hasState) throw corruptRecordError(appliedKey, 'is missing although the store is not empty');
     } else {
       checkKnownLevel(applied.formatLevel, this.software, 'the store has');
-      this.applied = { ...applied, prunedRevision: prunedRevisionOf(applied) };
-      this.txn.prunedRevision = this.applied.prunedRevision;
+      this.appliedState = { ...applied, prunedRevision: prunedRevisionOf(applied) };
+      this.txn.prunedRevision = this.appliedState.prunedRevision;
       this.txn.hasLargeValues = applied.hasLargeValues === true;
       this.txn.revision = applied.revision;
       this.txn.compactedRevision = applied.compactedRevision;
       this.txn.supersededBytes = applied.supersededBytes;
       this.gc.begin(decodeGcProgress(this.store.getSync(gcProgressKey)));
-      this.txn.content.set(applied.contentHigh, applied.contentLow);
+      this.txn.contentHash.set(applied.contentHashHigh, applied.contentHashLow);
     }
     this.dataSize.load(this.store, applied);
-    this.frozen = this.applied;
-    this.durable = this.applied;
-    this.hashes.push(this.applied.appliedIndex, this.applied.stateHigh, this.applied.stateLow);
+    this.frozenState = this.appliedState;
+    this.durableState = this.appliedState;
+    this.hashes.push(this.appliedState.appliedIndex, this.appliedState.stateHashHigh, this.appliedState.stateHashLow);
     return applied;
   }
 
@@ -541,11 +541,11 @@ export class StateMachine {
    * skipped on purpose (revision-gaps.ts).
    */
   private checkHistory(revision: Revision, removed: Revision, done: Done): void {
-    this.store.fetchRange(historyEnd({ revision, sub: subMax }), (error, [last]) => {
+    this.store.fetchRange(historyEnd({ revision, sub: subRevisionMax }), (error, [last]) => {
       const found = last === undefined ? 0 : parseHistoryKey(last.key)?.revision;
       if (error !== undefined || found === revision || revision <= removed) return done(error);
       if (mayFollowGap(revision)) return done(undefined);
-      done(corrupt(appliedKey, `has revision ${revision}, but history ends at ${found}`));
+      done(corruptRecordError(appliedKey, `has revision ${revision}, but history ends at ${found}`));
     });
   }
 
@@ -553,25 +553,25 @@ export class StateMachine {
   private checkTables(applied: AppliedRecord | undefined): void {
     const { high, low } = this.tables.hash();
     const found = hashHex(high, low);
-    const expected = hashHex(applied?.tablesHigh ?? 0, applied?.tablesLow ?? 0);
+    const expected = hashHex(applied?.tablesHashHigh ?? 0, applied?.tablesHashLow ?? 0);
     if (found === expected) return;
-    throw corrupt(appliedKey, `records the table hash ${expected}, but the table records hash to ${found}`);
+    throw corruptRecordError(appliedKey, `records the table hash ${expected}, but the table records hash to ${found}`);
   }
 
   private beginEntry(entry: EntryToApply): ApplyContext {
     assert(
-      entry.index === this.applied.appliedIndex + 1,
-      () => `entry ${entry.index} is applied after ${this.applied.appliedIndex}, not after ${entry.index - 1}`,
+      entry.index === this.appliedState.appliedIndex + 1,
+      () => `entry ${entry.index} is applied after ${this.appliedState.appliedIndex}, not after ${entry.index - 1}`,
     );
     if (entry.formatLevel !== undefined) {
       checkKnownLevel(entry.formatLevel, this.software, 'the cluster was bootstrapped at');
     }
-    return createApplyContext(entry, this.applied);
+    return createApplyContext(entry, this.appliedState);
   }
 
   private endEntry(context: ApplyContext): void {
-    const [high, low] = context.effects.words();
-    this.applied = {
+    const [high, low] = context.effectsHash.words();
+    this.appliedState = {
       appliedIndex: context.index,
       term: context.term,
       revision: this.txn.revision,
@@ -580,10 +580,10 @@ export class StateMachine {
       clusterTimeMs: context.clusterTimeMs,
       wallTimeMs: context.wallTimeMs,
       formatLevel: context.formatLevel,
-      stateHigh: high,
-      stateLow: low,
-      contentHigh: this.txn.content.high,
-      contentLow: this.txn.content.low,
+      stateHashHigh: high,
+      stateHashLow: low,
+      contentHashHigh: this.txn.contentHash.high,
+      contentHashLow: this.txn.contentHash.low,
     };
     this.dataSize.growthBytes = this.txn.growthBytes;
     this.tables.publishSizes();

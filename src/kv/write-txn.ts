@@ -25,12 +25,12 @@ const noBytes = new Uint8Array(0);
  * Bytes charged for a version in history, in addition to its key and value. Part of the format: replicas must
  * agree.
  */
-const versionBytes = 64;
+const versionOverheadBytes = 64;
 
 /** A state machine has one instance and resets it for each command, so the hot path does not allocate. */
 export class WriteTxn {
   private readonly memtables: Memtables;
-  readonly content = new ContentHash();
+  readonly contentHash = new ContentHash();
   /** The revision of the last command that changed the store. Revisions increase and are never reused. */
   revision: Revision = 0;
   /** History is readable from this revision on. */
@@ -46,13 +46,13 @@ export class WriteTxn {
   private readonly revisionTimes: RevisionTimeTable;
   private readonly leases: LeaseTable;
   private readonly revisionTimesLevel: number;
-  private context: Pick<ApplyContext, 'effects' | 'formatLevel' | 'clusterTimeMs' | 'wallTimeMs'> = {
-    effects: new Hash64(),
+  private context: Pick<ApplyContext, 'effectsHash' | 'formatLevel' | 'clusterTimeMs' | 'wallTimeMs'> = {
+    effectsHash: new Hash64(),
     formatLevel: 0,
     clusterTimeMs: 0,
     wallTimeMs: 0,
   };
-  private written = 0;
+  private versionsWritten = 0;
 
   /** `revisionTimesLevel` is the first format level that records revision timestamps. */
   constructor(
@@ -69,7 +69,7 @@ export class WriteTxn {
   /** Starts a command. Its writes are hashed into the effects of `context`. */
   begin(context: WriteTxn['context']): void {
     this.context = context;
-    this.written = 0;
+    this.versionsWritten = 0;
   }
 
   /** Irreversibly compacts history before `revision`, which must not exceed the current revision. */
@@ -88,7 +88,7 @@ export class WriteTxn {
 
   /** The number of versions and tombstones that the command has written. */
   get count(): number {
-    return this.written;
+    return this.versionsWritten;
   }
 
   /**
@@ -107,13 +107,13 @@ export class WriteTxn {
     const { 0: hashHigh, 1: hashLow } = hashRecord(key, value, createRevision, revision, version, leaseId);
     this.moveToLease(key, existing === undefined ? 0 : existing.leaseId, leaseId);
     if (existing !== undefined) {
-      this.content.subtract(existing.hashHigh, existing.hashLow);
+      this.contentHash.subtract(existing.hashHigh, existing.hashLow);
       this.supersede(key, existing.valueBytes);
     }
-    this.content.add(hashHigh, hashLow);
+    this.contentHash.add(hashHigh, hashLow);
     this.growthBytes += existing === undefined ? entryDataBytes(key, value.length) : value.length - existing.valueBytes;
     if (isLarge(value)) this.hasLargeValues = true;
-    this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
+    this.context.effectsHash.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
       key,
       value,
@@ -144,12 +144,12 @@ export class WriteTxn {
     const historyLength = existing.historyLength + 1;
     const [hashHigh, hashLow] = hashDeletion(key, revision);
     this.moveToLease(key, existing.leaseId, 0);
-    this.content.subtract(existing.hashHigh, existing.hashLow);
+    this.contentHash.subtract(existing.hashHigh, existing.hashLow);
     // Count both the old version and the tombstone, which compaction also removes.
     this.supersede(key, existing.valueBytes);
     this.supersede(key, 0);
     this.growthBytes -= entryDataBytes(key, existing.valueBytes);
-    this.context.effects.number(hashHigh >>> 0).number(hashLow >>> 0);
+    this.context.effectsHash.number(hashHigh >>> 0).number(hashLow >>> 0);
     this.memtables.add({
       key,
       value: noBytes,
@@ -178,11 +178,11 @@ export class WriteTxn {
   }
 
   private nextSub(): number {
-    if (this.written === 0) {
+    if (this.versionsWritten === 0) {
       this.recordRevisionTime();
       this.revision++;
     }
-    return this.written++;
+    return this.versionsWritten++;
   }
 
   /** Records that the current revision stops being the newest at the time of this entry. */
@@ -201,7 +201,7 @@ export class WriteTxn {
 
   private supersede(key: ByteString, valueBytes: number): void {
     if (this.context.formatLevel >= this.revisionTimesLevel) {
-      this.supersededBytes += versionBytes + key.length + valueBytes;
+      this.supersededBytes += versionOverheadBytes + key.length + valueBytes;
     }
   }
 

@@ -18,13 +18,13 @@ export interface LiveKey {
 
 const batchBytes = 4 * 1_048_576;
 /** The estimated memory use of a pending change, excluding its key and value. */
-const changeBytes = 200;
+const changeOverheadBytes = 200;
 
 export class ScratchKeys {
   private readonly database: Database;
   private readonly content = new ContentHash();
   /** The changes that are not written to the database yet. `undefined` marks a deleted key. */
-  private readonly pending = new Map<ByteString, LiveKey | undefined>();
+  private readonly pendingChanges = new Map<ByteString, LiveKey | undefined>();
   private pendingVersions: SavedVersion[] = [];
   private pendingBytes = 0;
   private versionBatches = 0;
@@ -46,7 +46,7 @@ export class ScratchKeys {
   }
 
   get(key: ByteString): LiveKey | undefined {
-    if (this.pending.has(key)) return this.pending.get(key);
+    if (this.pendingChanges.has(key)) return this.pendingChanges.get(key);
     const record = this.database.getSync(storeKey(`L/${key}`));
     return record && (JSON.parse(asBuffer(record).toString()) as LiveKey);
   }
@@ -57,8 +57,8 @@ export class ScratchKeys {
     if (before !== undefined) this.content.subtract(...before.hash);
     const hash = next.deleted ? undefined : hashRecord(key, value, createRevision, revision, version, 0);
     if (hash !== undefined) this.content.add(...hash);
-    this.pending.set(key, hash && { revision, createRevision, version, hash });
-    this.pendingBytes += changeBytes + key.length;
+    this.pendingChanges.set(key, hash && { revision, createRevision, version, hash });
+    this.pendingBytes += changeOverheadBytes + key.length;
   }
 
   /**
@@ -81,7 +81,7 @@ export class ScratchKeys {
 
   async flush(): Promise<void> {
     const batch = this.database.batch();
-    for (const [key, live] of this.pending) {
+    for (const [key, live] of this.pendingChanges) {
       if (live === undefined) batch.del(storeKey(`L/${key}`));
       else batch.put(storeKey(`L/${key}`), Buffer.from(JSON.stringify(live)));
     }
@@ -89,7 +89,7 @@ export class ScratchKeys {
       batch.put(storeKey(`V/${this.versionBatches++}`), asBuffer(encodeVersions(this.pendingVersions)));
     }
     await batch.write();
-    this.pending.clear();
+    this.pendingChanges.clear();
     this.pendingVersions = [];
     this.pendingBytes = 0;
   }

@@ -22,7 +22,7 @@ export const historyRange = { start: 'V/', end: 'V0' } as const;
 export const sessionRange = { start: 'S/', end: 'S0' } as const;
 
 const storeFormatVersion = 2;
-const checkBytes = 4;
+const checksumBytes = 4;
 
 /** u32 format, u64 index, u64 term, u64 state hash, u64 content hash, u64 revision, u64 and u64 times. */
 export function decodeApplied(record: Buffer): LegacyApplied {
@@ -69,23 +69,23 @@ export function decodeVersion(storeKey: Buffer, record: Buffer): SavedVersion {
  * begin with its sequence as a u16 above acknowledgedThrough.
  */
 export function decodeSession(storeKey: ByteString, record: Buffer): LegacySession {
-  if (record.length < 29 + checkBytes || !hasValidChecksum(record)) throw corruptRecord(storeKey);
+  if (record.length < 29 + checksumBytes || !hasValidChecksum(record)) throw corruptRecord(storeKey);
   const acknowledgedThrough = uint64At(record, 16);
-  const executed = new Set<number>();
-  for (let at = 29; at < record.length - checkBytes; at += 15) {
-    executed.add(acknowledgedThrough + record.readUInt16BE(at));
+  const executedSequences = new Set<number>();
+  for (let at = 29; at < record.length - checksumBytes; at += 15) {
+    executedSequences.add(acknowledgedThrough + record.readUInt16BE(at));
   }
   return {
     createdMs: uint64At(record, 0),
     deadlineMs: uint64At(record, 8),
     acknowledgedThrough,
     closed: record[24] === 1,
-    executed,
+    executedSequences,
   };
 }
 
 function hasValidChecksum(record: Buffer): boolean {
-  const end = record.length - checkBytes;
+  const end = record.length - checksumBytes;
   return record.readUInt32BE(end) === new Hash64().bytes(record.subarray(0, end)).words()[1];
 }
 

@@ -18,7 +18,7 @@ export interface LegacySession {
   acknowledgedThrough: number;
   closed: boolean;
   /** Executed sequences above `acknowledgedThrough`. */
-  readonly executed: Set<number>;
+  readonly executedSequences: Set<number>;
 }
 
 const ttlMs = 60_000;
@@ -38,7 +38,7 @@ export class LegacySessions {
 
   add(id: ByteString, session: LegacySession): void {
     this.sessions.set(id, session);
-    this.bytes += sessionBytes + outcomeBytes * session.executed.size;
+    this.bytes += sessionBytes + outcomeBytes * session.executedSequences.size;
     if (!session.closed) this.openCount++;
   }
 
@@ -51,7 +51,7 @@ export class LegacySessions {
     const isNew = session === undefined ? this.mayOpen(stamp, nowMs) : this.mayRun(session, stamp, closes);
     if (session === undefined) {
       if (!isNew) return false;
-      session = { createdMs, deadlineMs: 0, acknowledgedThrough: 0, closed: false, executed: new Set() };
+      session = { createdMs, deadlineMs: 0, acknowledgedThrough: 0, closed: false, executedSequences: new Set() };
       this.add(sessionId, session);
     }
     session.deadlineMs = Math.max(session.createdMs, nowMs) + ttlMs;
@@ -60,7 +60,7 @@ export class LegacySessions {
     if (closes) {
       this.close(sessionId, session, nowMs);
     } else {
-      session.executed.add(sequence);
+      session.executedSequences.add(sequence);
       this.bytes += outcomeBytes;
     }
     return true;
@@ -78,19 +78,19 @@ export class LegacySessions {
 
   private mayRun(session: LegacySession, stamp: LegacyStamp, closes: boolean): boolean {
     const { sequence } = stamp;
-    if (sequence <= session.acknowledgedThrough || session.executed.has(sequence)) return false;
+    if (sequence <= session.acknowledgedThrough || session.executedSequences.has(sequence)) return false;
     const acknowledged = Math.max(session.acknowledgedThrough, Math.min(stamp.acknowledgedThrough, sequence - 1));
     if (sequence > acknowledged + sequenceWindow) return false;
     const isFull = this.bytes + outcomeBytes > tableBytesMax;
-    return !isFull || closes || session.executed.size < guaranteedOutcomes;
+    return !isFull || closes || session.executedSequences.size < guaranteedOutcomes;
   }
 
   private acknowledge(session: LegacySession, through: number): void {
     if (through <= session.acknowledgedThrough) return;
     session.acknowledgedThrough = through;
-    for (const sequence of session.executed) {
+    for (const sequence of session.executedSequences) {
       if (sequence > through) continue;
-      session.executed.delete(sequence);
+      session.executedSequences.delete(sequence);
       this.bytes -= outcomeBytes;
     }
   }
@@ -101,12 +101,12 @@ export class LegacySessions {
   private close(id: ByteString, session: LegacySession, nowMs: number): void {
     this.remove(id, session);
     const deadlineMs = session.createdMs + ttlMs;
-    if (deadlineMs > nowMs) this.add(id, { ...session, deadlineMs, closed: true, executed: new Set() });
+    if (deadlineMs > nowMs) this.add(id, { ...session, deadlineMs, closed: true, executedSequences: new Set() });
   }
 
   private remove(id: ByteString, session: LegacySession): void {
     this.sessions.delete(id);
-    this.bytes -= sessionBytes + outcomeBytes * session.executed.size;
+    this.bytes -= sessionBytes + outcomeBytes * session.executedSequences.size;
     if (!session.closed) this.openCount--;
   }
 }

@@ -26,7 +26,7 @@ import { LegacySessions } from './sessions.js';
 
 export interface LegacyPaths {
   /** The path of the store in the data directory. It is used only in error messages. */
-  readonly original: string;
+  readonly originalStore: string;
   /** The path of a copy of the store, which LevelDB may modify. */
   readonly copy: string;
   /** The path for the scratch database. The directory must not exist yet. */
@@ -37,7 +37,7 @@ const pageBytes = 1_048_576;
 /** A range delete that exceeds either of these two limits has no effect. */
 const deleteKeysMax = 10_000;
 const deleteKeyBytesMax = 8 * 1_048_576;
-const nothingApplied: LegacyApplied = {
+const initialAppliedState: LegacyApplied = {
   index: 0,
   term: 0,
   revision: 0,
@@ -50,7 +50,7 @@ export class LegacyState {
   private readonly store: Database;
   private readonly keys: ScratchKeys;
   private readonly sessions = new LegacySessions();
-  private applied = nothingApplied;
+  private applied = initialAppliedState;
   private revision = 0;
 
   private constructor(store: Database, keys: ScratchKeys) {
@@ -59,7 +59,7 @@ export class LegacyState {
   }
 
   /** Opens and verifies the store. Rejects with `CORRUPT`, `FORMAT` or `DISK`. */
-  static async open({ original, copy, scratch }: LegacyPaths): Promise<LegacyState> {
+  static async open({ originalStore, copy, scratch }: LegacyPaths): Promise<LegacyState> {
     const opened: { close(): Promise<void> }[] = [];
     try {
       const corruption = await findStoreCorruption(copy);
@@ -73,7 +73,7 @@ export class LegacyState {
       return state;
     } catch (error) {
       for (const database of opened) await database.close();
-      throw storeError(original, error);
+      throw storeError(originalStore, error);
     }
   }
 

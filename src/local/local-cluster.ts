@@ -60,7 +60,7 @@ export interface LocalClusterOptions {
 
 interface RunningNode {
   readonly child: ChildProcess;
-  readonly ended: Promise<NodeExit>;
+  readonly exitPromise: Promise<NodeExit>;
   readonly lastLines: string[];
   expected: boolean;
 }
@@ -69,7 +69,7 @@ interface RunningNode {
  * Children run in their own process groups, so that Ctrl-C cannot kill one before it installs its handlers,
  * and the parent can stop them gracefully. Not on Windows, where a detached process opens its own window.
  */
-export const hasOwnGroup = process.platform !== 'win32';
+export const usesProcessGroups = process.platform !== 'win32';
 
 /** How long a node gets to transfer leadership and shut down before it is killed. */
 const stopGraceMs = 8_000;
@@ -84,7 +84,7 @@ export class LocalCluster {
   readonly tls: LocalCertificates['client'] | undefined;
   private readonly certificates: LocalCertificates | undefined;
   private readonly options: LocalClusterOptions;
-  private readonly running = new Map<string, RunningNode>();
+  private readonly runningById = new Map<string, RunningNode>();
   private readonly killOnExit = (): void => this.killAll();
   private stopping = false;
 
@@ -124,7 +124,7 @@ export class LocalCluster {
   /** Starts a node. Does nothing if it is running, or if the cluster is stopping. */
   start(nodeId: string): void {
     const node = this.node(nodeId);
-    if (this.stopping || this.running.has(nodeId)) return;
+    if (this.stopping || this.runningById.has(nodeId)) return;
     const flags = ['--cluster', this.clusterFileOf(nodeId), '--node', node.id, '--data-dir', node.dataDirectory];
     flags.push(...(this.options.extraFlags?.(nodeId) ?? []));
     const child = spawn(
@@ -132,14 +132,14 @@ export class LocalCluster {
       [commandPath, 'start', ...flags, '--log-level', this.options.logLevel ?? 'warn'],
       {
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-        detached: hasOwnGroup,
+        detached: usesProcessGroups,
         env: { ...process.env, ...this.certificates?.environment },
       },
     );
     const lastLines: string[] = [];
-    const ended = new Promise<NodeExit>((finish) => {
+    const exitPromise = new Promise<NodeExit>((finish) => {
       const end = (code: number | null, signal: NodeJS.Signals | null): void => {
-        if (this.running.get(nodeId)?.child === child) this.running.delete(nodeId);
+        if (this.runningById.get(nodeId)?.child === child) this.runningById.delete(nodeId);
         const exit = { code, signal, expected: entry.expected, lastLines };
         finish(exit);
         this.options.onExit?.(nodeId, exit);
@@ -150,8 +150,8 @@ export class LocalCluster {
         if (child.pid === undefined) end(1, null);
       });
     });
-    const entry: RunningNode = { child, ended, lastLines, expected: false };
-    this.running.set(nodeId, entry);
+    const entry: RunningNode = { child, exitPromise, lastLines, expected: false };
+    this.runningById.set(nodeId, entry);
     if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLines);
     child.on('message', (message) => this.options.onMessage?.(nodeId, message));
     this.options.onStart?.(nodeId);
@@ -159,15 +159,15 @@ export class LocalCluster {
 
   /** Sends a message over a node's IPC channel. It is lost if the node is not running. */
   send(nodeId: string, message: object): void {
-    this.running.get(nodeId)?.child.send(message, () => undefined);
+    this.runningById.get(nodeId)?.child.send(message, () => undefined);
   }
 
   isRunning(nodeId: string): boolean {
-    return this.running.has(nodeId);
+    return this.runningById.has(nodeId);
   }
 
   pid(nodeId: string): number | undefined {
-    return this.running.get(nodeId)?.child.pid;
+    return this.runningById.get(nodeId)?.child.pid;
   }
 
   /**
@@ -175,7 +175,7 @@ export class LocalCluster {
    * the IPC channel takes the place of SIGTERM, SIGCONT does nothing, and SIGSTOP throws.
    */
   signal(nodeId: string, signal: NodeJS.Signals): void {
-    const entry = this.running.get(nodeId);
+    const entry = this.runningById.get(nodeId);
     if (entry === undefined) return;
     if (signal !== 'SIGSTOP' && signal !== 'SIGCONT') entry.expected = true;
     const { child } = entry;
@@ -185,7 +185,7 @@ export class LocalCluster {
 
   /** Waits for the node's current process to exit. Returns `undefined` if it is not running. */
   async ended(nodeId: string): Promise<NodeExit | undefined> {
-    return this.running.get(nodeId)?.ended;
+    return this.runningById.get(nodeId)?.exitPromise;
   }
 
   /** Sends SIGKILL and waits for the exit. */

@@ -2,7 +2,7 @@
 // merged into one step that holds the last value of each key, so the mirror keeps up even when writes are
 // slow. A step never contains only part of a revision.
 
-import { copiedValue } from '../client/copied-value.js';
+import { allowLargeValue } from '../client/copied-value.js';
 import type { WatchBatch, WriteStep } from '../client/index.js';
 import { isMirrored } from './copy.js';
 
@@ -55,7 +55,7 @@ export class Backlog {
    * The number of revisions that have arrived completely. `revisions` may end with one more that is still
    * arriving.
    */
-  private completeCount = 0;
+  private completeRevisionCount = 0;
   private bytes = 0;
 
   get isEmpty(): boolean {
@@ -63,16 +63,16 @@ export class Backlog {
   }
 
   get isFull(): boolean {
-    return this.completeCount > 0 && this.bytes > waitingBytesMax;
+    return this.completeRevisionCount > 0 && this.bytes > waitingBytesMax;
   }
 
   /** When the oldest buffered change arrived. */
-  get sinceMs(): number | undefined {
+  get oldestArrivalMs(): number | undefined {
     return this.revisions[0]?.arrivedMs;
   }
 
   add({ revision, events, more }: Pick<WatchBatch, 'revision' | 'events' | 'more'>, nowMs: number): void {
-    let last = this.revisions[this.completeCount];
+    let last = this.revisions[this.completeRevisionCount];
     if (last === undefined) {
       last = { revision, arrivedMs: nowMs, writes: [], bytes: overheadBytes };
       this.bytes += overheadBytes;
@@ -82,13 +82,13 @@ export class Backlog {
       // Leased keys are not mirrored, so a put with a lease becomes a delete.
       const isPut = entry !== undefined && isMirrored(entry);
       if (!isPut && !isMirrored({ keyText, leaseId: 0 })) continue;
-      const step = isPut ? { put: key, value: copiedValue(entry.value) } : { delete: key };
+      const step = isPut ? { put: key, value: allowLargeValue(entry.value) } : { delete: key };
       last.writes.push({ name: Buffer.from(key).toString('latin1'), step });
       const bytes = overheadBytes + key.length + (isPut ? entry.value.length : 0);
       last.bytes += bytes;
       this.bytes += bytes;
     }
-    if (!more) this.completeCount++;
+    if (!more) this.completeRevisionCount++;
   }
 
   /**
@@ -97,11 +97,11 @@ export class Backlog {
    */
   take(): BacklogStep | undefined {
     const [first] = this.revisions;
-    if (this.completeCount === 0 || first === undefined) return undefined;
+    if (this.completeRevisionCount === 0 || first === undefined) return undefined;
     const writes = new Map<string, WriteStep>();
     let taken = 0;
     let bytes = 0;
-    for (const next of this.revisions.slice(0, this.completeCount)) {
+    for (const next of this.revisions.slice(0, this.completeRevisionCount)) {
       const exceedsLimit = writes.size + next.writes.length > writesMax || bytes + next.bytes > bytesMax;
       if (taken > 0 && exceedsLimit) break;
       for (const { name, step } of next.writes) writes.set(name, step);
@@ -110,7 +110,7 @@ export class Backlog {
     }
     const revision = this.revisions[taken - 1]?.revision ?? first.revision;
     this.revisions = this.revisions.slice(taken);
-    this.completeCount -= taken;
+    this.completeRevisionCount -= taken;
     this.bytes -= bytes;
     return { revision, writes: [...writes.values()], arrivedMs: first.arrivedMs };
   }

@@ -2,7 +2,7 @@
 // target, and deletes for keys that only the target has. Source and target are read together in key order, so
 // memory is bounded and the copy can resume after any key.
 
-import { copiedValue } from '../client/copied-value.js';
+import { allowLargeValue } from '../client/copied-value.js';
 import type { Entry, WriteStep } from '../client/index.js';
 import { recordKey } from './record.js';
 
@@ -31,7 +31,7 @@ export async function* copySteps(
     if (wanted === undefined) {
       writes.push({ delete: key });
     } else if (found === undefined || Buffer.compare(wanted.value, found.value) !== 0) {
-      writes.push({ put: key, value: copiedValue(wanted.value) });
+      writes.push({ put: key, value: allowLargeValue(wanted.value) });
       bytes += wanted.value.length;
     }
     bytes += key.length;
@@ -56,24 +56,24 @@ async function* mirroredEntries(entries: AsyncIterable<Entry> | Iterable<Entry>)
   for await (const entry of entries) if (isMirrored(entry)) yield entry;
 }
 
-type Pair = readonly [key: Uint8Array, left: Entry | undefined, right: Entry | undefined];
+type EntryPair = readonly [key: Uint8Array, left: Entry | undefined, right: Entry | undefined];
 
 /** Merges two sorted streams, yielding each key with its entry on either side. */
 async function* mergeByKey(
   left: AsyncGenerator<Entry, void>,
   right: AsyncGenerator<Entry, void>,
-): AsyncGenerator<Pair> {
-  let [a, b] = [await next(left), await next(right)];
+): AsyncGenerator<EntryPair> {
+  let [a, b] = [await nextEntry(left), await nextEntry(right)];
   while (a !== undefined || b !== undefined) {
     const [keyA, keyB] = [a?.key, b?.key];
     const order = keyA === undefined ? 1 : keyB === undefined ? -1 : Buffer.compare(keyA, keyB);
     yield [(order <= 0 ? keyA : keyB) as Uint8Array, order <= 0 ? a : undefined, order >= 0 ? b : undefined];
-    if (order <= 0) a = await next(left);
-    if (order >= 0) b = await next(right);
+    if (order <= 0) a = await nextEntry(left);
+    if (order >= 0) b = await nextEntry(right);
   }
 }
 
-async function next(entries: AsyncGenerator<Entry, void>): Promise<Entry | undefined> {
+async function nextEntry(entries: AsyncGenerator<Entry, void>): Promise<Entry | undefined> {
   const { value } = await entries.next();
   return value ?? undefined;
 }

@@ -10,9 +10,9 @@ export interface FollowOptions {
   readonly source: Kvorum;
   readonly range: RangeSelection | undefined;
   /** The source revision that the target already matches. */
-  readonly from: number;
+  readonly fromRevision: number;
   /** Stop when the target reaches this revision. `undefined` means never. */
-  readonly until: number | undefined;
+  readonly untilRevision: number | undefined;
   readonly env: MirrorEnv;
   readonly signal: AbortSignal;
   /**
@@ -34,22 +34,22 @@ export class Follower {
   private readonly watch: Watch;
   private readonly backlog = new Backlog();
   /** Settles when the write in flight ends. Never rejects. */
-  private writing: Promise<void> = Promise.resolve();
+  private writeInFlight: Promise<void> = Promise.resolve();
   private isWriting = false;
   /** The error that stopped further writes. */
   private failure: unknown;
-  private reached: number;
+  private mirroredRevision: number;
   private lastWriteMs: number;
-  private slowestMs = 0;
+  private peakLagMs = 0;
   /** The watch's position at the previous poll. */
   private previousPosition = 0;
 
   constructor(options: FollowOptions) {
     this.options = options;
-    const { source, range, from, signal, env } = options;
-    this.reached = from;
+    const { source, range, fromRevision, signal, env } = options;
+    this.mirroredRevision = fromRevision;
     this.lastWriteMs = env.nowMs();
-    this.watch = source.watch({ ...range, startAfter: from, resync: false, signal });
+    this.watch = source.watch({ ...range, startAfter: fromRevision, resync: false, signal });
   }
 
   /** The newest known source revision, and whether the watch is up to date. */
@@ -60,8 +60,8 @@ export class Follower {
   /** The longest time from a change's arrival to its write, since the previous call. */
   takeLagMs(): number {
     const nowMs = this.options.env.nowMs();
-    const lagMs = Math.max(this.slowestMs, nowMs - (this.backlog.sinceMs ?? nowMs));
-    this.slowestMs = 0;
+    const lagMs = Math.max(this.peakLagMs, nowMs - (this.backlog.oldestArrivalMs ?? nowMs));
+    this.peakLagMs = 0;
     return lagMs;
   }
 
@@ -72,12 +72,12 @@ export class Follower {
       for await (const batch of this.watch) {
         this.backlog.add(batch, env.nowMs());
         this.writeNext();
-        while (this.backlog.isFull && this.isWriting) await this.writing;
+        while (this.backlog.isFull && this.isWriting) await this.writeInFlight;
       }
     } finally {
       stopPolling();
       // Write the buffered changes, regardless of why the watch ended.
-      while (this.isWriting) await this.writing;
+      while (this.isWriting) await this.writeInFlight;
     }
     if (this.failure !== undefined) throw this.failure;
   }
@@ -89,17 +89,17 @@ export class Follower {
   }
 
   private write(step: BacklogStep): void {
-    const { env, write, until } = this.options;
+    const { env, write, untilRevision } = this.options;
     this.isWriting = true;
     const done = (): void => {
       this.isWriting = false;
-      this.reached = step.revision;
+      this.mirroredRevision = step.revision;
       this.lastWriteMs = env.nowMs();
-      this.slowestMs = Math.max(this.slowestMs, this.lastWriteMs - step.arrivedMs);
-      if (until !== undefined && this.reached >= until) this.watch.close();
+      this.peakLagMs = Math.max(this.peakLagMs, this.lastWriteMs - step.arrivedMs);
+      if (untilRevision !== undefined && this.mirroredRevision >= untilRevision) this.watch.close();
       this.writeNext();
     };
-    this.writing = write(step).then(done, (error: unknown) => {
+    this.writeInFlight = write(step).then(done, (error: unknown) => {
       this.isWriting = false;
       this.failure = error;
       this.watch.close();
@@ -113,11 +113,11 @@ export class Follower {
     const revision = this.previousPosition;
     const { revision: position = 0, sub } = this.watch.position ?? {};
     this.previousPosition = sub === undefined ? position : position - 1;
-    const { env, until } = this.options;
+    const { env, untilRevision } = this.options;
     const isIdle = !this.isWriting && this.backlog.isEmpty && this.failure === undefined;
-    if (!isIdle || revision <= this.reached) return;
+    if (!isIdle || revision <= this.mirroredRevision) return;
     const nowMs = env.nowMs();
-    const isEnd = until !== undefined && revision >= until;
+    const isEnd = untilRevision !== undefined && revision >= untilRevision;
     if (isEnd || nowMs - this.lastWriteMs >= idleWriteMs) this.write({ revision, writes: [], arrivedMs: nowMs });
   }
 }

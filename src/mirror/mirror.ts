@@ -3,7 +3,7 @@
 // stopped. If the target may have missed changes, the mirror fails with an error that says what to do.
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../client/index.js';
-import { raiseOrWarn, takeoverRevision } from './raise-revision.js';
+import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
 import { copySteps, isMirrored } from './copy.js';
 import { Follower } from './follow.js';
@@ -63,7 +63,7 @@ export class Mirror {
   /** The record as stored in the target. `undefined` until the resume position is known. */
   private record: MirrorRecord | undefined;
   private follower: Follower | undefined;
-  private written = 0;
+  private keysWritten = 0;
 
   constructor(options: MirrorOptions) {
     this.options = options;
@@ -73,18 +73,18 @@ export class Mirror {
 
   /** `undefined` until the mirror has started. */
   progress(): MirrorProgress | undefined {
-    const { record, follower, written } = this;
+    const { record, follower, keysWritten } = this;
     if (record === undefined) return undefined;
     const { phase, revision } = record;
     const { state, revision: newestKnown } = follower?.sourceStatus ?? { state: 'catchingUp', revision };
     return {
       phase,
       revision,
-      targetRevision: this.target.revision,
+      targetRevision: this.target.recordModRevision,
       sourceRevision: Math.max(newestKnown, revision),
       state,
       lagMs: Math.round(follower?.takeLagMs() ?? 0),
-      written,
+      written: keysWritten,
       trouble: this.outages.description,
     };
   }
@@ -109,7 +109,7 @@ export class Mirror {
   private async switchOver(): Promise<void> {
     const { target, signal } = this.options;
     const revision = takeoverRevision((this.record as MirrorRecord).revision);
-    this.warning = await this.outages.retry('target', () => raiseOrWarn(target, revision, { signal }));
+    this.warning = await this.outages.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
     await this.target.release();
   }
 
@@ -175,7 +175,7 @@ export class Mirror {
    */
   private async expectNoOtherWrites(): Promise<void> {
     const { target, range, signal } = this.options;
-    const { revision: recordRevision, readRevision: revision } = this.target;
+    const { recordModRevision: recordRevision, lastReadRevision: revision } = this.target;
     if (revision === recordRevision) return;
     const keys = scanWithRetries(this.outages, 'target', target, { ...range, revision, keysOnly: true, signal });
     for await (const entry of keys) {
@@ -206,12 +206,12 @@ export class Mirror {
     await this.commit([], { ...begun, phase: 'following', through: undefined });
   }
 
-  private async follow(until: number | undefined): Promise<void> {
+  private async follow(untilRevision: number | undefined): Promise<void> {
     const { source, range, env, signal } = this.options;
     const record = this.record as MirrorRecord;
-    if (until !== undefined && record.revision >= until) return;
+    if (untilRevision !== undefined && record.revision >= untilRevision) return;
     const write = (step: BacklogStep): Promise<void> => this.writeStep(step);
-    this.follower = new Follower({ source, range, from: record.revision, until, env, signal, write });
+    this.follower = new Follower({ source, range, fromRevision: record.revision, untilRevision, env, signal, write });
     await this.follower.run();
   }
 
@@ -241,7 +241,7 @@ export class Mirror {
   private async commit(writes: BacklogStep['writes'], record: MirrorRecord): Promise<void> {
     await this.target.write(writes, record);
     this.record = record;
-    this.written += writes.length;
+    this.keysWritten += writes.length;
   }
 
   /**

@@ -12,7 +12,7 @@ export interface MirrorEnv {
 }
 
 /** One of the two clusters. */
-type Side = 'source' | 'target';
+type MirrorSide = 'source' | 'target';
 
 /** Delay before a retry. */
 const pauseMs = 500;
@@ -27,7 +27,7 @@ export class Outages {
   }
 
   /** Waits before a retry, or rethrows the error if it is permanent. */
-  async waitIfTransient(side: Side, error: unknown): Promise<void> {
+  async waitIfTransient(side: MirrorSide, error: unknown): Promise<void> {
     const isTransient =
       KvorumError.is(error) &&
       error.code !== 'ABORTED' &&
@@ -39,7 +39,7 @@ export class Outages {
   }
 
   /** Retries `request` until it succeeds or fails permanently. */
-  async retry<T>(side: Side, request: () => Promise<T>): Promise<T> {
+  async retry<T>(side: MirrorSide, request: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         const response = await request();
@@ -55,7 +55,7 @@ export class Outages {
 /** Iterates over a range, resuming after the last key on a transient failure. */
 export async function* scanWithRetries(
   outages: Outages,
-  side: Side,
+  side: MirrorSide,
   client: Kvorum,
   range: RangeOptions,
 ): AsyncGenerator<Entry, void> {

@@ -10,7 +10,7 @@ import { revisionMarginAfterLoss } from '../kv/revision-gaps.js';
  * Raises the cluster's revision, or returns a warning if its format level does not support that. This is not
  * an error: in an emergency the keys matter more, and the operator can raise the revision afterwards.
  */
-export async function raiseOrWarn(
+export async function bumpRevisionOrWarn(
   client: Pick<Kvorum, 'raiseRevision'>,
   revision: number,
   options: WriteOptions,

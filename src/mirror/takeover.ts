@@ -3,7 +3,7 @@
 // from writing to the target.
 
 import { KvorumError, type Kvorum } from '../client/index.js';
-import { raiseOrWarn, takeoverRevision } from './raise-revision.js';
+import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
 export interface TakeoverResult {
@@ -27,7 +27,7 @@ export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<Tak
   if (record.partial !== undefined) {
     warnings.push(`warning: the target holds only a part of revision ${record.partial} of the source`);
   }
-  const notRaised = await raiseOrWarn(target, record.raiseTo ?? takeoverRevision(record.revision), {
+  const notRaised = await bumpRevisionOrWarn(target, record.raiseTo ?? takeoverRevision(record.revision), {
     signal,
   });
   if (notRaised !== undefined) warnings.push(notRaised);

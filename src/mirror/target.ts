@@ -8,9 +8,9 @@ import { encodeRecord, recordKey, type MirrorRecord } from './record.js';
 
 export class MirrorTarget {
   /** The record's `modRevision` in the target, or 0 if there is no record. */
-  revision = 0;
+  recordModRevision = 0;
   /** The target's own revision at the last `read`. */
-  readRevision = 0;
+  lastReadRevision = 0;
   private readonly client: Kvorum;
   private readonly outages: Outages;
   private readonly signal: AbortSignal;
@@ -25,8 +25,8 @@ export class MirrorTarget {
   async read(): Promise<Uint8Array | undefined> {
     const { client, signal } = this;
     const { entry, revision } = await this.outages.retry('target', () => client.getWithRevision(recordKey, { signal }));
-    this.revision = entry?.modRevision ?? 0;
-    this.readRevision = revision;
+    this.recordModRevision = entry?.modRevision ?? 0;
+    this.lastReadRevision = revision;
     return entry?.value;
   }
 
@@ -35,28 +35,28 @@ export class MirrorTarget {
     const value = encodeRecord(record);
     const done = await this.commit([...writes, { put: recordKey, value }]);
     if (done.succeeded) {
-      this.revision = done.revision;
+      this.recordModRevision = done.revision;
       return;
     }
     // An earlier attempt of this step may have succeeded, with its response lost.
-    const entry = await this.current();
+    const entry = await this.fetchRecord();
     if (entry === undefined || Buffer.compare(entry.value, value) !== 0) throw recordChangedError();
-    this.revision = entry.modRevision;
+    this.recordModRevision = entry.modRevision;
   }
 
   /** Deletes the record, which makes the target an independent cluster. */
   async release(): Promise<void> {
     const { succeeded } = await this.commit([{ delete: recordKey }]);
-    if (!succeeded && (await this.current()) !== undefined) throw recordChangedError();
+    if (!succeeded && (await this.fetchRecord()) !== undefined) throw recordChangedError();
   }
 
   private commit(success: readonly WriteStep[]): Promise<TransactionResult> {
-    const { revision: modRevision, signal } = this;
+    const { recordModRevision: modRevision, signal } = this;
     const transaction = { compare: [{ key: recordKey, modRevision }], success };
     return this.outages.retry('target', () => this.client.txn(transaction, { signal }));
   }
 
-  private current(): ReturnType<Kvorum['get']> {
+  private fetchRecord(): ReturnType<Kvorum['get']> {
     return this.outages.retry('target', () => this.client.get(recordKey, { signal: this.signal }));
   }
 }

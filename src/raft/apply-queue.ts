@@ -10,7 +10,7 @@ export class ApplyQueue {
   appliedIndex: LogIndex;
   applyingIndex: LogIndex;
   /** Entries handed to the state machine but not yet applied. */
-  readonly pending = new ByteWindow();
+  readonly unappliedWindow = new ByteWindow();
   /** A `readEntries` request for the state machine is outstanding. */
   isReading = false;
   /**

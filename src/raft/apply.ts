@@ -10,27 +10,27 @@ import type { LogEntry, LogIndex } from './types.js';
 
 /** The state machine has applied everything through `index`. */
 export function noteApplied(state: RaftState, index: LogIndex): void {
-  const { apply } = state;
+  const { applyQueue } = state;
   assert(
-    index <= apply.applyingIndex,
+    index <= applyQueue.applyingIndex,
     () =>
-      `entry ${index} was reported as applied, but entries were handed to the state machine only up to ${apply.applyingIndex}`,
+      `entry ${index} was reported as applied, but entries were handed to the state machine only up to ${applyQueue.applyingIndex}`,
   );
-  apply.appliedIndex = Math.max(apply.appliedIndex, index);
-  apply.pending.releaseThrough(index);
+  applyQueue.appliedIndex = Math.max(applyQueue.appliedIndex, index);
+  applyQueue.unappliedWindow.releaseThrough(index);
 }
 
 /** Hands over the committed, locally durable entries that fit the limit, or requests them from disk. */
 export function emitCommitted(state: RaftState): void {
-  const { apply, log, config } = state;
+  const { applyQueue, log, config } = state;
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
-  if (apply.applyingIndex >= endIndex || apply.isReading) return;
-  const availableBytes = config.applyBytesMax - apply.pending.bytes;
-  if (availableBytes <= 0 && apply.pending.count > 0) return;
-  const firstIndex = apply.applyingIndex + 1;
+  if (applyQueue.applyingIndex >= endIndex || applyQueue.isReading) return;
+  const availableBytes = config.applyBytesMax - applyQueue.unappliedWindow.bytes;
+  if (availableBytes <= 0 && applyQueue.unappliedWindow.count > 0) return;
+  const firstIndex = applyQueue.applyingIndex + 1;
   if (firstIndex < log.cacheFirstIndex) {
-    if (apply.retryReadMs !== Infinity) return;
-    apply.isReading = true;
+    if (applyQueue.retryReadMs !== Infinity) return;
+    applyQueue.isReading = true;
     const lastIndex = Math.min(endIndex, log.cacheFirstIndex - 1);
     state.output.requestEntries({
       reader: { for: 'apply' },
@@ -41,21 +41,21 @@ export function emitCommitted(state: RaftState): void {
     return;
   }
   const firstBytes = log.entry(firstIndex)?.payload.length ?? 0;
-  if (apply.pending.count > 0 && firstBytes > availableBytes) return;
+  if (applyQueue.unappliedWindow.count > 0 && firstBytes > availableBytes) return;
   emitEntries(state, log.slice(firstIndex, endIndex, { entriesMax: Infinity, bytesMax: availableBytes }));
 }
 
 /** Handles the result of a `readEntries` for the state machine. */
 export function receiveEntriesToApply(state: RaftState, entries: readonly LogEntry[]): void {
-  const { apply, log } = state;
-  apply.isReading = false;
+  const { applyQueue, log } = state;
+  applyQueue.isReading = false;
   if (entries.length === 0) {
-    apply.retryReadMs = state.now + state.config.heartbeatIntervalMs;
+    applyQueue.retryReadMs = state.now + state.config.heartbeatIntervalMs;
     return;
   }
   // Committed entries are never truncated, so the result must be exactly the requested entries.
   const endIndex = Math.min(state.commitIndex, log.durableIndex);
-  let index = apply.applyingIndex;
+  let index = applyQueue.applyingIndex;
   for (const entry of entries) {
     index++;
     const isExpected = entry.index === index && index <= endIndex && entry.term === log.termAt(index);
@@ -69,10 +69,10 @@ export function receiveEntriesToApply(state: RaftState, entries: readonly LogEnt
 }
 
 function emitEntries(state: RaftState, entries: readonly LogEntry[]): void {
-  const { apply, output } = state;
+  const { applyQueue, output } = state;
   let bytes = 0;
   for (const entry of entries) bytes += entry.payload.length;
-  apply.applyingIndex += entries.length;
-  apply.pending.push(apply.applyingIndex, bytes);
+  applyQueue.applyingIndex += entries.length;
+  applyQueue.unappliedWindow.push(applyQueue.applyingIndex, bytes);
   output.commit(entries);
 }

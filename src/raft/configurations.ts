@@ -18,11 +18,11 @@ export class Configurations {
    * The configurations in log order; never empty. The first one is committed, and the others are not known to
    * be committed.
    */
-  private readonly known: ConfigurationAt[];
+  private readonly history: ConfigurationAt[];
 
   /** `committed` is the latest configuration at or below the commit index. It may precede the log's base. */
   constructor(committed: ConfigurationAt) {
-    this.known = [committed];
+    this.history = [committed];
   }
 
   /** The configuration in effect. */
@@ -40,17 +40,17 @@ export class Configurations {
       index > this.latestIndex,
       () => `the configuration at index ${index} is not newer than the latest one, at index ${this.latestIndex}`,
     );
-    this.known.push({ index, configuration });
+    this.history.push({ index, configuration });
   }
 
   /** Drops the configurations at or after `firstIndex`. */
   truncateSuffix(firstIndex: LogIndex): void {
-    while (this.known.length > 1 && this.latestIndex >= firstIndex) this.known.pop();
+    while (this.history.length > 1 && this.latestIndex >= firstIndex) this.history.pop();
   }
 
   /** Drops the configurations superseded by one at or below the commit index `index`. */
   commitThrough(index: LogIndex): void {
-    while (this.known.length > 1 && (this.known[1] as ConfigurationAt).index <= index) this.known.shift();
+    while (this.history.length > 1 && (this.history[1] as ConfigurationAt).index <= index) this.history.shift();
   }
 
   /**
@@ -58,10 +58,10 @@ export class Configurations {
    * uncommitted configuration removes may still be needed to commit or overwrite that entry (§4.2.2).
    */
   isVoterInAny(node: NodeId): boolean {
-    return this.known.some(({ configuration }) => isVoter(configuration, node));
+    return this.history.some(({ configuration }) => isVoter(configuration, node));
   }
 
   private get last(): ConfigurationAt {
-    return this.known[this.known.length - 1] as ConfigurationAt;
+    return this.history[this.history.length - 1] as ConfigurationAt;
   }
 }

@@ -57,9 +57,9 @@ export function electionTimeout(state: RaftState, role: Follower | PreCandidate 
  * election timeout, because it may be the only member that can win.
  */
 function defersCampaign(state: RaftState): boolean {
-  const { apply, log, configuration, config } = state;
-  const isApplying = apply.pending.count > 0 || apply.isReading;
-  const hasBacklog = isApplying && apply.applyingIndex < Math.min(state.commitIndex, log.durableIndex);
+  const { applyQueue, log, configuration, config } = state;
+  const isApplying = applyQueue.unappliedWindow.count > 0 || applyQueue.isReading;
+  const hasBacklog = isApplying && applyQueue.applyingIndex < Math.min(state.commitIndex, log.durableIndex);
   if (!hasBacklog || configuration.voters.every((voter) => voter === state.nodeId)) return false;
   state.deferCampaignUntilMs ??= state.now + config.electionTimeoutMsMax;
   return state.now < state.deferCampaignUntilMs;

@@ -45,23 +45,23 @@ export function leaderTimeout(state: RaftState, leader: Leader, isLate: boolean)
     continueTransfer(state, leader);
     return;
   }
-  if (state.now >= leader.commitNoticeMs) sendCommitNotices(state, leader);
-  if (state.now >= leader.widenRoundMs) widenReadRound(state, leader);
+  if (state.now >= leader.commitNoticeAtMs) sendCommitNotices(state, leader);
+  if (state.now >= leader.widenReadRoundAtMs) widenReadRound(state, leader);
 }
 
 function broadcastHeartbeat(state: RaftState, leader: Leader): void {
-  leader.commitNoticeMs = Infinity;
-  leader.widenRoundMs = Infinity;
-  for (const peer of leader.removed.keys()) dropRemovedPeer(state, leader, peer, 0);
-  beginRound(state, leader, leader.progress.values());
+  leader.commitNoticeAtMs = Infinity;
+  leader.widenReadRoundAtMs = Infinity;
+  for (const peer of leader.removedPeers.keys()) dropRemovedPeer(state, leader, peer, 0);
+  beginHeartbeatRound(state, leader, leader.progress.values());
 }
 
 /** Starts a heartbeat round to `peers`. Queued reads join it. */
-function beginRound(state: RaftState, leader: Leader, peers: Iterable<Progress>): void {
-  leader.round++;
+function beginHeartbeatRound(state: RaftState, leader: Leader, peers: Iterable<Progress>): void {
+  leader.heartbeatRound++;
   // "If the leader has not yet marked an entry from its current term committed, it waits until it has done
   // so" (§6.4).
-  if (hasCommittedInTerm(state)) leader.reads.addToNextRound(leader.round, state.commitIndex);
+  if (hasCommittedInTerm(state)) leader.reads.addToNextRound(leader.heartbeatRound, state.commitIndex);
   for (const progress of peers) sendHeartbeat(state, leader, progress);
   confirmRounds(state, leader);
 }
@@ -76,19 +76,19 @@ export function openReadRound(state: RaftState, leader: Leader): void {
   // arrive.
   if (!reads.hasNextRoundReads || reads.isRoundOpen || !hasCommittedInTerm(state)) return;
   const peers = fastestQuorum(state, leader);
-  beginRound(state, leader, peers);
+  beginHeartbeatRound(state, leader, peers);
   if (peers.length === 0) return;
   let waitMs = widenRoundMsMin;
   for (const { roundTrip } of peers) waitMs = Math.max(waitMs, 2 * (roundTrip.smoothedMs ?? 0));
-  leader.widenRoundMs = state.now + waitMs;
+  leader.widenReadRoundAtMs = state.now + waitMs;
 }
 
 /** The read round is overdue: sends it once to every peer that has not acknowledged it. */
 function widenReadRound(state: RaftState, leader: Leader): void {
-  leader.widenRoundMs = Infinity;
+  leader.widenReadRoundAtMs = Infinity;
   if (!leader.reads.isRoundOpen) return;
   for (const progress of leader.progress.values()) {
-    if (progress.acknowledgedRound < leader.round) sendHeartbeat(state, leader, progress);
+    if (progress.acknowledgedRound < leader.heartbeatRound) sendHeartbeat(state, leader, progress);
   }
 }
 
@@ -175,7 +175,7 @@ function isDiskHung(state: RaftState): boolean {
  * heartbeat reuses the last round number, so no read joins it.
  */
 function sendCommitNotices(state: RaftState, leader: Leader): void {
-  leader.commitNoticeMs = Infinity;
+  leader.commitNoticeAtMs = Infinity;
   for (const progress of leader.progress.values()) {
     if (progress.commitIndexSent < Math.min(state.commitIndex, progress.matchIndex)) {
       sendHeartbeat(state, leader, progress);
@@ -214,14 +214,14 @@ function sendHeartbeatResult(state: RaftState, to: NodeId, round: number, promis
 function sendHeartbeat(state: RaftState, leader: Leader, progress: Progress): void {
   const leaderCommit = Math.min(state.commitIndex, progress.matchIndex);
   progress.commitIndexSent = Math.max(progress.commitIndexSent, leaderCommit);
-  progress.roundTrip.sent(leader.round, state.now);
-  progress.leaseAcks.sent(leader.round, state.now);
+  progress.roundTrip.sent(leader.heartbeatRound, state.now);
+  progress.leaseAcks.sent(leader.heartbeatRound, state.now);
   state.output.send({
     kind: 'heartbeat',
     from: state.nodeId,
     to: progress.peer,
     term: state.currentTerm,
     leaderCommit,
-    round: leader.round,
+    round: leader.heartbeatRound,
   });
 }

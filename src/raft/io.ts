@@ -99,7 +99,7 @@ export interface ReadEntriesRequest {
 }
 
 /** Identifies one WAL write. It is fed back unchanged as `persisted`. */
-export interface Persist {
+export interface WalWriteId {
   /** currentTerm when the write was issued. */
   readonly term: Term;
   /** The log's last index when the write was issued. */
@@ -151,7 +151,7 @@ export interface Output {
    */
   readonly divergence?: LogDivergence;
   /** Present if step 1 has anything to persist. */
-  readonly persist?: Persist;
+  readonly persist?: WalWriteId;
   readonly hardState?: HardState;
   /** Remove all entries from this index on, before `entries` are appended. */
   readonly truncateSuffix?: LogIndex;

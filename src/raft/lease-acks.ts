@@ -8,26 +8,26 @@ export class LeaseAcks {
    * The time from which the follower's promise is counted: the send time of the latest heartbeat known to
    * have been sent before the promise was made.
    */
-  fromMs = -Infinity;
+  promiseStartMs = -Infinity;
   /**
    * The last heartbeat round that was tracked. A resend of that round is not tracked, because the response
    * could belong to the first copy.
    */
-  private round = 0;
+  private heartbeatRound = 0;
   private sentMs = 0;
   private isAckAwaited = false;
 
   sent(round: number, nowMs: number): void {
-    if (this.isAckAwaited || round <= this.round) return;
-    this.round = round;
+    if (this.isAckAwaited || round <= this.heartbeatRound) return;
+    this.heartbeatRound = round;
     this.sentMs = nowMs;
     this.isAckAwaited = true;
   }
 
   /** Records a response to `round` that carries a long enough promise. */
   recordPromise(round: number): void {
-    if (!this.isAckAwaited || round < this.round) return;
-    this.fromMs = this.sentMs;
+    if (!this.isAckAwaited || round < this.heartbeatRound) return;
+    this.promiseStartMs = this.sentMs;
     this.isAckAwaited = false;
   }
 }

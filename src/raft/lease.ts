@@ -43,7 +43,7 @@ export function holdsLease(state: RaftState, nowMs: number): boolean {
   if (!state.leaderLease || role.name !== 'leader' || role.hasStartedTransfer) return false;
   if (!hasCommittedInTerm(state)) return false;
   const fromMs = quorumValue(configuration, (node) =>
-    node === nodeId ? Infinity : (role.progress.get(node)?.leaseAcks.fromMs ?? -Infinity),
+    node === nodeId ? Infinity : (role.progress.get(node)?.leaseAcks.promiseStartMs ?? -Infinity),
   );
   return nowMs < fromMs + config.electionTimeoutMsMin * leaseSafetyFraction;
 }

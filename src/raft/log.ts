@@ -16,10 +16,10 @@ export class Log {
   /** The entry just before the first one kept. It never moves back, and base.index <= durable. */
   private base: { readonly index: LogIndex; readonly term: Term };
   /** Ascending in index and in term; covers baseIndex+1 .. lastIndex without gaps. */
-  private runs: TermRun[];
-  /** From `head` on: the entries lastIndex-(count-1) .. lastIndex. Slots before `head` are undefined. */
+  private termRuns: TermRun[];
+  /** From `cacheHead` on: the entries lastIndex-(count-1) .. lastIndex. Slots before `cacheHead` are undefined. */
   private cache: (LogEntry | undefined)[];
-  private head = 0;
+  private cacheHead = 0;
   private cachedBytes = 0;
   private last: LogIndex;
   private durable: LogIndex;
@@ -27,7 +27,7 @@ export class Log {
   /** Takes the recovered log, all of which is durable. Throws `AssertionError` if it is inconsistent. */
   constructor(recovered: RecoveredLog) {
     this.base = { index: recovered.baseIndex, term: recovered.baseTerm };
-    this.runs = [...recovered.termRuns];
+    this.termRuns = [...recovered.termRuns];
     this.cache = [...recovered.recentEntries];
     this.last = recovered.lastIndex;
     this.durable = recovered.lastIndex;
@@ -53,7 +53,7 @@ export class Log {
   }
 
   get lastTerm(): Term {
-    return this.runs.at(-1)?.term ?? this.baseTerm;
+    return this.termRuns.at(-1)?.term ?? this.baseTerm;
   }
 
   /** The log on disk matches this one through this index. durableIndex <= lastIndex. */
@@ -63,7 +63,7 @@ export class Log {
 
   /** The first entry whose payload is in memory; lastIndex + 1 when none is. */
   get cacheFirstIndex(): LogIndex {
-    return this.last + 1 - (this.cache.length - this.head);
+    return this.last + 1 - (this.cache.length - this.cacheHead);
   }
 
   /** Payload bytes in memory. */
@@ -75,14 +75,14 @@ export class Log {
   termAt(index: LogIndex): Term | undefined {
     if (index > this.last || index < this.baseIndex) return undefined;
     if (index === this.baseIndex) return this.baseTerm;
-    return this.runs[this.findRun(index)]?.term;
+    return this.termRuns[this.findRun(index)]?.term;
   }
 
   /** The entry at `index` if its payload is in memory. */
   entry(index: LogIndex): LogEntry | undefined {
     const cacheFirst = this.cacheFirstIndex;
     if (index < cacheFirst || index > this.last) return undefined;
-    return this.cache[this.head + index - cacheFirst];
+    return this.cache[this.cacheHead + index - cacheFirst];
   }
 
   /**
@@ -91,7 +91,7 @@ export class Log {
    */
   slice(firstIndex: LogIndex, lastIndex: LogIndex, limits: { entriesMax: number; bytesMax: number }): LogEntry[] {
     assert(firstIndex >= this.cacheFirstIndex && firstIndex <= this.last, () => `entry ${firstIndex} is not in memory`);
-    const start = this.head + firstIndex - this.cacheFirstIndex;
+    const start = this.cacheHead + firstIndex - this.cacheFirstIndex;
     const end = start + Math.min(limits.entriesMax, Math.min(lastIndex, this.last) - firstIndex + 1);
     let bytes = 0;
     let stop = start;
@@ -116,8 +116,8 @@ export class Log {
         () => `entry ${entry.index} has term ${entry.term}, below the previous entry's term ${lastTerm}`,
       );
       // The base belongs to no run, so the first entry after it starts one even in the same term.
-      const isNewRun = this.runs.length === 0 || entry.term > lastTerm;
-      if (isNewRun) this.runs.push({ firstIndex: entry.index, term: entry.term });
+      const isNewRun = this.termRuns.length === 0 || entry.term > lastTerm;
+      if (isNewRun) this.termRuns.push({ firstIndex: entry.index, term: entry.term });
       this.cache.push(entry);
       this.cachedBytes += entry.payload.length;
       this.last = entry.index;
@@ -128,11 +128,11 @@ export class Log {
   truncateSuffix(firstIndex: LogIndex): void {
     assert(firstIndex > this.baseIndex && firstIndex <= this.last, () => `cannot truncate the log from ${firstIndex}`);
     const kept = Math.max(0, firstIndex - this.cacheFirstIndex);
-    for (let slot = this.head + kept; slot < this.cache.length; slot++) {
+    for (let slot = this.cacheHead + kept; slot < this.cache.length; slot++) {
       this.cachedBytes -= this.cache[slot]?.payload.length ?? 0;
     }
-    this.cache.length = this.head + kept;
-    while ((this.runs.at(-1)?.firstIndex ?? 0) >= firstIndex) this.runs.pop();
+    this.cache.length = this.cacheHead + kept;
+    while ((this.termRuns.at(-1)?.firstIndex ?? 0) >= firstIndex) this.termRuns.pop();
     this.last = firstIndex - 1;
     this.durable = Math.min(this.durable, this.last);
   }
@@ -148,11 +148,11 @@ export class Log {
       () => `cannot compact the log through ${index}: it is durable only through ${this.durable}`,
     );
     const term = this.termAt(index) as Term;
-    const kept = index === this.last ? [] : this.runs.slice(this.findRun(index + 1));
+    const kept = index === this.last ? [] : this.termRuns.slice(this.findRun(index + 1));
     const first = kept[0];
     if (first !== undefined) kept[0] = { firstIndex: index + 1, term: first.term };
-    this.runs = kept;
-    while (this.head < this.cache.length && (this.cache[this.head] as LogEntry).index <= index) {
+    this.termRuns = kept;
+    while (this.cacheHead < this.cache.length && (this.cache[this.cacheHead] as LogEntry).index <= index) {
       this.dropFirstPayload();
     }
     this.compactCache();
@@ -177,7 +177,7 @@ export class Log {
     let candidate = Math.min(index, this.last);
     if (candidate > this.baseIndex) {
       for (let run = this.findRun(candidate); run >= 0; run--) {
-        const { firstIndex, term: runTerm } = this.runs[run] as TermRun;
+        const { firstIndex, term: runTerm } = this.termRuns[run] as TermRun;
         if (runTerm <= term) return candidate;
         candidate = firstIndex - 1;
       }
@@ -189,7 +189,7 @@ export class Log {
   evict(bytesMax: number, through: LogIndex = Infinity): void {
     if (this.cachedBytes <= bytesMax) return;
     while (this.cachedBytes > bytesMax) {
-      const first = this.cache[this.head];
+      const first = this.cache[this.cacheHead];
       if (first === undefined || first.index > this.durable || first.index > through) break;
       this.dropFirstPayload();
     }
@@ -197,26 +197,26 @@ export class Log {
   }
 
   private dropFirstPayload(): void {
-    this.cachedBytes -= (this.cache[this.head] as LogEntry).payload.length;
-    this.cache[this.head] = undefined;
-    this.head++;
+    this.cachedBytes -= (this.cache[this.cacheHead] as LogEntry).payload.length;
+    this.cache[this.cacheHead] = undefined;
+    this.cacheHead++;
   }
 
   private compactCache(): void {
-    if (this.head <= compactAfterSlots || this.head * 2 <= this.cache.length) return;
-    this.cache = this.cache.slice(this.head);
-    this.head = 0;
+    if (this.cacheHead <= compactAfterSlots || this.cacheHead * 2 <= this.cache.length) return;
+    this.cache = this.cache.slice(this.cacheHead);
+    this.cacheHead = 0;
   }
 
-  /** The position in `runs` of the run that holds `index`, which is in baseIndex+1 .. lastIndex. */
+  /** The position in `termRuns` of the run that holds `index`, which is in baseIndex+1 .. lastIndex. */
   private findRun(index: LogIndex): number {
     let low = 0;
-    let high = this.runs.length - 1;
+    let high = this.termRuns.length - 1;
     // Nearly all lookups are for the latest term.
-    if ((this.runs[high] as TermRun).firstIndex <= index) return high;
+    if ((this.termRuns[high] as TermRun).firstIndex <= index) return high;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if ((this.runs[middle] as TermRun).firstIndex <= index) low = middle;
+      if ((this.termRuns[middle] as TermRun).firstIndex <= index) low = middle;
       else high = middle - 1;
     }
     return low;
@@ -228,7 +228,7 @@ export class Log {
       () => `a log that begins after entry ${this.baseIndex} of term ${this.baseTerm}`,
     );
     let previous: TermRun = { firstIndex: this.baseIndex, term: this.baseTerm };
-    for (const [position, run] of this.runs.entries()) {
+    for (const [position, run] of this.termRuns.entries()) {
       const follows =
         position === 0
           ? run.firstIndex === this.baseIndex + 1 && run.term >= previous.term
@@ -238,7 +238,7 @@ export class Log {
     }
     assert(previous.firstIndex <= this.last, 'a recovered run of same-term entries begins after the end of the log');
     assert(
-      (this.runs.length === 0) === (this.last === this.baseIndex),
+      (this.termRuns.length === 0) === (this.last === this.baseIndex),
       'the recovered terms do not cover every log entry',
     );
     let index = this.last - recovered.recentEntries.length;

@@ -44,10 +44,10 @@ export function noteTruncated(state: RaftState, firstIndex: LogIndex): void {
  * Stops replicating to a removed peer once its commit index covers its removal, or after `removedPeerGraceMs`.
  */
 export function dropRemovedPeer(state: RaftState, leader: Leader, peer: NodeId, peerCommitIndex: LogIndex): void {
-  const removed = leader.removed.get(peer);
+  const removed = leader.removedPeers.get(peer);
   if (removed === undefined) return;
   if (peerCommitIndex < removed.index && state.now - removed.sinceMs < removedPeerGraceMs) return;
-  leader.removed.delete(peer);
+  leader.removedPeers.delete(peer);
   leader.progress.delete(peer);
 }
 
@@ -62,13 +62,13 @@ function adoptLatestConfiguration(state: RaftState): void {
  * Tracks progress for all members. Removed peers stay for a while, because only the leader can notify them of
  * their removal.
  */
-function syncProgress(state: RaftState, { progress, removed }: Leader): void {
+function syncProgress(state: RaftState, { progress, removedPeers }: Leader): void {
   for (const peer of peersOf(state.configuration, state.nodeId)) {
-    removed.delete(peer);
+    removedPeers.delete(peer);
     if (!progress.has(peer)) progress.set(peer, new Progress(peer, state.log, state.now));
   }
   for (const peer of progress.keys()) {
-    if (isMember(state.configuration, peer) || removed.has(peer)) continue;
-    removed.set(peer, { index: state.configurations.latestIndex, sinceMs: state.now });
+    if (isMember(state.configuration, peer) || removedPeers.has(peer)) continue;
+    removedPeers.set(peer, { index: state.configurations.latestIndex, sinceMs: state.now });
   }
 }

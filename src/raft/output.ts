@@ -2,12 +2,12 @@
 // small steps allocate little. Votes and entry acknowledgements always wait for the disk. Other messages are
 // sent immediately, but never before their term is durable.
 
-import type { ConfirmedRead, LogDivergence, Output, Persist, ProposalResult, ReadEntriesRequest } from './io.js';
+import type { ConfirmedRead, LogDivergence, Output, WalWriteId, ProposalResult, ReadEntriesRequest } from './io.js';
 import type { Message } from './messages.js';
 import type { HardState, LogEntry, LogIndex, NodeId, Term } from './types.js';
 import type { PersistQueue } from './persist-queue.js';
 
-const empty: readonly never[] = Object.freeze([]);
+const emptyArray: readonly never[] = Object.freeze([]);
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 
@@ -15,10 +15,10 @@ export class OutputCollector {
   truncateSuffix: LogIndex | undefined;
   proposal: ProposalResult | undefined;
   divergence: LogDivergence | undefined;
-  private entries: readonly LogEntry[] = empty;
+  private entries: readonly LogEntry[] = emptyArray;
   private messages: Message[] | undefined;
   private messagesAfterPersist: Message[] | undefined;
-  private committed: readonly LogEntry[] = empty;
+  private committed: readonly LogEntry[] = emptyArray;
   private readEntries: ReadEntriesRequest[] | undefined;
   private sendSnapshots: NodeId[] | undefined;
   private reads: ConfirmedRead[] | undefined;
@@ -66,16 +66,16 @@ export class OutputCollector {
   }
 
   /** Returns the collected output and resets the collector. */
-  take(persist: Persist | undefined, hardState: HardState | undefined, deadlineMs: number): Output {
+  take(persist: WalWriteId | undefined, hardState: HardState | undefined, deadlineMs: number): Output {
     const output: Mutable<Output> = {
       entries: this.entries,
-      messages: this.messages ?? empty,
-      messagesAfterPersist: this.messagesAfterPersist ?? empty,
+      messages: this.messages ?? emptyArray,
+      messagesAfterPersist: this.messagesAfterPersist ?? emptyArray,
       committed: this.committed,
-      readEntries: this.readEntries ?? empty,
-      sendSnapshots: this.sendSnapshots ?? empty,
-      reads: this.reads ?? empty,
-      readsFailed: this.readsFailed ?? empty,
+      readEntries: this.readEntries ?? emptyArray,
+      sendSnapshots: this.sendSnapshots ?? emptyArray,
+      reads: this.reads ?? emptyArray,
+      readsFailed: this.readsFailed ?? emptyArray,
       deadlineMs,
     };
     if (persist !== undefined) output.persist = persist;
@@ -91,10 +91,10 @@ export class OutputCollector {
     this.truncateSuffix = undefined;
     this.proposal = undefined;
     this.divergence = undefined;
-    this.entries = empty;
+    this.entries = emptyArray;
     this.messages = undefined;
     this.messagesAfterPersist = undefined;
-    this.committed = empty;
+    this.committed = emptyArray;
     this.readEntries = undefined;
     this.sendSnapshots = undefined;
     this.reads = undefined;

@@ -4,7 +4,7 @@
 // entries durable (the ABA race; etcd-io/raft async_storage_writes_append_aba_race).
 
 import { assert } from '../base/assert.js';
-import type { Persist } from './io.js';
+import type { WalWriteId } from './io.js';
 import { SlowestSync } from './slowest-sync.js';
 import type { LogIndex, Term } from './types.js';
 
@@ -21,7 +21,7 @@ export class PersistQueue {
   /** Measured over the completed writes. */
   readonly slowestSync = new SlowestSync();
   /** Ascending sequences, without gaps. */
-  private readonly pending: PendingWrite[] = [];
+  private readonly pendingWrites: PendingWrite[] = [];
   /** The sequence of the latest write; 0 before the first. */
   lastSequence = 0;
   private durable: Term;
@@ -39,7 +39,7 @@ export class PersistQueue {
   }
 
   get isEmpty(): boolean {
-    return this.pending.length === 0;
+    return this.pendingWrites.length === 0;
   }
 
   /** The largest currentTerm known to be on disk. */
@@ -52,14 +52,14 @@ export class PersistQueue {
    * spent queued after another write, including the WAL's internal ones, does not count.
    */
   get busySinceMs(): number {
-    const oldest = this.pending[0];
+    const oldest = this.pendingWrites[0];
     return oldest === undefined ? Infinity : Math.max(oldest.issuedMs, this.idleSinceMs);
   }
 
   /** Queues a write that ends at `index`. Returns what the loop feeds back when it is durable. */
-  put(term: Term, index: LogIndex, nowMs: number): Persist {
+  put(term: Term, index: LogIndex, nowMs: number): WalWriteId {
     const sequence = ++this.lastSequence;
-    this.pending.push({ sequence, term, index, coveredIndex: index, issuedMs: nowMs });
+    this.pendingWrites.push({ sequence, term, index, coveredIndex: index, issuedMs: nowMs });
     return { term, index, sequence };
   }
 
@@ -70,18 +70,18 @@ export class PersistQueue {
 
   /** Caps the pending writes at `lastIndex`. Call it after a truncation, before the log grows again. */
   truncatedTo(lastIndex: LogIndex): void {
-    for (const write of this.pending) write.coveredIndex = Math.min(write.coveredIndex, lastIndex);
+    for (const write of this.pendingWrites) write.coveredIndex = Math.min(write.coveredIndex, lastIndex);
   }
 
   /**
    * Marks this write and all earlier ones durable. Returns the resulting durable index of the current log, or
    * 0 for a duplicate completion. Throws `AssertionError` for a write that was never issued.
    */
-  complete(persisted: Persist, nowMs: number): LogIndex {
+  complete(persisted: WalWriteId, nowMs: number): LogIndex {
     assert(persisted.sequence <= this.lastSequence, () => `WAL write ${persisted.sequence} was never issued`);
     if (this.isPending(persisted)) this.slowestSync.record(nowMs, nowMs - this.busySinceMs);
     let coveredIndex = 0;
-    for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
+    for (let first = this.pendingWrites[0]; first !== undefined; first = this.pendingWrites[0]) {
       if (first.sequence > persisted.sequence) break;
       if (first.sequence === persisted.sequence) {
         assert(first.term === persisted.term, () => `WAL write ${first.sequence} completed with a different term`);
@@ -90,13 +90,13 @@ export class PersistQueue {
       this.durable = first.term;
       this.idleSinceMs = nowMs;
       coveredIndex = first.coveredIndex;
-      this.pending.shift();
+      this.pendingWrites.shift();
     }
     return coveredIndex;
   }
 
-  private isPending({ sequence }: Persist): boolean {
-    const oldest = this.pending[0];
+  private isPending({ sequence }: WalWriteId): boolean {
+    const oldest = this.pendingWrites[0];
     return oldest !== undefined && oldest.sequence <= sequence;
   }
 }

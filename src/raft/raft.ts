@@ -11,7 +11,7 @@ import { Configurations } from './configurations.js';
 import { resendVoteRequest, countOwnVote, electionTimeout, noteGrantDurable, noteLinkDown } from './election.js';
 import { leaderTimeout, notePeerAwaitsCommits, openReadRound, sendAwaitedCommits } from './heartbeat.js';
 import { holdsLease } from './lease.js';
-import type { EntryReader, Input, Output, Persist } from './io.js';
+import type { EntryReader, Input, Output, WalWriteId } from './io.js';
 import { Log } from './log.js';
 import { noteAppended } from './membership.js';
 import { continueChange } from './membership-change.js';
@@ -90,8 +90,8 @@ const consumedBytesMax = 2 * 1_048_576;
  * The index through which entries were handed to the state machine and, on a leader, replicated to all
  * followers.
  */
-function consumedThrough({ apply, role }: RaftState): LogIndex {
-  let through = apply.applyingIndex;
+function consumedThrough({ applyQueue, role }: RaftState): LogIndex {
+  let through = applyQueue.applyingIndex;
   if (role.name !== 'leader') return through;
   for (const { matchIndex } of role.progress.values()) through = Math.min(through, matchIndex);
   return through;
@@ -120,7 +120,7 @@ export class Raft {
       electionDeadlineMs: now,
       voteWriteSequence: undefined,
       timeoutNowUntilMs: -Infinity,
-      waitingReads: [],
+      waitingReadIds: [],
     };
     // Applied entries and the log's base are committed. The persisted commit index is a lower bound, but may
     // refer to entries of the same WAL write that never reached the disk.
@@ -135,9 +135,9 @@ export class Raft {
       prng: new Prng(options.seed),
       log,
       persistQueue: new PersistQueue(recovered.hardState.currentTerm),
-      apply: new ApplyQueue(appliedIndex),
+      applyQueue: new ApplyQueue(appliedIndex),
       output: new OutputCollector(),
-      peerReads: new Set(),
+      peersAwaitingLogRead: new Set(),
       voteRejections: new VoteRejections(),
       now,
       currentTerm: recovered.hardState.currentTerm,
@@ -261,12 +261,12 @@ export class Raft {
 
   /** appliedIndex <= applyingIndex <= commitIndex. */
   get appliedIndex(): LogIndex {
-    return this.state.apply.appliedIndex;
+    return this.state.applyQueue.appliedIndex;
   }
 
   /** The index of the last entry returned in `committed`. */
   get applyingIndex(): LogIndex {
-    return this.state.apply.applyingIndex;
+    return this.state.applyQueue.applyingIndex;
   }
 
   /** Entries through this index have been truncated. The store holds their effects. */
@@ -305,7 +305,7 @@ export class Raft {
 
   /** The voter's response to the latest vote request since the last known leader. For diagnostics. */
   lastVoteResponse(peer: NodeId): VoterResponse | undefined {
-    return this.state.voteRejections.of(peer);
+    return this.state.voteRejections.lastResponseFrom(peer);
   }
 
   /** Payload bytes of entries in memory. */
@@ -315,11 +315,11 @@ export class Raft {
 
   /** When the next timeout is due, as in the last output. Finite. */
   get deadlineMs(): number {
-    const { role, apply } = this.state;
-    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, apply.retryReadMs);
+    const { role, applyQueue } = this.state;
+    if (role.name !== 'leader') return Math.min(role.electionDeadlineMs, applyQueue.retryReadMs);
     const transferMs = role.transfer?.deadlineMs ?? Infinity;
-    const { nextHeartbeatMs, commitNoticeMs, widenRoundMs } = role;
-    return Math.min(nextHeartbeatMs, commitNoticeMs, widenRoundMs, transferMs, apply.retryReadMs);
+    const { nextHeartbeatMs, commitNoticeAtMs, widenReadRoundAtMs } = role;
+    return Math.min(nextHeartbeatMs, commitNoticeAtMs, widenReadRoundAtMs, transferMs, applyQueue.retryReadMs);
   }
 
   /** Whether this member neither votes nor stands for election, because its log may have lost entries. */
@@ -381,12 +381,12 @@ export class Raft {
 
   private timeout(isLate: boolean): void {
     const { state } = this;
-    if (state.now >= state.apply.retryReadMs) state.apply.retryReadMs = Infinity;
+    if (state.now >= state.applyQueue.retryReadMs) state.applyQueue.retryReadMs = Infinity;
     if (state.role.name === 'leader') leaderTimeout(state, state.role, isLate);
     else if (!isLate) electionTimeout(state, state.role);
   }
 
-  private onPersisted(persist: Persist): void {
+  private onPersisted(persist: WalWriteId): void {
     const { state } = this;
     const coveredIndex = state.persistQueue.complete(persist, state.now);
     state.log.markDurable(coveredIndex);
@@ -401,7 +401,7 @@ export class Raft {
       receiveEntriesToApply(state, entries);
       return;
     }
-    state.peerReads.delete(reader.peer);
+    state.peersAwaitingLogRead.delete(reader.peer);
     if (state.role.name === 'leader') receiveEntriesToSend(state, state.role, reader.peer, entries);
   }
 

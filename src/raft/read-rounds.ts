@@ -12,7 +12,7 @@ export interface ReadRequest {
 }
 
 interface ReadBatch {
-  readonly round: number;
+  readonly heartbeatRound: number;
   readonly readIndex: LogIndex;
   requests: ReadRequest[];
 }
@@ -24,11 +24,11 @@ export class ReadRounds {
    * one.
    */
   private batches: ReadBatch[] = [];
-  private waiting = 0;
+  private waitingCount = 0;
 
   /** The number of waiting requests. */
   get count(): number {
-    return this.waiting;
+    return this.waitingCount;
   }
 
   get hasNextRoundReads(): boolean {
@@ -42,15 +42,15 @@ export class ReadRounds {
 
   add(request: ReadRequest): void {
     this.nextRoundReads.push(request);
-    this.waiting++;
+    this.waitingCount++;
   }
 
   /**
    * Assigns the queued requests to the round about to be sent. They get `readIndex` once it is acknowledged.
    */
-  addToNextRound(round: number, readIndex: LogIndex): void {
+  addToNextRound(heartbeatRound: number, readIndex: LogIndex): void {
     if (this.nextRoundReads.length === 0) return;
-    this.batches.push({ round, readIndex, requests: this.nextRoundReads });
+    this.batches.push({ heartbeatRound, readIndex, requests: this.nextRoundReads });
     this.nextRoundReads = [];
   }
 
@@ -68,8 +68,8 @@ export class ReadRounds {
           round = confirmedFor(request.from);
           confirmed.set(request.from, round);
         }
-        if (round < batch.round) return true;
-        this.waiting--;
+        if (round < batch.heartbeatRound) return true;
+        this.waitingCount--;
         respond(request, batch.readIndex);
         return false;
       });

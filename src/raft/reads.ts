@@ -30,12 +30,12 @@ export function readIndex(state: RaftState, requestId: number, mayUseLease: bool
     return;
   }
   const canForward =
-    role.name === 'follower' && role.leaderId !== undefined && role.waitingReads.length < config.readsMax;
+    role.name === 'follower' && role.leaderId !== undefined && role.waitingReadIds.length < config.readsMax;
   if (!canForward) {
     output.failRead(requestId);
     return;
   }
-  role.waitingReads.push(requestId);
+  role.waitingReadIds.push(requestId);
   sendReadRequest(state, role, requestId);
 }
 
@@ -59,11 +59,11 @@ export function handleReadIndexResult(state: RaftState, message: ReadIndexResult
   if (role.name !== 'follower' || role.leaderId !== message.from) return;
   // A leader responds only after committing in its own term, so the entry at readIndex has that term.
   if (divergesFromCommitted(state, message.from, message.readIndex, message.term)) return;
-  const { waitingReads } = role;
+  const { waitingReadIds } = role;
   // Ignore an unknown id. It is a duplicate or belongs to an earlier process, so its index may be older than
   // the waiting reads.
-  const confirmedCount = waitingReads.indexOf(message.requestId) + 1;
-  for (const requestId of waitingReads.splice(0, confirmedCount)) {
+  const confirmedCount = waitingReadIds.indexOf(message.requestId) + 1;
+  for (const requestId of waitingReadIds.splice(0, confirmedCount)) {
     state.output.confirmRead({ requestId, readIndex: message.readIndex });
   }
   // The leader has committed through readIndex, so there is no need to wait for a heartbeat.
@@ -72,7 +72,7 @@ export function handleReadIndexResult(state: RaftState, message: ReadIndexResult
 
 /** Resends the latest pending request in case it was lost. Its response covers the earlier ones. */
 export function resendReadRequest(state: RaftState, follower: Follower): void {
-  const requestId = follower.waitingReads.at(-1);
+  const requestId = follower.waitingReadIds.at(-1);
   if (requestId !== undefined) sendReadRequest(state, follower, requestId);
 }
 

@@ -178,7 +178,7 @@ function isAcceptedSender(state: RaftState, message: Message): boolean {
 
 /** Whether this member leads and still replicates to the removed `node`. */
 function isRemovedPeer({ role }: RaftState, node: NodeId): boolean {
-  return role.name === 'leader' && role.removed.has(node);
+  return role.name === 'leader' && role.removedPeers.has(node);
 }
 
 function checkMessage(state: RaftState, message: Message): void {
@@ -235,10 +235,10 @@ function checkEntries(message: AppendEntries): void {
  */
 function checkResult(state: RaftState, leader: Leader, message: Message): void {
   if (message.term !== state.currentTerm) return;
-  if (message.kind === 'heartbeatResult' && message.round > leader.round) {
+  if (message.kind === 'heartbeatResult' && message.round > leader.heartbeatRound) {
     throw malformed(
       message,
-      `acknowledges heartbeat round ${message.round}, but the last round sent was ${leader.round}`,
+      `acknowledges heartbeat round ${message.round}, but the last round sent was ${leader.heartbeatRound}`,
     );
   }
 }

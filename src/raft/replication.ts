@@ -30,7 +30,7 @@ export function propose(state: RaftState, proposals: readonly Proposal[]): Propo
   let bytes = 0;
   for (const proposal of proposals) bytes += proposal.payload.length;
   // With nothing uncommitted, one batch may exceed the limit. Otherwise a large entry could never be written.
-  if (role.uncommitted.bytes > 0 && role.uncommitted.bytes + bytes > config.uncommittedBytesMax) {
+  if (role.uncommittedWindow.bytes > 0 && role.uncommittedWindow.bytes + bytes > config.uncommittedBytesMax) {
     return { accepted: false, reason: 'uncommittedLimit' };
   }
   return { accepted: true, term: state.currentTerm, firstIndex: appendAsLeader(state, role, proposals) };
@@ -46,7 +46,7 @@ export function appendAsLeader(state: RaftState, leader: Leader, proposals: read
   });
   state.log.append(entries);
   state.output.append(entries);
-  leader.uncommitted.push(state.log.lastIndex, bytes);
+  leader.uncommittedWindow.push(state.log.lastIndex, bytes);
   noteAppended(state, entries);
   return firstIndex;
 }
@@ -104,9 +104,9 @@ export function advanceCommitIndex(state: RaftState, leader: Leader): void {
   // "Raft never commits log entries from previous terms by counting replicas" (§3.6.2; Figure 8 shows why).
   if (log.termAt(index) !== state.currentTerm) return;
   state.commitIndex = index;
-  leader.uncommitted.releaseThrough(index);
+  leader.uncommittedWindow.releaseThrough(index);
   const noticeMs = state.now + state.config.heartbeatIntervalMs / commitNoticesPerHeartbeat;
-  leader.commitNoticeMs = Math.min(leader.commitNoticeMs, noticeMs);
+  leader.commitNoticeAtMs = Math.min(leader.commitNoticeAtMs, noticeMs);
 }
 
 /** Detects lost messages by sending an empty AppendEntries that follows everything pipelined so far. */
@@ -180,9 +180,9 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
 }
 
 function requestEntries(state: RaftState, progress: Progress): void {
-  const { log, config, peerReads } = state;
-  if (peerReads.has(progress.peer)) return;
-  peerReads.add(progress.peer);
+  const { log, config, peersAwaitingLogRead } = state;
+  if (peersAwaitingLogRead.has(progress.peer)) return;
+  peersAwaitingLogRead.add(progress.peer);
   const firstIndex = progress.nextIndex;
   state.output.requestEntries({
     reader: { for: 'peer', peer: progress.peer },

@@ -36,7 +36,7 @@ export function becomeFollower(state: RaftState, term: Term, leaderId: NodeId | 
     electionDeadlineMs: keepsDeadline ? role.electionDeadlineMs : newElectionDeadlineMs(state),
     voteWriteSequence: undefined,
     timeoutNowUntilMs: -Infinity,
-    waitingReads: [],
+    waitingReadIds: [],
   };
   state.role = follower;
   return follower;
@@ -93,13 +93,13 @@ export function becomeLeader(state: RaftState): Leader {
   const leader: Leader = {
     name: 'leader',
     progress,
-    removed: new Map(),
-    round: 0,
+    removedPeers: new Map(),
+    heartbeatRound: 0,
     nextHeartbeatMs: state.now + state.config.heartbeatIntervalMs,
-    commitNoticeMs: Infinity,
-    widenRoundMs: Infinity,
+    commitNoticeAtMs: Infinity,
+    widenReadRoundAtMs: Infinity,
     reads: new ReadRounds(),
-    uncommitted: new ByteWindow(),
+    uncommittedWindow: new ByteWindow(),
     transfer: undefined,
     hasStartedTransfer: false,
   };
@@ -178,7 +178,7 @@ function pendingReadIds({ role, nodeId }: RaftState): readonly number[] {
     case 'leader':
       return role.reads.requestIdsFrom(nodeId);
     case 'follower':
-      return role.waitingReads;
+      return role.waitingReadIds;
     case 'precandidate':
     case 'candidate':
       return [];

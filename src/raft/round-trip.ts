@@ -8,25 +8,25 @@ export class RoundTrip {
   /** `undefined` before the first response. */
   smoothedMs: number | undefined;
   /** The heartbeat round that is being timed, or 0 if there is none. */
-  private round = 0;
+  private heartbeatRound = 0;
   private sentMs = 0;
 
   /** Records that a heartbeat was sent. Rounds start at 1. */
   sent(round: number, nowMs: number): void {
-    if (this.round !== 0) return;
-    this.round = round;
+    if (this.heartbeatRound !== 0) return;
+    this.heartbeatRound = round;
     this.sentMs = nowMs;
   }
 
   /** Records a heartbeat response. Round 0 is ignored. */
   responded(round: number, nowMs: number): void {
-    if (this.round === 0 || round < this.round) return;
+    if (this.heartbeatRound === 0 || round < this.heartbeatRound) return;
     // A response to a later round means that the timed heartbeat was lost, so there is no sample.
-    if (round === this.round) {
+    if (round === this.heartbeatRound) {
       const tookMs = nowMs - this.sentMs;
       this.smoothedMs =
         this.smoothedMs === undefined ? tookMs : this.smoothedMs + sampleWeight * (tookMs - this.smoothedMs);
     }
-    this.round = 0;
+    this.heartbeatRound = 0;
   }
 }

@@ -5,17 +5,17 @@ const bucketMs = 5_000;
 
 export class SlowestSync {
   private bucketBeginMs = -Infinity;
-  private current = 0;
-  private previous = 0;
-  private lastMs = 0;
-  private previousMs = 0;
+  private currentBucketMaxMs = 0;
+  private previousBucketMaxMs = 0;
+  private lastSyncMs = 0;
+  private previousSyncMs = 0;
 
   /** Records a write that took `tookMs` and became durable at `nowMs`. */
   record(nowMs: number, tookMs: number): void {
     this.rotate(nowMs);
-    this.current = Math.max(this.current, tookMs);
-    this.previousMs = this.lastMs;
-    this.lastMs = tookMs;
+    this.currentBucketMaxMs = Math.max(this.currentBucketMaxMs, tookMs);
+    this.previousSyncMs = this.lastSyncMs;
+    this.lastSyncMs = tookMs;
   }
 
   /**
@@ -24,20 +24,20 @@ export class SlowestSync {
    * disk.
    */
   get sustainedMs(): number {
-    return Math.min(this.lastMs, this.previousMs);
+    return Math.min(this.lastSyncMs, this.previousSyncMs);
   }
 
   /** The slowest write of the last 5 to 10 s; 0 if there was none. */
   recentMs(nowMs: number): number {
     this.rotate(nowMs);
-    return Math.max(this.current, this.previous);
+    return Math.max(this.currentBucketMaxMs, this.previousBucketMaxMs);
   }
 
   private rotate(nowMs: number): void {
     const ageMs = nowMs - this.bucketBeginMs;
     if (ageMs < bucketMs) return;
-    this.previous = ageMs < 2 * bucketMs ? this.current : 0;
-    this.current = 0;
+    this.previousBucketMaxMs = ageMs < 2 * bucketMs ? this.currentBucketMaxMs : 0;
+    this.currentBucketMaxMs = 0;
     this.bucketBeginMs = nowMs;
   }
 }

@@ -12,10 +12,10 @@ import type { HardState, LogIndex, NodeId, RecoveredState, Term } from './types.
  * a snapshot on stable storage, then the entire log up to that point is discarded" (§5.1).
  */
 export function truncatePrefix(state: RaftState, index: LogIndex): void {
-  const { log, apply, role } = state;
+  const { log, applyQueue, role } = state;
   assert(
-    index <= apply.appliedIndex,
-    () => `cannot truncate the log through ${index}: applied is ${apply.appliedIndex}`,
+    index <= applyQueue.appliedIndex,
+    () => `cannot truncate the log through ${index}: applied is ${applyQueue.appliedIndex}`,
   );
   log.truncatePrefix(index);
   if (role.name !== 'leader') return;

@@ -27,13 +27,13 @@ export interface RaftState {
   readonly prng: Prng;
   readonly log: Log;
   readonly persistQueue: PersistQueue;
-  readonly apply: ApplyQueue;
+  readonly applyQueue: ApplyQueue;
   readonly output: OutputCollector;
   /**
    * Peers with an outstanding `readEntries`. It survives leadership changes, so there is at most one read per
    * peer.
    */
-  readonly peerReads: Set<NodeId>;
+  readonly peersAwaitingLogRead: Set<NodeId>;
   /** The voters' responses since the last known leader. */
   readonly voteRejections: VoteRejections;
   /** The time of the input that is being processed, ms. Never goes back. */
@@ -97,7 +97,7 @@ export interface Follower {
    */
   timeoutNowUntilMs: number;
   /** This node's pending ReadIndex requests, in the order sent. At most `readsMax`. */
-  readonly waitingReads: number[];
+  readonly waitingReadIds: number[];
 }
 
 /** Runs a pre-vote: checks whether it could win, without starting a new term (§9.6). */
@@ -127,18 +127,18 @@ export interface Leader {
   /** One entry for each other voter and learner, and for each recently removed peer. */
   readonly progress: Map<NodeId, Progress>;
   /** The removed peers in `progress`, which may not know of their removal yet. */
-  readonly removed: Map<NodeId, RemovedPeer>;
+  readonly removedPeers: Map<NodeId, RemovedPeer>;
   /** The last heartbeat round that was sent; grows by one with each broadcast of this leader. */
-  round: number;
+  heartbeatRound: number;
   /** When the next periodic heartbeat and step-down check are due. */
   nextHeartbeatMs: number;
   /** When to send a commit index that no AppendEntries has carried; Infinity if none is pending. */
-  commitNoticeMs: number;
+  commitNoticeAtMs: number;
   /** When to extend the current read round to the remaining peers; Infinity if that is not scheduled. */
-  widenRoundMs: number;
+  widenReadRoundAtMs: number;
   readonly reads: ReadRounds;
   /** Proposals of this leader that are not committed. */
-  readonly uncommitted: ByteWindow;
+  readonly uncommittedWindow: ByteWindow;
   /** The leadership transfer in progress. Proposals are rejected meanwhile (§3.10). */
   transfer: Transfer | undefined;
   /** Whether a transfer was ever started in this term, even one that failed. */

@@ -17,7 +17,7 @@ import type { LogIndex, NodeId } from './types.js';
  * A voter that has been silent for this many heartbeat intervals is the last choice as the target of a
  * transfer.
  */
-const silentHeartbeats = 3;
+const unresponsiveAfterHeartbeats = 3;
 
 /**
  * Starts a transfer to `to`, or to the most up-to-date voter, replacing any transfer to another target. Does
@@ -71,7 +71,7 @@ export function handleTimeoutNow(state: RaftState, message: TimeoutNow): void {
 export function resumeTimeoutNow(state: RaftState): void {
   const { role } = state;
   if (role.name !== 'follower' || state.now >= role.timeoutNowUntilMs) return;
-  if (state.apply.appliedIndex < state.commitIndex) return;
+  if (state.applyQueue.appliedIndex < state.commitIndex) return;
   // If a WAL write is pending, the next TimeoutNow retries one heartbeat later.
   if (!canCampaign(state) || !isDiskIdle(state)) return;
   campaign(state, { leadershipTransfer: true });
@@ -84,7 +84,7 @@ export function notePeerApplied({ role }: RaftState, peer: NodeId, index: LogInd
 }
 
 function bestTransferTarget(state: RaftState, leader: Leader): NodeId | undefined {
-  const sinceMs = state.now - silentHeartbeats * state.config.heartbeatIntervalMs;
+  const sinceMs = state.now - unresponsiveAfterHeartbeats * state.config.heartbeatIntervalMs;
   const compare = (one: Progress, other: Progress): number =>
     Number(one.lastContactMs >= sinceMs) - Number(other.lastContactMs >= sinceMs) ||
     one.appliedIndex - other.appliedIndex ||

@@ -335,7 +335,7 @@ type SnapshotReceiveEvent =
       readonly sendingId: number;
       readonly reason: string;
     }
-  | ({ readonly kind: 'snapshotArrived' } & Staged)
+  | ({ readonly kind: 'snapshotArrived' } & StagedSnapshotFields)
   | ({ readonly kind: 'stagingDamaged' } & StagingFailure)
   | ({ readonly kind: 'stagingHasNoRoom' } & StagingFailure)
   | ({ readonly kind: 'stagingFailed' } & StagingFailure)
@@ -345,8 +345,8 @@ type SnapshotReceiveEvent =
 /** Snapshot installation, which replaces the log and the store. */
 type InstallEvent =
   /** The current replica stops, and a new one follows. */
-  | ({ readonly kind: 'snapshotInstalling' } & Staged)
-  | ({ readonly kind: 'snapshotInstalled' } & Staged)
+  | ({ readonly kind: 'snapshotInstalling' } & StagedSnapshotFields)
+  | ({ readonly kind: 'snapshotInstalled' } & StagedSnapshotFields)
   /** The snapshot arrived, but the log has caught up in the meantime. */
   | { readonly kind: 'snapshotUnneeded'; readonly index: LogIndex }
   | { readonly kind: 'snapshotUnusable'; readonly store: string; readonly error: string }
@@ -355,7 +355,7 @@ type InstallEvent =
   | { readonly kind: 'unusedStoreNotRemoved'; readonly error: string };
 
 /** A snapshot that has been received completely into the named staging store. */
-interface Staged {
+interface StagedSnapshotFields {
   readonly store: string;
   readonly index: LogIndex;
   readonly term: Term;

@@ -10,7 +10,7 @@ import { defaultTransportLimits, type TransportLimits } from '../transport/limit
 import type { TlsPolicy } from '../transport/tls-policy.js';
 import { WebSocketNetwork } from '../transport/websocket-network.js';
 import { splitAddress } from './config/address.js';
-import { loadDenied, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from './config/tls.js';
+import { loadDenyList, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from './config/tls.js';
 import type { NodeEvent } from './events.js';
 import { checkExposure, isLoopback, listenWhenResolvable } from './listen-address.js';
 import { CertificateReloader } from './tls/cert-reloader.js';
@@ -29,7 +29,7 @@ export interface ListenerOptions {
   readonly isInsecure: boolean;
 }
 
-export interface ListenerParts {
+export interface ListenerDependencies {
   readonly limits: Partial<TransportLimits>;
   readonly report: Report<NodeEvent>;
   readonly routes: () => HttpRoutes;
@@ -40,7 +40,7 @@ export interface ListenerParts {
 /** A TLS policy, and the version of its files taken before they were read. */
 export interface LoadedTls {
   readonly policy: TlsPolicy;
-  readonly version: string;
+  readonly filesVersion: string;
 }
 
 /** The paths that the health check listener serves without a certificate. */
@@ -50,13 +50,13 @@ export class Listeners {
   readonly network: WebSocketNetwork;
   readonly certificates: CertificateReloader | undefined;
   private readonly options: ListenerOptions;
-  private readonly parts: ListenerParts;
+  private readonly parts: ListenerDependencies;
   /** The non-loopback listen address, if there is one and clients need no certificate to connect to it. */
   private readonly exposedAddress: string | undefined;
   private health: HealthListener | undefined;
 
   /** `loaded` is the result of `loadTls` for these options. */
-  constructor(options: ListenerOptions, loaded: LoadedTls | undefined, parts: ListenerParts) {
+  constructor(options: ListenerOptions, loaded: LoadedTls | undefined, parts: ListenerDependencies) {
     const { listen, tls } = options;
     const { limits, report, routes } = parts;
     this.options = options;
@@ -76,11 +76,11 @@ export class Listeners {
       timers: systemTimers,
       report,
       load: () => readTlsPolicy(options, tls),
-      loadDenied: () => loadDenied(tls, options.nodeId),
-      version: () => tlsFilesVersion(tls, options.nodeId),
+      loadDenyList: () => loadDenyList(tls, options.nodeId),
+      filesVersion: () => tlsFilesVersion(tls, options.nodeId),
       applyPolicy: (renewed: TlsPolicy) => this.network.applyTlsPolicy(renewed),
     };
-    this.certificates = new CertificateReloader(parameters, loaded.policy, loaded.version);
+    this.certificates = new CertificateReloader(parameters, loaded.policy, loaded.filesVersion);
   }
 
   /** The address is not loopback, and neither certificates nor access control authenticate clients. */
@@ -133,8 +133,8 @@ export function loadTls(options: ListenerOptions): LoadedTls | undefined {
   if (options.extraListenAddress !== undefined)
     checkExposure(options.extraListenAddress, tls !== undefined, isInsecure);
   if (tls === undefined) return undefined;
-  const version = tlsFilesVersion(tls, nodeId);
-  return { policy: readTlsPolicy(options, tls, startupClockSkewMs), version };
+  const filesVersion = tlsFilesVersion(tls, nodeId);
+  return { policy: readTlsPolicy(options, tls, startupClockSkewMs), filesVersion };
 }
 
 function readTlsPolicy({ nodeId, passphrase }: ListenerOptions, tls: TlsConfig, earlyMs = 0): TlsPolicy {

@@ -6,7 +6,7 @@ import type { NetworkHandler, NodeId } from '../base/env.js';
 import { assertNever } from '../base/assert.js';
 import type { DurationHistogram } from '../base/histogram.js';
 import { KvorumError } from '../base/errors.js';
-import type { Software } from '../kv/format-level.js';
+import type { FormatSupport } from '../kv/format-level.js';
 import type { StateMachine } from '../kv/state-machine.js';
 import type { Stores } from '../kv/store.js';
 import type { Message } from '../raft/messages.js';
@@ -34,9 +34,9 @@ import { Lifecycle } from './lifecycle/lifecycle.js';
 import { storeOf } from './lifecycle/state.js';
 import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
-import { Dialing } from './peers/dialing.js';
+import { PeerDialer } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
-import { Relay } from './relay/relay.js';
+import { RequestForwarding } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { Services, type ServicesOptions } from './services.js';
@@ -58,7 +58,7 @@ export interface NodeOptions extends ServicesOptions {
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly warnings?: () => string;
   /** The formats that this build supports. */
-  readonly software: Software;
+  readonly software: FormatSupport;
   readonly version: string;
   readonly pid: number;
   /** Called once when the node has stopped: with `undefined` after `stop`, otherwise with the fatal error. */
@@ -99,7 +99,7 @@ export class ServerNode {
   private readonly options: NodeOptions;
   private readonly env: ServerEnv;
   private readonly peers: Peers;
-  private readonly dialing: Dialing;
+  private readonly dialer: PeerDialer;
   private readonly dispatcher: RequestDispatcher;
   private readonly clients: ClientConnections;
   /**
@@ -107,7 +107,7 @@ export class ServerNode {
    */
   private readonly inProcessClients: ClientConnections;
   private readonly inProcessLinks: InProcessLinks;
-  private readonly relay: Relay;
+  private readonly forwarding: RequestForwarding;
   private readonly localCallers: LocalCallers;
   private readonly lifecycle: Lifecycle;
   /** The services of the current replica. */
@@ -155,8 +155,8 @@ export class ServerNode {
       runGuarded,
     });
     this.peers = this.createPeers(wake);
-    this.relay = this.createRelay(wake);
-    this.dialing = new Dialing(network, timers, view, this.peers);
+    this.forwarding = this.createForwarding(wake);
+    this.dialer = new PeerDialer(network, timers, view, this.peers);
     this.lifecycle = new Lifecycle({
       env: this.env,
       stores: guardStores(options.stores, runGuarded),
@@ -223,9 +223,9 @@ export class ServerNode {
   get gauges(): NodeGauges {
     const none = { writes: 0, writeBytes: 0, reads: 0 };
     const { writes, writeBytes, reads } = this.services?.pendingRequests ?? none;
-    const { dialed, accepted, waitingBytes: peerBytes } = this.peers.stats;
+    const { outboundLinks, inboundLinks, waitingBytes: peerBytes } = this.peers.stats;
     return {
-      connections: { client: this.clients.count, peerDialed: dialed, peerAccepted: accepted },
+      connections: { client: this.clients.count, peerDialed: outboundLinks, peerAccepted: inboundLinks },
       pendingWrites: writes,
       pendingReads: reads,
       leaseReads: this.leaseReads,
@@ -287,7 +287,7 @@ export class ServerNode {
   request(caller: Caller, frame: RequestFrame, onLeader?: true): void {
     const excess = this.access.rates.charge(caller.principal, frame);
     if (excess !== undefined) caller.respond(errorResponse(frame.requestId, excess.code, excess.message));
-    else if (this.phase === 'stopped' || !this.relay.forward(caller, frame, onLeader))
+    else if (this.phase === 'stopped' || !this.forwarding.forward(caller, frame, onLeader))
       this.localCallers.request(caller, frame);
   }
 
@@ -298,7 +298,7 @@ export class ServerNode {
 
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
   get versionMismatch(): string | undefined {
-    return this.relay.versionMismatch;
+    return this.forwarding.versionMismatch;
   }
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
@@ -310,7 +310,7 @@ export class ServerNode {
   /** Opens the disk and joins the network. Errors arrive at `onStopped`. */
   start(): void {
     this.env.timers.defer(() => {
-      if (this.phase === 'started') this.lifecycle.open(() => this.dialing.update());
+      if (this.phase === 'started') this.lifecycle.open(() => this.dialer.update());
     });
   }
 
@@ -357,7 +357,7 @@ export class ServerNode {
   }
 
   private closeCallers(reason: string): void {
-    this.relay.closeAll(reason);
+    this.forwarding.closeAll(reason);
     this.clients.closeAll(reason);
     this.inProcessClients.closeAll(reason);
     this.localCallers.closeAll(reason);
@@ -365,7 +365,7 @@ export class ServerNode {
 
   private membersChanged(): void {
     if (this.phase !== 'started' || this.lifecycle.state.kind === 'opening') return;
-    this.dialing.update();
+    this.dialer.update();
     this.peers.sendBootstrapToEmptyPeers();
   }
 
@@ -423,7 +423,7 @@ export class ServerNode {
       notifyLeader: (notice) => {
         this.clients.notifyLeader(notice);
         this.inProcessClients.notifyLeader(notice);
-        this.relay.leaderChanged(notice.leaderId);
+        this.forwarding.leaderChanged(notice.leaderId);
       },
       resendHello: () => {
         this.clients.resendHello();
@@ -433,10 +433,10 @@ export class ServerNode {
     };
   }
 
-  private createRelay(wake: () => void): Relay {
+  private createForwarding(wake: () => void): RequestForwarding {
     const { nodeId, config } = this.options;
     const { clock, timers, entropy } = this.env;
-    return new Relay({
+    return new RequestForwarding({
       nodeId,
       links: this.peers,
       clock,
@@ -465,8 +465,8 @@ export class ServerNode {
       rates: this.access.rates,
       connections,
       request: (caller, frame) => dispatcher.request(caller, frame),
-      forward: (caller, frame) => this.relay.forward(caller, frame),
-      clusterTime: (caller, done) => this.relay.clusterTime(caller, done),
+      forward: (caller, frame) => this.forwarding.forward(caller, frame),
+      clusterTime: (caller, done) => this.forwarding.clusterTime(caller, done),
       openStream: (caller, frame) => dispatcher.openStream(caller, frame),
       streams: dispatcher.streams,
       drained: () => this.services?.api.reads.drained(),
@@ -482,27 +482,27 @@ export class ServerNode {
       timers,
       entropy,
       certifiedCluster: this.options.certifiedCluster,
-      own: () => this.lifecycle.own(),
+      localIdentity: () => this.lifecycle.peerIdentity(),
       checkHello: (hello) => this.lifecycle.checkHello(hello),
       checkPeer: (peer) => this.lifecycle.checkPeer(peer),
-      authenticated: (peer, hasLost) => this.lifecycle.peerAuthenticated(peer, hasLost),
-      empty: (hello) => this.lifecycle.onEmptyPeer(hello),
+      onAuthenticated: (peer, hasLost) => this.lifecycle.peerAuthenticated(peer, hasLost),
+      onEmptyPeer: (hello) => this.lifecycle.onEmptyPeer(hello),
       emptyPeerDisconnected: (peer) => this.lifecycle.onEmptyPeerDisconnected(peer),
-      rejected: (rejection) => this.lifecycle.rejected(rejection),
-      removed: () => this.fail(removedError(this.options.nodeId)),
+      onRejected: (rejection) => this.lifecycle.rejected(rejection),
+      onRemoved: () => this.fail(removedError(this.options.nodeId)),
       bootstrapReceived: (peer, frame) => this.lifecycle.receiveMembership(peer, frame),
       bootstrapFrameFor: (peer, instanceId, echoes) => this.lifecycle.bootstrapFrameFor(peer, instanceId, echoes),
       currentTerm: () => this.raft?.currentTerm ?? 0,
-      up: (peer) => this.replica?.peerUp(peer),
-      down: (peer) => this.peerDown(peer),
+      onPeerUp: (peer) => this.replica?.peerUp(peer),
+      onPeerDown: (peer) => this.peerDown(peer),
       unreachable: (peer) => {
         if (this.options.view.markUnreachable(peer)) this.membersChanged();
       },
-      message: (message) => this.receive(message),
-      snapshot: (peer, frame) => this.receiveSnapshot(peer, frame),
-      stateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
-      relay: (peer, frame) => this.relay.receive(peer, frame),
-      linkLost: (peer) => this.relay.linkLost(peer),
+      onRaftMessage: (message) => this.receive(message),
+      onSnapshotFrame: (peer, frame) => this.receiveSnapshot(peer, frame),
+      onStateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
+      onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),
+      linkLost: (peer) => this.forwarding.linkLost(peer),
       wake,
     });
   }
@@ -546,7 +546,7 @@ export class ServerNode {
   private flush(): void {
     if (this.replica?.isHalted === false) this.services?.api.flush();
     this.peers.flush();
-    this.relay.flush();
+    this.forwarding.flush();
     this.clients.flush();
     this.inProcessClients.flush();
     // Responses go first. Stream frames use only the remaining capacity.
@@ -578,8 +578,8 @@ export class ServerNode {
     this.phase = 'stopped';
     // Local requests are accepted until the replica halts, which may be after the clients were closed.
     this.localCallers.closeAll('the node has stopped');
-    this.relay.closeAll('the node has stopped');
-    this.dialing.end();
+    this.forwarding.closeAll('the node has stopped');
+    this.dialer.end();
     this.peers.reconnectAll('the node has stopped');
     this.options.onStopped(error);
     for (const done of this.afterStop) done();

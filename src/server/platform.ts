@@ -14,15 +14,15 @@ export const systemClock: Clock = {
  * Callbacks for the end of the tick. They share one `setImmediate`, because a `setImmediate` costs more than
  * most of the callbacks do.
  */
-const atEnd: (() => void)[] = [];
+const endOfTickCallbacks: (() => void)[] = [];
 
 function endTick(): void {
   let at = 0;
   try {
-    while (at < atEnd.length) (atEnd[at++] as () => void)();
+    while (at < endOfTickCallbacks.length) (endOfTickCallbacks[at++] as () => void)();
   } finally {
-    atEnd.splice(0, at);
-    if (atEnd.length > 0) setImmediate(endTick);
+    endOfTickCallbacks.splice(0, at);
+    if (endOfTickCallbacks.length > 0) setImmediate(endTick);
   }
 }
 
@@ -34,7 +34,7 @@ export const systemTimers: NodeTimers = {
   // The check phase follows the poll phase, so pending socket data has been read by then.
   defer: (callback) => void setImmediate(callback),
   atTickEnd: (callback) => {
-    if (atEnd.push(callback) === 1) setImmediate(endTick);
+    if (endOfTickCallbacks.push(callback) === 1) setImmediate(endTick);
   },
 };
 

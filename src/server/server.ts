@@ -5,7 +5,7 @@ import { resolve as resolvePath } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Disk, Entropy, Report, Timers } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { currentSoftware } from '../kv/format-level.js';
+import { currentFormatSupport } from '../kv/format-level.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { lockDataDirectory, type DirectoryLock } from '../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../storage/data-dir/permissions.js';
@@ -171,15 +171,15 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   const listen = resolveListenAddress(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
   const extraListenAddress = etcdListenAddress(cluster.etcd, listen);
-  const reached = { nodeId, listen, extraListenAddress, health, tls: cluster.tls, passphrase, isInsecure };
-  const tls = loadTls(reached);
+  const listenerOptions = { nodeId, listen, extraListenAddress, health, tls: cluster.tls, passphrase, isInsecure };
+  const tls = loadTls(listenerOptions);
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
   let audit: AuditLog | undefined;
   try {
     const plan = allocateDescriptors(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
     audit = openAuditLog(options);
-    return await startInDirectory(options, { address, reached, tls, mount }, plan, { log, audit });
+    return await startInDirectory(options, { address, listenerOptions, tls, mount }, plan, { log, audit });
   } catch (error) {
     await audit?.stop();
     await log.end();
@@ -206,7 +206,7 @@ function allocateDescriptors({ members, node }: ClusterConfig, report: Report<No
   const openFiles = openFilesOfProcess();
   const plan = planDescriptors({
     openFiles,
-    otherMembers: members.length - 1,
+    peerCount: members.length - 1,
     clientsMax: node.limits.clientsMax,
   });
   const { clientsMax, unauthenticatedMax, reserved } = plan;
@@ -228,14 +228,14 @@ function allocateDescriptors({ members, node }: ClusterConfig, report: Report<No
 interface Endpoint {
   /** The advertised address. */
   readonly address: string;
-  readonly reached: ListenerOptions;
+  readonly listenerOptions: ListenerOptions;
   readonly tls: LoadedTls | undefined;
   readonly mount: Mount;
 }
 
 async function startInDirectory(
   options: ResolvedOptions,
-  { address, reached, tls, mount }: Endpoint,
+  { address, listenerOptions, tls, mount }: Endpoint,
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
@@ -249,9 +249,9 @@ async function startInDirectory(
   const memberId = await prepareMember(directory, options, address, report);
   const limits = transportLimits(plan, config);
   const isAccessEnabled = (): boolean => node.access.isEnabled === true;
-  const listeners = new Listeners(reached, tls, { limits, report, routes: () => routes, isAccessEnabled });
+  const listeners = new Listeners(listenerOptions, tls, { limits, report, routes: () => routes, isAccessEnabled });
   const { network } = listeners;
-  const { listen } = reached;
+  const { listen } = listenerOptions;
   shed = () => network.freeDescriptors();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
@@ -264,7 +264,7 @@ async function startInDirectory(
     warnings: () => [listeners.warnings, backups?.stats.failure].filter(Boolean).join('; '),
     observeAccess: audit?.observe,
     hashPassword: createBurstHasher(report),
-    software: currentSoftware,
+    software: currentFormatSupport,
     nodeId: memberId,
     name: nodeId,
     view: new ClusterView(memberId, members, nodeId),
@@ -278,7 +278,7 @@ async function startInDirectory(
   const backups = nodeBackupScheduler(node, options, report);
   const metrics = createMetrics(node, listeners, logs, { scrubber, backups }, config);
   const routes = createRoutes(node, metrics);
-  const leases = createAnonymousLeases(reached, directory, node, report);
+  const leases = createAnonymousLeases(listenerOptions, directory, node, report);
   const env = { ...systemEnv, timers: serviceTimers(node) };
   const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
@@ -439,7 +439,7 @@ async function openDataDir(
   report: Report<NodeEvent>,
   freeDescriptors: () => void,
 ): Promise<DataDir> {
-  const descriptors = new Descriptors({ report, spares: spareDescriptors, freeDescriptors });
+  const descriptors = new Descriptors({ report, spareCount: spareDescriptors, freeDescriptors });
   try {
     const lock = await lockDataDirectory(dataDirectory, descriptors);
     const disk = new NodeDisk(dataDirectory, undefined, descriptors);
@@ -478,7 +478,7 @@ async function prepareMember(
     }
     checkNoUnfinishedRestore(disk);
     if (join !== undefined && readLocalMember(disk) === undefined) {
-      const own = { address, formatLevelMax: currentSoftware.formatLevelMax };
+      const own = { address, formatLevelMax: currentFormatSupport.formatLevelMax };
       await joinCluster({ disk, entropy: systemEntropy, name }, own, join);
     }
     return readLocalMember(disk)?.nodeId ?? name;

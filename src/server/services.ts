@@ -56,7 +56,7 @@ export class Services implements ReplicaServices {
     this.logins = new Logins(replica, this.access, hashPassword);
     this.members = new MemberChanges(replica.context, () => this.access.isEnabled);
     this.api = new RequestService(replica, {
-      members: (caller, frame) => this.members.request(caller, frame),
+      handleMemberRequest: (caller, frame) => this.members.request(caller, frame),
       login: (caller, frame) => this.logins.request(caller, frame),
       access: this.access,
       health: () => this.health,
@@ -97,7 +97,7 @@ export class Services implements ReplicaServices {
   }
 
   storeWritten(): void {
-    this.backups.written();
+    this.backups.onStoreWritten();
   }
 
   peerApplied(peer: NodeId, index: LogIndex): void {
@@ -143,7 +143,7 @@ export class Services implements ReplicaServices {
 function createGate(
   { context, readBarrier }: ReplicaHandle,
   { certifiedCluster, observeAccess }: ServicesOptions,
-  marker: AccessMarker,
+  accessMarker: AccessMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
   const { env, config, stateMachine, raft } = context;
@@ -153,8 +153,8 @@ function createGate(
     timers: env.timers,
     readBarrier,
     electionTimeoutMs: config.raft.electionTimeoutMsMax,
-    cluster: certifiedCluster,
-    marker,
+    certifiedCluster,
+    accessMarker,
     observe: observeAccess,
     mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
     isLaggingLeader: () =>

@@ -27,7 +27,7 @@ export class Admission<Connection> {
   private readonly limits: AdmissionLimits;
   private readonly slots = new Map<Connection, Slot>();
   /** The unauthenticated connections, longest idle first. */
-  private readonly unauthenticated = new Map<Connection, Slot>();
+  private readonly unauthenticatedSlots = new Map<Connection, Slot>();
   private readonly unauthenticatedByAddress = new Map<string, number>();
   private readonly clientsByAddress = new Map<string, number>();
   private readonly membersByAddress = new Map<string, number>();
@@ -38,7 +38,7 @@ export class Admission<Connection> {
   }
 
   get unauthenticatedCount(): number {
-    return this.unauthenticated.size;
+    return this.unauthenticatedSlots.size;
   }
 
   count(kind: SlotKind): number {
@@ -59,10 +59,10 @@ export class Admission<Connection> {
 
   /** Records activity on an unauthenticated connection, which moves it to the end of the eviction order. */
   touch(connection: Connection): void {
-    const slot = this.unauthenticated.get(connection);
+    const slot = this.unauthenticatedSlots.get(connection);
     if (slot === undefined) return;
-    this.unauthenticated.delete(connection);
-    this.unauthenticated.set(connection, slot);
+    this.unauthenticatedSlots.delete(connection);
+    this.unauthenticatedSlots.set(connection, slot);
   }
 
   /**
@@ -70,7 +70,7 @@ export class Admission<Connection> {
    * unauthenticated.
    */
   admit(connection: Connection, kind: SlotKind): NoSlotReason | undefined {
-    const slot = this.unauthenticated.get(connection);
+    const slot = this.unauthenticatedSlots.get(connection);
     if (slot === undefined) return undefined;
     const { address, isLocal } = slot.origin;
     if (kind === 'client') {
@@ -109,7 +109,7 @@ export class Admission<Connection> {
   /** Evicts the next unauthenticated connection and returns it. */
   evict(): Connection | undefined {
     const most = Math.max(0, ...this.unauthenticatedByAddress.values());
-    for (const [connection, { origin }] of this.unauthenticated) {
+    for (const [connection, { origin }] of this.unauthenticatedSlots) {
       if (this.unauthenticatedByAddress.get(origin.address) !== most) continue;
       this.remove(connection);
       return connection;
@@ -118,13 +118,13 @@ export class Admission<Connection> {
   }
 
   private addUnauthenticated(connection: Connection, slot: Slot): Connection | undefined {
-    this.unauthenticated.set(connection, slot);
+    this.unauthenticatedSlots.set(connection, slot);
     add(this.unauthenticatedByAddress, slot.origin.address, 1);
-    return this.unauthenticated.size > this.limits.unauthenticatedMax ? this.evict() : undefined;
+    return this.unauthenticatedSlots.size > this.limits.unauthenticatedMax ? this.evict() : undefined;
   }
 
   private removeUnauthenticated(connection: Connection, { origin }: Slot): void {
-    if (this.unauthenticated.delete(connection)) add(this.unauthenticatedByAddress, origin.address, -1);
+    if (this.unauthenticatedSlots.delete(connection)) add(this.unauthenticatedByAddress, origin.address, -1);
   }
 
   private freeSlot(connection: Connection, slot: Slot): void {

@@ -206,7 +206,7 @@ export class ApiExchange implements ApiRequest {
         response.chunkedEncoding = isChunked;
       },
       sliceBytes: () => sliceBytesFor(request.socket),
-      emptied: () => this.onQueueEmptied?.(),
+      onEmptied: () => this.onQueueEmptied?.(),
     });
     this.queue.sendParts(isChunked ? [Buffer.from(`${bytes.toString(16)}\r\n`), ...part, lineEnd] : part);
   }

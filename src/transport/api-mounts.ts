@@ -76,14 +76,14 @@ export class ApiConnection implements ApiCaller, BufferHolder {
 export class ApiMounts {
   private readonly options: ApiMountsOptions;
   private readonly mounts: { readonly prefix: string; readonly handler: ApiHandler }[] = [];
-  private readonly open = new Map<Socket, ApiConnection>();
+  private readonly openConnections = new Map<Socket, ApiConnection>();
 
   constructor(options: ApiMountsOptions) {
     this.options = options;
   }
 
   get connections(): Iterable<ApiConnection> {
-    return this.open.values();
+    return this.openConnections.values();
   }
 
   /** Serves `prefix` itself and every path under it. A prefix has no slash at its end: `/v1`. */
@@ -123,22 +123,23 @@ export class ApiMounts {
   /** Closes one connection that keeps a client slot without using it, and returns its socket. */
   evictIdle(): Socket | undefined {
     const sinceMs = performance.now() - this.options.limits.apiEvictableAfterMs;
-    for (const [socket, connection] of this.open) if (connection.isIdleClient(sinceMs)) return socket.destroy();
+    for (const [socket, connection] of this.openConnections)
+      if (connection.isIdleClient(sinceMs)) return socket.destroy();
     return undefined;
   }
 
   /** Asks all running requests to end, because the listener is closing. */
   abortAll(): void {
-    for (const { exchange } of this.open.values()) exchange?.abort();
+    for (const { exchange } of this.openConnections.values()) exchange?.abort();
   }
 
   private connectionFor(socket: Socket): ApiConnection {
-    const known = this.open.get(socket);
+    const known = this.openConnections.get(socket);
     if (known !== undefined) return known;
     const connection = new ApiConnection(socket, this.options);
-    this.open.set(socket, connection);
+    this.openConnections.set(socket, connection);
     socket.once('close', () => {
-      this.open.delete(socket);
+      this.openConnections.delete(socket);
       connection.exchange?.abort();
     });
     return connection;

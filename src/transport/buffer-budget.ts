@@ -20,7 +20,7 @@ const targetFraction = 0.75;
 /** Recent parts may take this fraction of the budget. Above it, reservations fail. */
 const recentFraction = 1 / 4;
 /** Usage is measured again after this fraction of the budget has been reserved. */
-const stepFraction = 1 / 16;
+const remeasureFraction = 1 / 16;
 /**
  * A part that is unsent for longer belongs to a slow reader. It no longer makes other readers wait, and its
  * connection is among the first to be closed.
@@ -98,7 +98,7 @@ export class Reservations {
   reserve(bytes: number, nowMs = performance.now()): boolean {
     if (this.freeBytes <= 0 && !this.isFull) {
       const usedBytes = measure(this.holders(), nowMs).reduce((sum, { recentBytes }) => sum + recentBytes, 0);
-      this.freeBytes = Math.min(this.bytesMax * stepFraction, this.bytesMax * recentFraction - usedBytes);
+      this.freeBytes = Math.min(this.bytesMax * remeasureFraction, this.bytesMax * recentFraction - usedBytes);
       this.isFull = this.freeBytes <= 0;
     }
     if (!this.isFull) this.freeBytes -= bytes;

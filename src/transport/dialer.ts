@@ -10,7 +10,7 @@ import { WebSocket, type ClientOptions } from 'ws';
 import { assert } from '../base/assert.js';
 import type { Identity, NodeId } from '../base/env.js';
 import { wireLimits } from '../wire/limits.js';
-import { connectionHeader, FrameMasks, isDirectLoopback } from '../wire/masking.js';
+import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../wire/masking.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
 import type { TlsAuthenticator } from './tls-policy.js';
@@ -27,7 +27,7 @@ export interface DialerOptions {
   readonly address: string;
   readonly limits: TransportLimits;
   /** `undefined` without TLS: the peer is not authenticated here. */
-  readonly security: TlsAuthenticator | undefined;
+  readonly authenticator: TlsAuthenticator | undefined;
   readonly events: DialerEvents;
 }
 
@@ -38,15 +38,15 @@ export class Dialer {
   readonly peerId: NodeId;
   readonly address: string;
   private readonly limits: TransportLimits;
-  private readonly security: TlsAuthenticator | undefined;
+  private readonly authenticator: TlsAuthenticator | undefined;
   private readonly events: DialerEvents;
   private stopped = false;
   /** The attempt in progress; `undefined` while a link is open or during backoff. */
-  private attempt: WebSocket | undefined;
+  private connectingSocket: WebSocket | undefined;
   /** The backoff timer, or the timeout of the attempt in progress. */
   private timer: NodeJS.Timeout | undefined;
   /** Attempts since the last stable link. Determines the backoff. */
-  private failures = 0;
+  private failureCount = 0;
   /** When the open link was opened, in monotonic milliseconds. */
   private openedAtMs: number | undefined;
 
@@ -54,13 +54,13 @@ export class Dialer {
     this.peerId = options.peerId;
     this.address = options.address;
     this.limits = options.limits;
-    this.security = options.security;
+    this.authenticator = options.authenticator;
     this.events = options.events;
   }
 
   /** Starts dialing. No event is emitted from inside this call. */
   start(): void {
-    assert(this.attempt === undefined && this.openedAtMs === undefined, 'a dialer starts only once');
+    assert(this.connectingSocket === undefined && this.openedAtMs === undefined, 'a dialer starts only once');
     this.connect();
   }
 
@@ -68,8 +68,8 @@ export class Dialer {
   stop(): void {
     this.stopped = true;
     clearTimeout(this.timer);
-    this.attempt?.terminate();
-    this.attempt = undefined;
+    this.connectingSocket?.terminate();
+    this.connectingSocket = undefined;
   }
 
   /**
@@ -77,7 +77,7 @@ export class Dialer {
    * certificate change, so that both sides verify each other again.
    */
   replace(): void {
-    if (this.stopped || this.openedAtMs === undefined || this.attempt !== undefined) return;
+    if (this.stopped || this.openedAtMs === undefined || this.connectingSocket !== undefined) return;
     clearTimeout(this.timer);
     this.connect();
   }
@@ -85,14 +85,14 @@ export class Dialer {
   /**
    * Redials after the link from `onOpen` has closed: immediately if it was stable, otherwise with backoff.
    */
-  linkGone(): void {
+  onLinkClosed(): void {
     if (this.stopped || this.openedAtMs === undefined) return;
-    if (performance.now() - this.openedAtMs >= this.limits.stableAfterMs) this.failures = 0;
+    if (performance.now() - this.openedAtMs >= this.limits.stableAfterMs) this.failureCount = 0;
     this.openedAtMs = undefined;
     // A replacement is already being dialed.
-    if (this.attempt !== undefined) return;
+    if (this.connectingSocket !== undefined) return;
     clearTimeout(this.timer);
-    if (this.failures++ === 0) this.connect();
+    if (this.failureCount++ === 0) this.connect();
     else this.wait();
   }
 
@@ -100,14 +100,14 @@ export class Dialer {
     const masks = new FrameMasks(randomFillSync);
     let attempt: WebSocket;
     try {
-      const scheme = this.security === undefined ? 'ws' : 'wss';
+      const scheme = this.authenticator === undefined ? 'ws' : 'wss';
       attempt = new WebSocket(`${scheme}://${this.address}/raft`, this.socketOptions(masks));
     } catch (error) {
       // The address is invalid. Report it as a failed attempt, but not from inside `start`.
       this.timer = setTimeout(() => this.fail((error as Error).message), 0);
       return;
     }
-    this.attempt = attempt;
+    this.connectingSocket = attempt;
     this.timer = setTimeout(() => {
       attempt.terminate();
       this.settle(attempt, 'the connection attempt timed out');
@@ -117,8 +117,8 @@ export class Dialer {
     attempt.on('upgrade', (response) => {
       socket = response.socket;
       // TLS between members ends at the member itself, so no proxy sees the frames.
-      const isEncrypted = this.security !== undefined;
-      if (isEncrypted || isDirectLoopback(socket, response.headers[connectionHeader])) masks.disable();
+      const isEncrypted = this.authenticator !== undefined;
+      if (isEncrypted || isDirectLoopback(socket, response.headers[loopbackHeaderName])) masks.disable();
     });
     let isRejected = false;
     attempt.on('error', (error: NodeJS.ErrnoException) => {
@@ -137,17 +137,17 @@ export class Dialer {
     });
     attempt.once('close', () => this.settle(attempt, reason, isRejected));
     attempt.once('open', () => {
-      if (this.attempt !== attempt || socket === undefined) return;
+      if (this.connectingSocket !== attempt || socket === undefined) return;
       let identity: Identity | undefined;
       try {
-        identity = this.security?.verifyOutbound(socket as TLSSocket, this.peerId);
+        identity = this.authenticator?.verifyOutbound(socket as TLSSocket, this.peerId);
       } catch (error) {
         attempt.terminate();
         this.settle(attempt, (error as Error).message, true);
         return;
       }
       clearTimeout(this.timer);
-      this.attempt = undefined;
+      this.connectingSocket = undefined;
       this.openedAtMs = performance.now();
       this.events.onOpen(this, { webSocket: attempt, socket, identity });
     });
@@ -155,12 +155,12 @@ export class Dialer {
 
   /** `closeTimeout` is an option of ws that its type declarations do not have yet. */
   private socketOptions(masks: FrameMasks): ClientOptions & { closeTimeout: number } {
-    const { security, peerId } = this;
+    const { authenticator, peerId } = this;
     // With a custom `createConnection`, ws uses no agent, so no TLS session is cached for resumption.
     const connect = (options: TcpNetConnectOpts): Socket | undefined =>
-      security?.connect(peerId, options.host ?? '', options.port);
+      authenticator?.connect(peerId, options.host ?? '', options.port);
     return {
-      ...(security === undefined ? {} : { createConnection: connect as typeof createConnection }),
+      ...(authenticator === undefined ? {} : { createConnection: connect as typeof createConnection }),
       perMessageDeflate: false,
       maxPayload: wireLimits.messageBytesMax,
       closeTimeout: this.limits.closeTimeoutMs,
@@ -171,15 +171,15 @@ export class Dialer {
 
   /** Ends a failed attempt. Later events of the same attempt are ignored. */
   private settle(attempt: WebSocket, reason: string, isRejected = false): void {
-    if (this.attempt !== attempt) return;
+    if (this.connectingSocket !== attempt) return;
     clearTimeout(this.timer);
-    this.attempt = undefined;
+    this.connectingSocket = undefined;
     this.fail(reason, isRejected);
   }
 
   private fail(reason: string, isRejected = false): void {
     if (this.stopped) return;
-    this.failures++;
+    this.failureCount++;
     this.wait();
     // A failed replacement is not reported while the old link is still open.
     if (this.openedAtMs === undefined) this.events.onFailed(this, reason, isRejected);
@@ -187,7 +187,7 @@ export class Dialer {
 
   private wait(): void {
     const { redialMsMin, redialMsMax } = this.limits;
-    const upper = Math.min(redialMsMax, redialMsMin * 2 ** Math.min(this.failures, 30));
+    const upper = Math.min(redialMsMax, redialMsMin * 2 ** Math.min(this.failureCount, 30));
     const delayMs = redialMsMin + Math.random() * (upper - redialMsMin);
     this.timer = setTimeout(() => this.connect(), delayMs);
   }

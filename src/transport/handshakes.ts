@@ -34,12 +34,12 @@ const busyMsMax = 100;
 export class HandshakeQueue {
   private readonly options: HandshakeQueueOptions;
   /** The two wait queues, split by whether a member was connected from the same address on arrival. */
-  private readonly members = new Set<Socket>();
-  private readonly nonMembers = new Set<Socket>();
+  private readonly memberQueue = new Set<Socket>();
+  private readonly nonMemberQueue = new Set<Socket>();
   /** The address of each connection with an unfinished handshake. A stalled one counts until it closes. */
-  private readonly unfinished = new Map<Socket, string>();
+  private readonly unfinishedSockets = new Map<Socket, string>();
   private readonly unfinishedByAddress = new Map<string, number>();
-  private readonly running = new Set<Socket>();
+  private readonly runningSockets = new Set<Socket>();
   private isPausing = false;
   private hasNewConnection = false;
   private servedMemberLast = false;
@@ -49,16 +49,16 @@ export class HandshakeQueue {
   }
 
   /** Notes that a connection was accepted, so more may be in the accept queue. */
-  accepted(): void {
+  noteAccepted(): void {
     this.hasNewConnection = true;
   }
 
   /** Queues a connection for its handshake. The caller must call `end` when it closes. */
   accept(socket: Socket): void {
     const { address } = toOrigin(socket.remoteAddress);
-    this.unfinished.set(socket, address);
+    this.unfinishedSockets.set(socket, address);
     this.unfinishedByAddress.set(address, this.unfinishedFromAddress(socket) + 1);
-    const waiting = this.options.isFromMember(socket) ? this.members : this.nonMembers;
+    const waiting = this.options.isFromMember(socket) ? this.memberQueue : this.nonMemberQueue;
     waiting.add(socket);
     this.schedule();
   }
@@ -67,31 +67,31 @@ export class HandshakeQueue {
   end(socket: Socket): void {
     this.forget(socket);
     const count = this.unfinishedFromAddress(socket) - 1;
-    const address = this.unfinished.get(socket);
+    const address = this.unfinishedSockets.get(socket);
     if (address !== undefined) {
       if (count > 0) this.unfinishedByAddress.set(address, count);
       else this.unfinishedByAddress.delete(address);
-      this.unfinished.delete(socket);
+      this.unfinishedSockets.delete(socket);
     }
     this.releaseSlot(socket);
   }
 
   /** The unfinished handshakes from the socket's address, including its own. */
   private unfinishedFromAddress(socket: Socket): number {
-    return this.unfinishedByAddress.get(this.unfinished.get(socket) ?? '') ?? 0;
+    return this.unfinishedByAddress.get(this.unfinishedSockets.get(socket) ?? '') ?? 0;
   }
 
   private releaseSlot(socket: Socket): void {
-    if (this.running.delete(socket)) this.schedule();
+    if (this.runningSockets.delete(socket)) this.schedule();
   }
 
   private schedule(): void {
     if (this.isPausing) return;
-    const next = this.running.size < this.options.runningMax ? this.next() : undefined;
+    const next = this.runningSockets.size < this.options.runningMax ? this.next() : undefined;
     if (next === undefined) return;
-    this.servedMemberLast = this.members.has(next);
+    this.servedMemberLast = this.memberQueue.has(next);
     this.forget(next);
-    this.running.add(next);
+    this.runningSockets.add(next);
     setTimeout(() => this.releaseSlot(next), busyMsMax);
     this.isPausing = true;
     setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), pauseMs);
@@ -109,11 +109,11 @@ export class HandshakeQueue {
   }
 
   private next(): Socket | undefined {
-    const [member] = this.members;
+    const [member] = this.memberQueue;
     if (member !== undefined && !this.servedMemberLast) return member;
     let next: Socket | undefined;
     let fewest = Infinity;
-    for (const socket of this.nonMembers) {
+    for (const socket of this.nonMemberQueue) {
       const count = this.unfinishedFromAddress(socket);
       if (count > fewest) continue;
       fewest = count;
@@ -123,7 +123,7 @@ export class HandshakeQueue {
   }
 
   private forget(socket: Socket): void {
-    this.members.delete(socket);
-    this.nonMembers.delete(socket);
+    this.memberQueue.delete(socket);
+    this.nonMemberQueue.delete(socket);
   }
 }

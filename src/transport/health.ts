@@ -40,7 +40,7 @@ export class HealthListener {
       if (open.size > connectionsMax) oldest?.destroy();
     });
     const dispatcher = new HttpDispatcher({ routes, report, bodyBytesMax, timeoutMs });
-    server.on('request', (request, response) => dispatcher.take(request, response));
+    server.on('request', (request, response) => dispatcher.dispatch(request, response));
     await listenOn(server, options);
     return new HealthListener(server);
   }

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Identity, Origin, Report } from '../base/env.js';
 import type { ErrorCode } from '../base/errors.js';
-import { codeHeader } from '../base/http.js';
+import { errorCodeHeader } from '../base/http.js';
 import { toOrigin } from './admission.js';
 import type { ApiMounts } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
@@ -70,7 +70,7 @@ export class HttpDispatcher {
     this.options = options;
   }
 
-  take(request: IncomingMessage, response: ServerResponse): void {
+  dispatch(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
     if (this.closingSockets.has(socket)) return;
     const earlier = this.latestResponses.get(socket);
@@ -84,7 +84,7 @@ export class HttpDispatcher {
     }
     this.latestResponses.set(socket, response);
     const { apis } = this.options;
-    const path = pathOf(request);
+    const path = requestPath(request);
     const handler = apis?.findHandler(path);
     if (handler === undefined) void serveRequest(this.options, request, response);
     else void apis?.serve(handler, request, response, path);
@@ -101,7 +101,7 @@ function isSent(response: ServerResponse): boolean {
 
 /** Responds to one request. Never rejects. */
 async function serveRequest(options: HttpOptions, request: IncomingMessage, response: ServerResponse): Promise<void> {
-  const path = pathOf(request);
+  const path = requestPath(request);
   const reply = (found: HttpResponse, headers?: Readonly<Record<string, string>>): void => {
     response.setTimeout(options.timeoutMs);
     respond(response, found, headers);
@@ -123,11 +123,11 @@ async function serveRequest(options: HttpOptions, request: IncomingMessage, resp
       return;
     }
     options.report({ kind: 'httpRequestFailed', path, error: (error as Error).message });
-    reply(text(500, 'internal error; see the log of the node'));
+    reply(textResponse(500, 'internal error; see the log of the node'));
   }
 }
 
-export function pathOf(request: IncomingMessage): string {
+export function requestPath(request: IncomingMessage): string {
   const url = request.url ?? '/';
   const end = url.indexOf('?');
   return end === -1 ? url : url.slice(0, end);
@@ -148,7 +148,7 @@ export function rejectConnection(duplex: Duplex, status: number, reason: string,
   const timer = setTimeout(() => duplex.destroy(), rejectionTimeoutMs);
   duplex.once('close', () => clearTimeout(timer));
   duplex.once('finish', () => duplex.destroy());
-  const coded = code === undefined ? '' : `${codeHeader}: ${code}\r\n`;
+  const coded = code === undefined ? '' : `${errorCodeHeader}: ${code}\r\n`;
   duplex.end(
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nconnection: close\r\ncontent-type: text/plain\r\n` +
       `${coded}content-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
@@ -162,7 +162,7 @@ class HttpRejection extends Error {
 
   constructor(status: number, reason: string, headers: Readonly<Record<string, string>> = {}) {
     super(reason);
-    this.reply = text(status, reason);
+    this.reply = textResponse(status, reason);
     // Close the connection rather than read the rest of the body.
     this.headers = { connection: 'close', ...headers };
   }
@@ -219,7 +219,7 @@ function readBody(request: IncomingMessage, options: HttpOptions): Promise<Uint8
   });
 }
 
-function text(status: number, line: string): HttpResponse {
+function textResponse(status: number, line: string): HttpResponse {
   return { status, contentType: 'text/plain', body: `${line}\n` };
 }
 

@@ -42,7 +42,7 @@ export class Http2Connection implements BufferHolder {
   private readonly socket: Socket;
   private readonly output: Http2Output;
   /** Counts the pieces delivered and the writes completed. */
-  private activity = 0;
+  private activityCount = 0;
   private abandonedTimer: NodeJS.Timeout | undefined;
 
   constructor({ socket, identity, inputScheduler, outputScheduler, admit }: Http2ConnectionOptions) {
@@ -61,7 +61,7 @@ export class Http2Connection implements BufferHolder {
         this.output.write(
           parts.map(({ chunk }) => chunk as Buffer),
           () => {
-            this.activity++;
+            this.activityCount++;
             done();
           },
         ),
@@ -97,7 +97,7 @@ export class Http2Connection implements BufferHolder {
     if (stream.destroyed || stream.readableFlowing !== true || stream.readableLength > 0) return false;
     const piece = this.socket.read(Math.min(this.socket.readableLength, pieceBytes)) as Buffer | null;
     if (piece === null) return false;
-    this.activity++;
+    this.activityCount++;
     stream.push(this.filterInput(piece));
     return true;
   }
@@ -108,12 +108,12 @@ export class Http2Connection implements BufferHolder {
    * event. In all other cases it pauses only while a write is pending.
    */
   private dropIfAbandoned(): void {
-    const { activity, stream } = this;
+    const { activityCount, stream } = this;
     if (this.abandonedTimer !== undefined || stream.destroyed) return;
     this.abandonedTimer = setTimeout(() => {
       this.abandonedTimer = undefined;
       if (!stream.isPaused()) return;
-      if (activity === this.activity && stream.writableLength === 0) this.drop();
+      if (activityCount === this.activityCount && stream.writableLength === 0) this.drop();
       else this.dropIfAbandoned();
     }, abandonedCheckMs).unref();
   }
@@ -121,23 +121,23 @@ export class Http2Connection implements BufferHolder {
 
 /** Delivers the input of all HTTP/2 connections round-robin, for at most one time slice per tick. */
 export class InputScheduler {
-  private readonly ready = new Set<Http2Connection>();
+  private readonly readyConnections = new Set<Http2Connection>();
   private sliceEndMs: number | undefined;
   private isRunning = false;
 
   wake(connection: Http2Connection): void {
-    this.ready.add(connection);
+    this.readyConnections.add(connection);
     if (this.isRunning) return;
     this.isRunning = true;
     queueMicrotask(() => void this.run());
   }
 
   private async run(): Promise<void> {
-    for (const connection of this.ready) {
+    for (const connection of this.readyConnections) {
       while (this.isSliceOver()) await new Promise((resolve) => setImmediate(resolve));
-      this.ready.delete(connection);
+      this.readyConnections.delete(connection);
       if (!connection.deliverPiece()) continue;
-      this.ready.add(connection);
+      this.readyConnections.add(connection);
       // Requests are dispatched in `nextTick` callbacks, whose time must count towards the slice.
       await new Promise((resolve) => process.nextTick(resolve));
     }

@@ -43,9 +43,9 @@ const closeUnsupportedData = 1_003;
 /** The limit documented by `Network.close`. A close frame allows 123 bytes. */
 const closeReasonBytesMax = 120;
 
-const binary = { binary: true, compress: false, fin: true } as const;
+const finalFrameOptions = { binary: true, compress: false, fin: true } as const;
 /** A fragment that does not end its message (RFC 6455 §5.4). */
-const fragment = { ...binary, fin: false } as const;
+const fragmentOptions = { ...finalFrameOptions, fin: false } as const;
 
 export class Link {
   readonly id: LinkId;
@@ -62,7 +62,7 @@ export class Link {
   private ended = false;
   /** `bytesRead` at the last liveness check, and the number of consecutive checks without input. */
   private lastBytesRead = 0;
-  private silentChecks = 0;
+  private silentCheckCount = 0;
   /** `bytesWritten` at the last liveness check that saw input. */
   private sentBytes = 0;
   /** Input from this link that the node has queued; above 0 while the link is paused. */
@@ -82,9 +82,10 @@ export class Link {
     this.bufferedBytesMax = options.bufferedBytesMax;
     this.events = options.events;
     this.queue = new SendQueue({
-      write: (chunk, isLast, done) => this.webSocket.send(asBuffer(chunk), isLast ? binary : fragment, done),
+      write: (chunk, isLast, done) =>
+        this.webSocket.send(asBuffer(chunk), isLast ? finalFrameOptions : fragmentOptions, done),
       sliceBytes: () => sliceBytesFor(this.socket),
-      emptied: () => this.events.onDrained(this),
+      onEmptied: () => this.events.onDrained(this),
     });
     this.messageEndBytes = options.socket.bytesRead;
     this.webSocket.on('message', (data, isBinary) => this.receive(data as Buffer, isBinary));
@@ -162,7 +163,7 @@ export class Link {
     const received = this.socket.bytesRead;
     if (received !== this.lastBytesRead) {
       this.lastBytesRead = received;
-      this.silentChecks = 0;
+      this.silentCheckCount = 0;
       const { bytesWritten } = this.socket;
       if (bytesWritten === this.sentBytes && this.webSocket.readyState === this.webSocket.OPEN) {
         this.webSocket.pong();
@@ -170,8 +171,8 @@ export class Link {
       this.sentBytes = bytesWritten;
       return;
     }
-    this.silentChecks++;
-    if (this.silentChecks >= silentChecksMax) {
+    this.silentCheckCount++;
+    if (this.silentCheckCount >= silentChecksMax) {
       this.drop('the connection timed out: no data was received');
     } else if (this.webSocket.readyState === this.webSocket.OPEN) {
       this.webSocket.ping();

@@ -11,10 +11,10 @@ import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { parseBearerToken } from '../base/http.js';
 import { wireLimits } from '../wire/limits.js';
-import { connectionHeader, connectionHeaderValue } from '../wire/masking.js';
+import { loopbackHeaderName, formatLoopbackPorts } from '../wire/masking.js';
 import { Admission, toOrigin, type NoSlotReason, type SlotKind } from './admission.js';
 import { ApiMounts } from './api-mounts.js';
-import { HttpDispatcher, pathOf, rejectConnection, type HttpRoutes } from './http.js';
+import { HttpDispatcher, requestPath, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
 import { listenOn, type Binding } from './bind.js';
@@ -27,7 +27,7 @@ export interface ListenerOptions extends Binding {
   readonly routes: () => HttpRoutes;
   readonly limits: TransportLimits;
   /** `undefined` without TLS: connections are not authenticated here. */
-  readonly security: TlsAuthenticator | undefined;
+  readonly authenticator: TlsAuthenticator | undefined;
   readonly onAccepted: (kind: SlotKind, connection: Connection) => void;
 }
 
@@ -52,18 +52,18 @@ class ListenerRequest extends IncomingMessage {
 
 export class Listener {
   readonly apis: ApiMounts;
-  readonly protocols: ProtocolSwitch;
+  readonly protocolSwitch: ProtocolSwitch;
   private readonly options: ListenerOptions;
   private readonly server: Server;
   /** The servers of further addresses. They pass their connections to `server`. */
   private readonly extraServers: TcpServer[] = [];
-  private readonly secure: SecureServer | undefined;
-  private readonly upgrades: WebSocketServer;
+  private readonly secureServer: SecureServer | undefined;
+  private readonly webSocketServer: WebSocketServer;
   private readonly admission: Admission<Socket>;
 
   constructor(options: ListenerOptions) {
     this.options = options;
-    const { limits, security, report } = options;
+    const { limits, authenticator, report } = options;
     const http: ServerOptions = {
       noDelay: true,
       IncomingMessage: ListenerRequest,
@@ -75,23 +75,23 @@ export class Listener {
       // How often Node checks the timeout of the headers.
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
-    const identityOf = (socket: Socket): Identity | undefined => this.secure?.verifiedPeerOf(socket)?.identity;
+    const identityOf = (socket: Socket): Identity | undefined => this.secureServer?.verifiedPeerOf(socket)?.identity;
     const admit = (socket: Socket): KvorumError | undefined => this.admit(socket, 'client');
-    this.protocols = new ProtocolSwitch({ timeoutMs: limits.httpTimeoutMs, identityOf, admit });
-    if (security !== undefined) {
-      this.secure = new SecureServer({
+    this.protocolSwitch = new ProtocolSwitch({ timeoutMs: limits.httpTimeoutMs, identityOf, admit });
+    if (authenticator !== undefined) {
+      this.secureServer = new SecureServer({
         http,
-        security,
+        authenticator,
         limits,
         report,
         isFromMember: (socket) => this.admission.hasMemberAt(toOrigin(socket.remoteAddress)),
         onHandshake: (socket) => this.admission.touch(socket),
-        onVerified: (socket, serve) => this.protocols.route(socket, serve),
+        onVerified: (socket, serve) => this.protocolSwitch.route(socket, serve),
       });
     }
-    this.server = this.secure?.server ?? this.createPlainServer(http);
+    this.server = this.secureServer?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
-    this.apis = new ApiMounts({ limits, report, isSecure: security !== undefined, identityOf, admit });
+    this.apis = new ApiMounts({ limits, report, isSecure: authenticator !== undefined, identityOf, admit });
     this.server.on('connection', (socket: Socket) => this.accept(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
@@ -101,10 +101,10 @@ export class Listener {
       maxPayload: wireLimits.messageBytesMax,
       closeTimeout: limits.closeTimeoutMs,
     };
-    this.upgrades = new WebSocketServer(upgradeOptions);
-    this.upgrades.on('headers', (headers, { socket }) => {
-      const connection = connectionHeaderValue(socket);
-      if (connection !== undefined) headers.push(`${connectionHeader}: ${connection}`);
+    this.webSocketServer = new WebSocketServer(upgradeOptions);
+    this.webSocketServer.on('headers', (headers, { socket }) => {
+      const connection = formatLoopbackPorts(socket);
+      if (connection !== undefined) headers.push(`${loopbackHeaderName}: ${connection}`);
     });
     this.server.on('upgrade', (request, socket, head) => this.upgrade(request, socket, head));
   }
@@ -118,7 +118,7 @@ export class Listener {
     const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs, apis: this.apis });
     const take = (request: IncomingMessage, response: ServerResponse): void => {
       this.admission.touch(this.tcpSocketOf(request.socket));
-      http.take(request, response);
+      http.dispatch(request, response);
     };
     // A caller that sends `Expect: 100-continue` is asked for its body only when the body is read.
     this.server.on('request', take).on('checkContinue', take);
@@ -127,7 +127,7 @@ export class Listener {
 
   /** Accepts connections at another address too, under the same rules and limits. Rejects like `listen`. */
   async addListenAddress(host: string, port: number): Promise<{ port: number }> {
-    const options = { allowHalfOpen: this.secure === undefined, noDelay: true };
+    const options = { allowHalfOpen: this.secureServer === undefined, noDelay: true };
     const server = createTcpServer(options, (socket) => this.server.emit('connection', socket));
     const bound = await listenOn(server, { host, port, report: this.options.report });
     this.extraServers.push(server);
@@ -166,7 +166,7 @@ export class Listener {
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
   async close(): Promise<void> {
     this.apis.abortAll();
-    this.protocols.closeUndecided();
+    this.protocolSwitch.closeUndecided();
     // The only possible error is that a server was not listening.
     const servers = [this.server, ...this.extraServers];
     await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
@@ -175,24 +175,24 @@ export class Listener {
   /** Destroys all connections, in any state, except the WebSockets that were handed to the owner. */
   destroyConnections(): void {
     this.server.closeAllConnections();
-    for (const connection of this.protocols.connections) connection.drop();
+    for (const connection of this.protocolSwitch.connections) connection.drop();
     for (let left = this.admission.evict(); left !== undefined; left = this.admission.evict()) left.destroy();
   }
 
-  /** Call this after the TLS policy in `security` has changed. */
+  /** Call this after the TLS policy in `authenticator` has changed. */
   applyTlsPolicy(): void {
-    this.secure?.applyTlsPolicy();
+    this.secureServer?.applyTlsPolicy();
   }
 
   private createPlainServer(options: ServerOptions): Server {
     const server = createServer(options);
     const serve = detachListener(server, 'connection');
-    return server.on('connection', (socket: Socket) => this.protocols.route(socket, serve));
+    return server.on('connection', (socket: Socket) => this.protocolSwitch.route(socket, serve));
   }
 
   /** The underlying TCP socket, which is what admission control tracks. */
   private tcpSocketOf(socket: Socket): Socket {
-    return this.secure?.tcpSocket(socket) ?? socket;
+    return this.secureServer?.tcpSocket(socket) ?? socket;
   }
 
   private upgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
@@ -201,17 +201,17 @@ export class Listener {
     // developer's machine.
     if (request.headers.origin !== undefined)
       return rejectConnection(duplex, 403, 'web pages may not connect to a node (the request has an Origin header)');
-    const kind = slotKindForPath(pathOf(request));
+    const kind = slotKindForPath(requestPath(request));
     if (kind === undefined) return rejectConnection(duplex, 404, 'connect to /client or /raft');
-    const verified = this.secure?.verifiedPeerOf(duplex);
-    if (this.secure !== undefined && verified?.kind !== kind) {
+    const verified = this.secureServer?.verifiedPeerOf(duplex);
+    if (this.secureServer !== undefined && verified?.kind !== kind) {
       return rejectConnection(
         duplex,
         403,
         `this path is only for a ${kind} connection, but the TLS handshake identified ${verified === undefined ? 'no role' : `a ${verified.kind}`}`,
       );
     }
-    this.upgrades.handleUpgrade(request, duplex, head, (webSocket) => {
+    this.webSocketServer.handleUpgrade(request, duplex, head, (webSocket) => {
       const socket = duplex as Socket;
       this.options.onAccepted(kind, {
         webSocket,

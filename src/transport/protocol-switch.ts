@@ -21,7 +21,7 @@ export class ProtocolSwitch {
   onHttp2: ((connection: Http2Connection) => void) | undefined;
   readonly connections = new Set<Http2Connection>();
   private readonly options: ProtocolSwitchOptions;
-  private readonly undecided = new Set<Socket>();
+  private readonly undecidedSockets = new Set<Socket>();
   private readonly inputScheduler = new InputScheduler();
   private readonly outputScheduler = new OutputScheduler();
 
@@ -37,7 +37,7 @@ export class ProtocolSwitch {
     const destroy = (): void => void socket.destroy();
     const stopWaiting = (): void => {
       clearTimeout(timer);
-      this.undecided.delete(socket);
+      this.undecidedSockets.delete(socket);
       socket.off('data', onData).off('end', destroy).off('close', stopWaiting);
     };
     const timer = setTimeout(() => {
@@ -55,13 +55,13 @@ export class ProtocolSwitch {
       serveHttp1(socket);
       socket.resume();
     };
-    this.undecided.add(socket);
+    this.undecidedSockets.add(socket);
     socket.on('data', onData).on('end', destroy).on('error', destroy).on('close', stopWaiting);
   }
 
   /** Closes the connections that have not shown their protocol. */
   closeUndecided(): void {
-    for (const socket of this.undecided) socket.destroy();
+    for (const socket of this.undecidedSockets) socket.destroy();
   }
 
   private serveHttp2(socket: Socket): void {

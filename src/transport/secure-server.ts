@@ -15,7 +15,7 @@ import type { VerifiedPeer, TlsAuthenticator } from './tls-policy.js';
 
 export interface SecureServerOptions {
   readonly http: ServerOptions;
-  readonly security: TlsAuthenticator;
+  readonly authenticator: TlsAuthenticator;
   readonly limits: Pick<TransportLimits, 'httpTimeoutMs' | 'handshakesMax'>;
   readonly report: Report<TransportEvent>;
   /** Whether a member is connected from the same address. Such handshakes get priority. */
@@ -41,7 +41,7 @@ export class SecureServer {
   private readonly options: SecureServerOptions;
   private readonly handshakes: HandshakeQueue;
   /** Accepted sockets that have not finished the handshake. */
-  private readonly accepted = new Map<string, Socket>();
+  private readonly handshakingSockets = new Map<string, Socket>();
   /**
    * The first bytes of queued sockets. They are read early because a socket emits `end` only after its data
    * is consumed.
@@ -54,8 +54,8 @@ export class SecureServer {
 
   constructor(options: SecureServerOptions) {
     this.options = options;
-    const { http, security, limits, isFromMember, onHandshake } = options;
-    this.server = createServer({ ...http, ...security.serverOptions(limits.httpTimeoutMs) });
+    const { http, authenticator, limits, isFromMember, onHandshake } = options;
+    this.server = createServer({ ...http, ...authenticator.serverOptions(limits.httpTimeoutMs) });
     const serveHandshake = detachListener(this.server, 'connection');
     const begin = (socket: Socket): void => {
       onHandshake(socket);
@@ -80,16 +80,16 @@ export class SecureServer {
 
   /** Applies a changed TLS policy, and closes the connections that are no longer trusted. */
   applyTlsPolicy(): void {
-    const { security, limits } = this.options;
-    this.server.setSecureContext(security.serverOptions(limits.httpTimeoutMs));
+    const { authenticator, limits } = this.options;
+    this.server.setSecureContext(authenticator.serverOptions(limits.httpTimeoutMs));
     this.closeUntrusted([...this.openSockets], 0, 0);
   }
 
   /** Re-verifies the sockets in batches, yielding to the event loop between them. */
   private closeUntrusted(sockets: readonly TLSSocket[], from: number, closed: number): void {
-    const { security, report } = this.options;
+    const { authenticator, report } = this.options;
     const end = from + reverifyBatch;
-    const lost = sockets.slice(from, end).filter((socket) => !security.isStillTrusted(socket));
+    const lost = sockets.slice(from, end).filter((socket) => !authenticator.isStillTrusted(socket));
     for (const socket of lost) socket.destroy();
     const sum = closed + lost.length;
     if (end < sockets.length) setImmediate(() => this.closeUntrusted(sockets, end, sum));
@@ -98,11 +98,11 @@ export class SecureServer {
 
   private accept(socket: Socket): void {
     const name = connectionKey(socket);
-    this.accepted.set(name, socket);
-    this.handshakes.accepted();
+    this.handshakingSockets.set(name, socket);
+    this.handshakes.noteAccepted();
     socket.on('error', () => socket.destroy());
     socket.once('close', () => {
-      if (this.accepted.get(name) === socket) this.accepted.delete(name);
+      if (this.handshakingSockets.get(name) === socket) this.handshakingSockets.delete(name);
       this.handshakes.end(socket);
       clearTimeout(idleTimer);
     });
@@ -117,16 +117,16 @@ export class SecureServer {
   }
 
   private onSecureConnection(socket: TLSSocket, serve: (socket: Socket) => void): void {
-    const tcpSocket = this.accepted.get(connectionKey(socket));
+    const tcpSocket = this.handshakingSockets.get(connectionKey(socket));
     if (tcpSocket === undefined) {
       // The TCP socket was closed during the handshake.
       socket.destroy();
       return;
     }
-    this.accepted.delete(connectionKey(socket));
+    this.handshakingSockets.delete(connectionKey(socket));
     this.handshakes.end(tcpSocket);
     try {
-      const verified = this.options.security.verifyInbound(socket);
+      const verified = this.options.authenticator.verifyInbound(socket);
       this.verifiedSockets.set(socket, { tcpSocket, peer: verified });
     } catch (error) {
       const { message, code } = error as KvorumError;

@@ -14,10 +14,10 @@ export interface Sink {
   /** The size of the next slice of a shared part. */
   sliceBytes(): number;
   /** Called when the queue has become empty after it had to wait. */
-  emptied(): void;
+  onEmptied(): void;
 }
 
-interface Item extends SharedPart {
+interface QueuedPart extends SharedPart {
   readonly isShared: boolean;
   readonly isLast: boolean;
 }
@@ -33,9 +33,9 @@ export class SendQueue {
   /** The bytes that the sink has not been given yet. */
   waitingBytes = 0;
   private readonly sink: Sink;
-  private items: Item[] = [];
+  private items: QueuedPart[] = [];
   /** The part of `waitingBytes` that is not shared. */
-  private ownBytes = 0;
+  private unsharedBytes = 0;
   /** How much of the first item the sink has been given, and the size of the slice that it is writing. */
   private offset = 0;
   private writingBytes = 0;
@@ -54,7 +54,7 @@ export class SendQueue {
 
   /** The memory that this queue and its sink hold apart from `sharedParts`, given the sink's unsent bytes. */
   heldBytes(sinkBytes: number): number {
-    return this.ownBytes + Math.max(0, sinkBytes - this.writingBytes);
+    return this.unsharedBytes + Math.max(0, sinkBytes - this.writingBytes);
   }
 
   /** Sends a message that no other connection holds. */
@@ -91,13 +91,13 @@ export class SendQueue {
   /** Discards what the sink has not been given. */
   clear(): void {
     this.items = [];
-    this.waitingBytes = this.ownBytes = this.offset = this.writingBytes = 0;
+    this.waitingBytes = this.unsharedBytes = this.offset = this.writingBytes = 0;
   }
 
-  private add(item: Item): void {
+  private add(item: QueuedPart): void {
     this.items.push(item);
     this.waitingBytes += item.bytes.length;
-    if (!item.isShared) this.ownBytes += item.bytes.length;
+    if (!item.isShared) this.unsharedBytes += item.bytes.length;
   }
 
   private advance(): void {
@@ -105,12 +105,12 @@ export class SendQueue {
       if (item.isShared) return this.writeSlice(item);
       this.items.shift();
       this.waitingBytes -= item.bytes.length;
-      this.ownBytes -= item.bytes.length;
+      this.unsharedBytes -= item.bytes.length;
       this.sink.write(item.bytes, item.isLast);
     }
   }
 
-  private writeSlice(item: Item): void {
+  private writeSlice(item: QueuedPart): void {
     const { bytes, isLast } = item;
     const end = Math.min(bytes.length, this.offset + this.sink.sliceBytes());
     const slice = bytes.subarray(this.offset, end);
@@ -126,7 +126,7 @@ export class SendQueue {
         this.offset = 0;
       }
       this.advance();
-      if (this.isEmpty) this.sink.emptied();
+      if (this.isEmpty) this.sink.onEmptied();
     });
   }
 }

@@ -32,9 +32,9 @@ export interface VerifiedPeer {
   readonly identity: Identity | undefined;
 }
 
-const protocols = { member: 'kvorum-raft', client: 'http/1.1' } as const satisfies Record<SlotKind, string>;
-const memberVersion = 'TLSv1.3';
-const notTrusted = 'its CA is not trusted any more';
+const alpnProtocols = { member: 'kvorum-raft', client: 'http/1.1' } as const satisfies Record<SlotKind, string>;
+const memberTlsVersion = 'TLSv1.3';
+const untrustedCaMessage = 'its CA is not trusted any more';
 
 export class TlsAuthenticator {
   private policy: TlsPolicy;
@@ -43,7 +43,7 @@ export class TlsAuthenticator {
    * The TLS context for outbound connections. It is cached, because creating one costs as much as a handshake
    * and a member that is down is redialed often.
    */
-  private dialing: SecureContext | undefined;
+  private outboundContext: SecureContext | undefined;
 
   constructor(policy: TlsPolicy) {
     this.policy = policy;
@@ -53,7 +53,7 @@ export class TlsAuthenticator {
   replace(policy: TlsPolicy): boolean {
     const isSame = policy.credentials === this.policy.credentials;
     this.policy = policy;
-    this.dialing = undefined;
+    this.outboundContext = undefined;
     return isSame;
   }
 
@@ -65,7 +65,7 @@ export class TlsAuthenticator {
       rejectUnauthorized: false,
       minVersion: 'TLSv1.2',
       // `h2` is for gRPC. It comes last, so that a client that offers both protocols gets HTTP/1.1.
-      ALPNProtocols: [protocols.member, protocols.client, 'h2'],
+      ALPNProtocols: [alpnProtocols.member, alpnProtocols.client, 'h2'],
       // A connection is verified only once. Renegotiation could swap the certificate or stall responses.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
       handshakeTimeout: handshakeTimeoutMs,
@@ -76,7 +76,7 @@ export class TlsAuthenticator {
    * Verifies an inbound connection. Throws `IDENTITY` or `DENIED`, in which case nothing may be read from it.
    */
   verifyInbound(socket: TLSSocket): VerifiedPeer {
-    const kind = socket.alpnProtocol === protocols.member ? 'member' : 'client';
+    const kind = socket.alpnProtocol === alpnProtocols.member ? 'member' : 'client';
     const leaf = this.certificateOf(socket);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     if (leaf === undefined) {
@@ -94,12 +94,15 @@ export class TlsAuthenticator {
 
   /** Connects to a member. Nothing is sent before its certificate is verified. */
   connect(peerId: NodeId, host: string, port: number): TLSSocket {
-    this.dialing ??= createSecureContext({ ...this.policy.credentials.toTlsMaterial(), minVersion: memberVersion });
+    this.outboundContext ??= createSecureContext({
+      ...this.policy.credentials.toTlsMaterial(),
+      minVersion: memberTlsVersion,
+    });
     const socket: TLSSocket = connect({
       host,
       port,
-      secureContext: this.dialing,
-      ALPNProtocols: [protocols.member],
+      secureContext: this.outboundContext,
+      ALPNProtocols: [alpnProtocols.member],
       // Set explicitly, so that no environment variable can turn it off.
       rejectUnauthorized: true,
       // The peer is identified by its certificate, not by its host name.
@@ -166,7 +169,7 @@ export class TlsAuthenticator {
   private verifyChain(leaf: X509Certificate): Chain {
     const chain = this.chainFor(leaf);
     // The trusted CAs may have changed since the handshake started.
-    if (!chain.isTrusted) throw certificateRejection(leaf, notTrusted);
+    if (!chain.isTrusted) throw certificateRejection(leaf, untrustedCaMessage);
     if (this.policy.credentials.hasValidAnchor(chain, Date.now())) return chain;
     throw certificateRejection(leaf, 'the trusted CA that signed it has expired or is not valid yet');
   }
@@ -183,9 +186,10 @@ export class TlsAuthenticator {
 function checkMember(socket: TLSSocket, leaf: X509Certificate, { kind }: Identity): void {
   if (kind !== 'node') throw certificateRejection(leaf, 'members must present a node certificate');
   const version = socket.getProtocol();
-  if (version !== memberVersion) throw certificateRejection(leaf, `members must use ${memberVersion}, not ${version}`);
-  if (socket.alpnProtocol === protocols.member) return;
-  throw certificateRejection(leaf, `members must use ${protocols.member}, not ${socket.alpnProtocol}`);
+  if (version !== memberTlsVersion)
+    throw certificateRejection(leaf, `members must use ${memberTlsVersion}, not ${version}`);
+  if (socket.alpnProtocol === alpnProtocols.member) return;
+  throw certificateRejection(leaf, `members must use ${alpnProtocols.member}, not ${socket.alpnProtocol}`);
 }
 
 /**

@@ -42,7 +42,7 @@ const livenessGroups = 32;
 export class WebSocketNetwork implements Network {
   private readonly report: Report<TransportEvent>;
   private readonly limits: TransportLimits;
-  private readonly security: TlsAuthenticator | undefined;
+  private readonly authenticator: TlsAuthenticator | undefined;
   private readonly listener: Listener;
   private readonly linkEvents: LinkEvents;
   private readonly dialerEvents: DialerEvents;
@@ -51,29 +51,29 @@ export class WebSocketNetwork implements Network {
   /** Links that the handler may use: open, and not closed by either side as far as this node knows. */
   private readonly links = new Map<LinkId, Link>();
   /** The same links by `id % livenessGroups`. */
-  private readonly groups: Set<Link>[] = Array.from({ length: livenessGroups }, () => new Set<Link>());
+  private readonly linkGroups: Set<Link>[] = Array.from({ length: livenessGroups }, () => new Set<Link>());
   private readonly dialers = new Map<NodeId, Dialer>();
   /** The dialer of a dialed link that is open. */
-  private readonly dialedBy = new Map<LinkId, Dialer>();
+  private readonly dialersByLink = new Map<LinkId, Dialer>();
   /** Every WebSocket that is not fully closed yet, including those whose link has already ended. */
   private readonly webSockets = new Set<WebSocket>();
   private readonly reservations: Reservations;
   private readonly livenessTimer: NodeJS.Timeout;
-  private checkedGroup = 0;
+  private checkedGroupIndex = 0;
   private isIsolated = false;
   private stopping: Promise<void> | undefined;
 
   constructor(options: WebSocketNetworkOptions) {
     this.report = options.report;
     this.limits = { ...defaultTransportLimits, ...options.limits };
-    this.security = options.tls && new TlsAuthenticator(options.tls);
+    this.authenticator = options.tls && new TlsAuthenticator(options.tls);
     this.listener = new Listener({
       host: options.host,
       port: options.port,
       report: options.report,
       routes: options.routes,
       limits: this.limits,
-      security: this.security,
+      authenticator: this.authenticator,
       onAccepted: (kind, connection) => this.onAccepted(kind, connection),
     });
     this.linkEvents = {
@@ -103,7 +103,7 @@ export class WebSocketNetwork implements Network {
 
   /** Passes every connection that begins with the HTTP/2 preface to `accept`. */
   serveHttp2(accept: (connection: Http2Connection) => void): void {
-    this.listener.protocols.onHttp2 = accept;
+    this.listener.protocolSwitch.onHttp2 = accept;
   }
 
   /** Accepts connections at another address too. Rejects like `listen`. */
@@ -137,8 +137,8 @@ export class WebSocketNetwork implements Network {
     this.currentHandler();
     if (this.stopping !== undefined || this.dialers.get(peerId)?.address === address) return;
     this.stopDialing(peerId);
-    const { limits, security, dialerEvents: events } = this;
-    const dialer = new Dialer({ peerId, address, limits, security, events });
+    const { limits, authenticator, dialerEvents: events } = this;
+    const dialer = new Dialer({ peerId, address, limits, authenticator, events });
     this.dialers.set(peerId, dialer);
     dialer.start();
   }
@@ -149,7 +149,7 @@ export class WebSocketNetwork implements Network {
     if (dialer === undefined) return;
     this.dialers.delete(peerId);
     dialer.stop();
-    for (const [id, owner] of this.dialedBy) {
+    for (const [id, owner] of this.dialersByLink) {
       if (owner === dialer) this.close(id, 'the connection is no longer needed');
     }
   }
@@ -177,7 +177,7 @@ export class WebSocketNetwork implements Network {
     const dialer = this.forget(open);
     open.close(reason);
     if (open.inboundKind !== undefined) this.listener.release(open.socket);
-    dialer?.linkGone();
+    dialer?.onLinkClosed();
   }
 
   admit(link: LinkId): KvorumError | undefined {
@@ -217,7 +217,7 @@ export class WebSocketNetwork implements Network {
    * outbound links are replaced one at a time. Requires a network with TLS.
    */
   applyTlsPolicy(policy: TlsPolicy): void {
-    const security = defined(this.security, 'the TLS policy to renew');
+    const security = defined(this.authenticator, 'the TLS policy to renew');
     const isSame = security.replace(policy);
     this.listener.applyTlsPolicy();
     let delayMs = 0;
@@ -250,7 +250,7 @@ export class WebSocketNetwork implements Network {
 
   /** Drops the outbound links whose peer is no longer trusted. */
   private dropUntrusted(security: TlsAuthenticator): void {
-    for (const id of [...this.dialedBy.keys()]) {
+    for (const id of [...this.dialersByLink.keys()]) {
       const link = this.links.get(id);
       if (link === undefined || security.isStillTrusted(link.socket as TLSSocket)) continue;
       link.drop('its certificate is not trusted any more');
@@ -278,12 +278,12 @@ export class WebSocketNetwork implements Network {
   private onDialed(dialer: Dialer, connection: Connection): void {
     if (this.isIsolated) {
       discard(connection.webSocket);
-      return dialer.linkGone();
+      return dialer.onLinkClosed();
     }
     const { peerBufferedBytesMax: bufferedBytesMax } = this.limits;
     const link = this.open({ ...connection, inboundKind: undefined, bufferedBytesMax });
-    const older = [...this.dialedBy].find(([, owner]) => owner === dialer)?.[0];
-    this.dialedBy.set(link.id, dialer);
+    const older = [...this.dialersByLink].find(([, owner]) => owner === dialer)?.[0];
+    this.dialersByLink.set(link.id, dialer);
     this.currentHandler().onPeerDialed(link.id, dialer.peerId);
     if (older !== undefined) this.closeReplaced(older);
   }
@@ -318,22 +318,22 @@ export class WebSocketNetwork implements Network {
     const dialer = this.forget(link);
     this.report({ kind: 'linkGone', link: link.id, reason });
     this.currentHandler().onClosed(link.id);
-    dialer?.linkGone();
+    dialer?.onLinkClosed();
   }
 
   /** Removes the link from all tables. Returns its dialer, if any. */
   private forget(link: Link): Dialer | undefined {
-    const dialer = this.dialedBy.get(link.id);
+    const dialer = this.dialersByLink.get(link.id);
     this.links.delete(link.id);
     this.groupOf(link.id).delete(link);
-    this.dialedBy.delete(link.id);
+    this.dialersByLink.delete(link.id);
     return dialer;
   }
 
   private checkLiveness(): void {
-    this.checkedGroup = (this.checkedGroup + 1) % livenessGroups;
+    this.checkedGroupIndex = (this.checkedGroupIndex + 1) % livenessGroups;
     const silentChecksMax = Math.ceil(this.limits.deadAfterMs / this.limits.pingIntervalMs);
-    for (const link of this.groupOf(this.checkedGroup)) link.checkLiveness(silentChecksMax);
+    for (const link of this.groupOf(this.checkedGroupIndex)) link.checkLiveness(silentChecksMax);
     this.enforceBufferBudget();
     this.reservations.retry();
   }
@@ -353,7 +353,7 @@ export class WebSocketNetwork implements Network {
   }
 
   private *bufferHolders(): Iterable<Link | ApiConnection | Http2Connection> {
-    yield* this.listener.protocols.connections;
+    yield* this.listener.protocolSwitch.connections;
     yield* this.listener.apis.connections;
     for (const link of this.links.values()) {
       if (link.inboundKind !== undefined && !link.isMember) yield link;
@@ -361,7 +361,7 @@ export class WebSocketNetwork implements Network {
   }
 
   private groupOf(id: number): Set<Link> {
-    return defined(this.groups[id % livenessGroups], 'group of links');
+    return defined(this.linkGroups[id % livenessGroups], 'group of links');
   }
 
   private currentHandler(): NetworkHandler {

@@ -81,7 +81,7 @@ type Extended<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?: Val
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
  * so older receivers can still read the frame without them.
  */
-export function extended<T extends HasKind, L extends Fields>(declared: Frame<T>, later: L): Frame<Extended<T, L>> {
+export function extendFrame<T extends HasKind, L extends Fields>(declared: Frame<T>, later: L): Frame<Extended<T, L>> {
   const names = Object.keys(later);
   const fields = Object.fromEntries(names.map((name) => [name, optional(later[name] as Field<unknown>)]));
   const { width, push } = row('', fields);
@@ -89,7 +89,7 @@ export function extended<T extends HasKind, L extends Fields>(declared: Frame<T>
   const { number, kind, arity, encode, decode } = declared;
   const byDeclaration = declared.declared;
   return {
-    ...(byDeclaration === undefined ? {} : { declared: extended(byDeclaration, later) }),
+    ...(byDeclaration === undefined ? {} : { declared: extendFrame(byDeclaration, later) }),
     number,
     kind,
     arity,
@@ -109,16 +109,16 @@ export function extended<T extends HasKind, L extends Fields>(declared: Frame<T>
 }
 
 /**
- * Like `extended`, with a second set of trailing fields for a still later version. A frame that sets none of
- * `latest` is encoded as `extended` encodes it.
+ * Like `extendFrame`, with a second set of trailing fields for a still later version. A frame that sets none of
+ * `latest` is encoded as `extendFrame` encodes it.
  */
-export function extendedTwice<T extends HasKind, L extends Fields, M extends Fields>(
+export function extendFrameTwice<T extends HasKind, L extends Fields, M extends Fields>(
   declared: Frame<T>,
   later: L,
   latest: M,
 ): Frame<Extended<T, L & M>> {
-  const narrow = extended(declared, later) as unknown as Frame<Extended<T, L & M>>;
-  const wide = extended(declared, { ...later, ...latest });
+  const narrow = extendFrame(declared, later) as unknown as Frame<Extended<T, L & M>>;
+  const wide = extendFrame(declared, { ...later, ...latest });
   const names = Object.keys(latest);
   const narrowArity = declared.arity + Object.keys(later).length;
   const isWide = (given: Readonly<Record<string, unknown>>) => names.some((name) => given[name] !== undefined);

@@ -38,7 +38,7 @@ export const fieldLimits = {
  * The largest `sub`, the index of a write within its revision. As a position in history, this value means
  * "after all of the revision's writes".
  */
-export const subMax = 0xffff_ffff;
+export const subRevisionMax = 0xffff_ffff;
 
 /** Limits on message sizes and counts, which bound the input before it is unpacked. */
 export const wireLimits = {

@@ -6,7 +6,7 @@
  * The header in the WebSocket upgrade response in which the node describes the loopback connection that it
  * accepted.
  */
-export const connectionHeader = 'kvorum-connection';
+export const loopbackHeaderName = 'kvorum-connection';
 
 /** The fields of `net.Socket` that identify a connection. */
 export interface SocketEnds {
@@ -16,10 +16,10 @@ export interface SocketEnds {
 }
 
 /**
- * Returns the value of `connectionHeader` for an accepted socket, or `undefined` if the socket is not a
+ * Returns the value of `loopbackHeaderName` for an accepted socket, or `undefined` if the socket is not a
  * loopback connection.
  */
-export function connectionHeaderValue(accepted: SocketEnds): string | undefined {
+export function formatLoopbackPorts(accepted: SocketEnds): string | undefined {
   return isLoopback(accepted) ? `${accepted.remotePort} ${accepted.localPort}` : undefined;
 }
 
@@ -43,7 +43,7 @@ const poolBytes = 1_024;
 export class FrameMasks {
   private readonly fillSecurely: (bytes: Uint8Array) => void;
   private readonly pool = new Uint8Array(poolBytes);
-  private used = poolBytes;
+  private usedBytes = poolBytes;
   private isDisabled = false;
 
   /** `fillSecurely` fills its argument from a cryptographically strong source. */
@@ -62,10 +62,10 @@ export class FrameMasks {
       mask[0] = mask[1] = mask[2] = mask[3] = 0;
       return;
     }
-    if (this.used === poolBytes) {
+    if (this.usedBytes === poolBytes) {
       this.fillSecurely(this.pool);
-      this.used = 0;
+      this.usedBytes = 0;
     }
-    for (let at = 0; at < keyBytes; at++) mask[at] = this.pool[this.used++] as number;
+    for (let at = 0; at < keyBytes; at++) mask[at] = this.pool[this.usedBytes++] as number;
   };
 }

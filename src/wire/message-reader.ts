@@ -6,47 +6,47 @@
 import { asBuffer, type ByteString } from '../base/bytes.js';
 import { wireLimits } from './limits.js';
 
-const empty = Buffer.alloc(0);
+const emptyBuffer = Buffer.alloc(0);
 
 export class MessageReader {
   needsFallback = false;
-  private bytes: Buffer = empty;
-  private at = 0;
+  private bytes: Buffer = emptyBuffer;
+  private offset = 0;
   /** The number of elements in all arrays so far, counted as in `validateMsgpack`. */
-  private elements = 0;
+  private elementCount = 0;
 
   /** Starts reading a message. Call `end` afterwards, or the reader keeps it in memory. */
   begin(bytes: Uint8Array): void {
     this.bytes = asBuffer(bytes);
-    this.at = 0;
-    this.elements = 1;
+    this.offset = 0;
+    this.elementCount = 1;
     this.needsFallback = false;
   }
 
   /** Returns whether the whole message was read on the fast path. */
   end(): boolean {
-    const isComplete = !this.needsFallback && this.at === this.bytes.length;
-    this.bytes = empty;
+    const isComplete = !this.needsFallback && this.offset === this.bytes.length;
+    this.bytes = emptyBuffer;
     return isComplete;
   }
 
   /** The length of an array, whose values follow. */
   array(): number {
     const length = this.arrayLength();
-    this.elements += length;
-    return this.elements <= wireLimits.elementsMax ? length : this.fallBack();
+    this.elementCount += length;
+    return this.elementCount <= wireLimits.elementsMax ? length : this.fallBack();
   }
 
   boolean(): boolean {
-    const token = this.bytes[this.at++];
+    const token = this.bytes[this.offset++];
     if (token !== 0xc2 && token !== 0xc3) this.fallBack();
     return token === 0xc3;
   }
 
   /** Consumes a nil if one is next, and returns whether it did. */
   isNil(): boolean {
-    if (this.bytes[this.at] !== 0xc0) return false;
-    this.at++;
+    if (this.bytes[this.offset] !== 0xc0) return false;
+    this.offset++;
     return true;
   }
 
@@ -59,12 +59,12 @@ export class MessageReader {
   /** `min` .. `max` bytes; a view into the message. */
   binary(max: number, min = 0): Uint8Array {
     const length = this.binaryLength(max, min);
-    return this.bytes.subarray(this.at, (this.at += length));
+    return this.bytes.subarray(this.offset, (this.offset += length));
   }
 
   byteString(max: number, min = 0): ByteString {
     const length = this.binaryLength(max, min);
-    return this.bytes.toString('latin1', this.at, (this.at += length));
+    return this.bytes.toString('latin1', this.offset, (this.offset += length));
   }
 
   fallBack(): number {
@@ -73,7 +73,7 @@ export class MessageReader {
   }
 
   private arrayLength(): number {
-    const token = this.bytes[this.at++] ?? 0;
+    const token = this.bytes[this.offset++] ?? 0;
     if (token >= 0x90 && token < 0xa0) return token - 0x90;
     if (token === 0xdc) return this.number(2);
     return token === 0xdd ? this.number(4) : this.fallBack();
@@ -81,35 +81,35 @@ export class MessageReader {
 
   private anyUint(): number {
     // Treat the end of the input as nil, which fails like any other non-number.
-    const token = this.bytes[this.at++] ?? 0xc0;
+    const token = this.bytes[this.offset++] ?? 0xc0;
     if (token < 0x80) return token;
     if (token === 0xcc) return this.number(1);
     if (token === 0xcd) return this.number(2);
     if (token === 0xce) return this.number(4);
-    if (token !== 0xcb || this.at + 8 > this.bytes.length) return this.fallBack();
-    const value = this.bytes.readDoubleBE(this.at);
-    this.at += 8;
+    if (token !== 0xcb || this.offset + 8 > this.bytes.length) return this.fallBack();
+    const value = this.bytes.readDoubleBE(this.offset);
+    this.offset += 8;
     // Normalizes -0 to 0, as `uintAt` does.
     return Number.isSafeInteger(value) ? value + 0 : this.fallBack();
   }
 
   private binaryLength(max: number, min: number): number {
-    const token = this.bytes[this.at++];
+    const token = this.bytes[this.offset++];
     let length = 0;
     if (token === 0xc4) length = this.number(1);
     else if (token === 0xc5) length = this.number(2);
     else if (token === 0xc6) length = this.number(4);
     else return this.fallBack();
-    return length >= min && length <= max && this.at + length <= this.bytes.length ? length : this.fallBack();
+    return length >= min && length <= max && this.offset + length <= this.bytes.length ? length : this.fallBack();
   }
 
   private number(size: 1 | 2 | 4): number {
-    const { bytes, at } = this;
-    if (at + size > bytes.length) return this.fallBack();
-    this.at += size;
-    if (size === 1) return bytes[at] as number;
-    const high = ((bytes[at] as number) << 8) | (bytes[at + 1] as number);
+    const { bytes, offset } = this;
+    if (offset + size > bytes.length) return this.fallBack();
+    this.offset += size;
+    if (size === 1) return bytes[offset] as number;
+    const high = ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number);
     if (size === 2) return high;
-    return high * 0x1_0000 + (((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number));
+    return high * 0x1_0000 + (((bytes[offset + 2] as number) << 8) | (bytes[offset + 3] as number));
   }
 }

@@ -14,14 +14,14 @@ const inlineBytesMax = 8_192;
 const shortBytesMax = 32;
 
 /** Writes the bytes of `source` into a buffer that the caller has sized. */
-type Write<Source> = (into: Buffer, at: number, source: Source) => void;
+type WriteBytes<Source> = (into: Buffer, at: number, source: Source) => void;
 
 /** A binary that bypasses the scratch buffer, and the buffer offset at which it is inserted. */
 interface ExternalBinary {
-  readonly at: number;
+  readonly offset: number;
   readonly length: number;
   readonly source: unknown;
-  readonly write: Write<never>;
+  readonly write: WriteBytes<never>;
 }
 
 export class MessageWriter {
@@ -29,14 +29,14 @@ export class MessageWriter {
   private start = headerBytesMax;
   private end = headerBytesMax;
   /** The external binaries of frames not yet taken, in order. */
-  private external: ExternalBinary[] = [];
+  private externalBinaries: ExternalBinary[] = [];
   private externalBytes = 0;
 
   begin(): void {
     if (this.buffer.length > keptBytesMax) this.buffer = Buffer.allocUnsafeSlow(initialBytes);
     this.start = headerBytesMax;
     this.end = headerBytesMax;
-    if (this.external.length > 0) this.external = [];
+    if (this.externalBinaries.length > 0) this.externalBinaries = [];
     this.externalBytes = 0;
   }
 
@@ -69,7 +69,7 @@ export class MessageWriter {
       buffer.writeUInt32BE(count, start + 1);
     }
     this.start = at;
-    return this.external.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joinRange(start, at);
+    return this.externalBinaries.length === 0 ? pooledCopy(buffer.subarray(start, at)) : this.joinRange(start, at);
   }
 
   /** Writes an array header. The values follow. */
@@ -135,9 +135,9 @@ export class MessageWriter {
    * Writes a binary of `length` bytes lazily: `write` encodes it into the message during `take`. The caller
    * must not modify `source` until then.
    */
-  lazyBinary<Source>(source: Source, length: number, write: Write<Source>): void {
+  lazyBinary<Source>(source: Source, length: number, write: WriteBytes<Source>): void {
     this.beginBinary(length);
-    this.external.push({ at: this.end, length, source, write });
+    this.externalBinaries.push({ offset: this.end, length, source, write });
     this.externalBytes += length;
   }
 
@@ -149,17 +149,20 @@ export class MessageWriter {
 
   /** Copies a range of the buffer, inserting the external binaries inside it or at its end. */
   private joinRange(start: number, end: number): Uint8Array {
-    const within = this.external.splice(0, this.external.findLastIndex(({ at }) => at <= end) + 1);
+    const within = this.externalBinaries.splice(
+      0,
+      this.externalBinaries.findLastIndex(({ offset }) => offset <= end) + 1,
+    );
     const withinBytes = within.reduce((bytes, { length }) => bytes + length, 0);
     this.externalBytes -= withinBytes;
     const message = pooledBytes(end - start + withinBytes);
     let from = start;
     let to = 0;
-    for (const { at, length, source, write } of within) {
-      to += this.copy(message, to, from, at);
+    for (const { offset, length, source, write } of within) {
+      to += this.copy(message, to, from, offset);
       write(message, to, source as never);
       to += length;
-      from = at;
+      from = offset;
     }
     this.copy(message, to, from, end);
     return message;

@@ -22,7 +22,7 @@ export interface Versions extends ProtocolRange {
 export const largeValuesProtocol = 4;
 
 /** The versions that this software supports. */
-export const ownVersions: Versions = { protocolMin: 3, protocolMax: 4, formatLevelMax: formatLevels.max };
+export const localVersions: Versions = { protocolMin: 3, protocolMax: 4, formatLevelMax: formatLevels.max };
 
 /**
  * The highest version that both sides support. If there is none, throws `PROTOCOL` with both ranges and the
@@ -66,7 +66,7 @@ export function mismatchInCloseReason(reason: string): KvorumError | undefined {
     /^PROTOCOL: .*speaks protocol .*, this (?:node|one) (\d+)(?: \.\. (\d+))?/.exec(reason) ?? [];
   if (min === undefined) return undefined;
   return protocolMismatch(
-    ownVersions,
+    localVersions,
     { protocolMin: Number(min), protocolMax: Number(max) },
     'this client',
     'the node',
@@ -90,7 +90,7 @@ export function readHello<T>(frame: WireArray, length: number, read: (versions: 
     }
     return read(versions);
   } catch (error) {
-    agreedProtocol(ownVersions, versions);
+    agreedProtocol(localVersions, versions);
     throw error;
   }
 }
@@ -98,7 +98,7 @@ export function readHello<T>(frame: WireArray, length: number, read: (versions: 
 function readVersions(frame: WireArray): Versions {
   const protocolMin = uintAt(frame, 1, 'protocolMin');
   // Protocol 2 and earlier had one version number, followed by the sender's name.
-  if (typeof frame[2] !== 'number') agreedProtocol(ownVersions, { protocolMin, protocolMax: protocolMin });
+  if (typeof frame[2] !== 'number') agreedProtocol(localVersions, { protocolMin, protocolMax: protocolMin });
   return {
     protocolMin,
     protocolMax: uintAt(frame, 2, 'protocolMax', Number.MAX_SAFE_INTEGER, protocolMin),

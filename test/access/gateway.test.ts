@@ -79,7 +79,7 @@ test('a write-only user counts no keys by reusing a sequence number', async () =
     const session = { sessionId: 's'.repeat(16), sequence, acknowledgedThrough: 0, createdClusterTimeMs };
     const operation: ClientOperation = { kind: 'transaction', compare: [], success, failure: [] };
     let response: ResponseFrame | undefined;
-    caller.requests.set(1, (found) => (response = found));
+    caller.responseHandlers.set(1, (found) => (response = found));
     const command = encodeCommand({ kind: 'client', session, operation });
     node.request(caller, { kind: 'write', requestId: 1, timeoutMs: 1_000, command });
     const found = await cluster.waitFor(() => response);

@@ -6,7 +6,7 @@ import { tokenUri } from '../../src/certificates/identity.js';
 import { accessLimits, type AccessChange } from '../../src/kv/access/model.js';
 import { checkAccessName } from '../../src/kv/access/validation.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -238,8 +238,8 @@ describe('the table', () => {
         [undefined],
         [{ accessRevision: 1, isRoot: false }],
       );
-    expect(() => checkEntryPayload(stamped(7), currentSoftware)).toThrow('unknown kind 2');
-    checkEntryPayload(stamped(8), currentSoftware);
+    expect(() => checkEntryPayload(stamped(7), currentFormatSupport)).toThrow('unknown kind 2');
+    checkEntryPayload(stamped(8), currentFormatSupport);
   });
 
   test('makes a backup version 2 only if it has users or roles', () => {

@@ -10,7 +10,7 @@ import { hashSavedVersion } from '../../src/kv/backup/integrity.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { etcdLevel, currentSoftware } from '../../src/kv/format-level.js';
+import { etcdLevel, currentFormatSupport } from '../../src/kv/format-level.js';
 import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { leasedBench, save, type Saved } from '../kv/backup-source.js';
@@ -35,7 +35,7 @@ async function verdict({ state, parts }: Saved, options?: VerifierOptions): Prom
 
 function restore({ state, parts }: Saved): FakeStore {
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, 0, currentSoftware);
+  const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.take(part);
   while (writer.endLeases()) writeTo(store, writer.takeBatch());
   writer.end();
@@ -120,7 +120,7 @@ test('backups verify after any mix of leases, skipped revisions, compactions and
         machine.gc.gather((error) => expect(error).toBeUndefined());
         store.drain();
         writeTo(store, [...machine.gc.take()]);
-        machine.gc.written();
+        machine.gc.onBatchWritten();
       }
       const saved = save(store, currentOnly);
       expect(await verdict(saved)).toBe('valid');

@@ -15,9 +15,9 @@ import { Prng } from '../../src/base/prng.js';
 import { parseIdentityUri, isName, matchesMemberId, identityUri } from '../../src/certificates/identity.js';
 import { issue, createCa, generateKey, type SigningCa } from '../../src/certificates/issue.js';
 import {
-  fingerprintOf,
+  certificateFingerprint,
   verifyCertificate,
-  keyFingerprintOf,
+  computeKeyFingerprint,
   type IdentityRules,
 } from '../../src/certificates/verify.js';
 import { parseSubjectNames } from '../../src/certificates/x509.js';
@@ -37,7 +37,7 @@ function leafOf(
   return { pem, key, certificate: new X509Certificate(pem) };
 }
 
-const rules: IdentityRules = { cluster: 'shop', names: new Map(), denied: new Set() };
+const rules: IdentityRules = { cluster: 'shop', identityByDnsName: new Map(), denyList: new Set() };
 const keyText = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 
 describe('an issued certificate', () => {
@@ -95,8 +95,8 @@ test('a certificate without a subject is accepted, and can be described in error
   const texts = { ca, certificate: { source: 'own', text: certificate.toString() } };
   const credentials = new Credentials({ ...texts, key: { source: 'key', text: keyText(key) } }, nowMs);
   expect(verifyCertificate(credentials.certificate ?? certificate, rules)).toEqual(node);
-  const denied = new Set(['kvorum://shop/node/n1']);
-  expect(() => verifyCertificate(certificate, { ...rules, denied })).toThrow('kvorum://shop/node/n1 is denied');
+  const denyList = new Set(['kvorum://shop/node/n1']);
+  expect(() => verifyCertificate(certificate, { ...rules, denyList })).toThrow('kvorum://shop/node/n1 is denied');
 });
 
 describe('the identity of a certificate', () => {
@@ -130,15 +130,15 @@ describe('the identity of a certificate', () => {
       expect(pem).toContain('CERTIFICATE');
       return new X509Certificate(bytes);
     };
-    const names = new Map([
+    const identityByDnsName = new Map([
       ['db1.shop', 'node/n1'],
       ['db2.shop', 'node/n2'],
     ]);
-    expect(verifyCertificate(foreign(['DB1.shop']), { ...rules, names })).toEqual(node);
-    expect(() => verifyCertificate(foreign(['db1.shop', 'db2.shop']), { ...rules, names })).toThrow(
+    expect(verifyCertificate(foreign(['DB1.shop']), { ...rules, identityByDnsName })).toEqual(node);
+    expect(() => verifyCertificate(foreign(['db1.shop', 'db2.shop']), { ...rules, identityByDnsName })).toThrow(
       'map to several identities',
     );
-    expect(() => verifyCertificate(foreign(['db3.shop']), { ...rules, names })).toThrow(
+    expect(() => verifyCertificate(foreign(['db3.shop']), { ...rules, identityByDnsName })).toThrow(
       'has no kvorum:// URI to identify it',
     );
   });
@@ -150,19 +150,19 @@ describe('the identity of a certificate', () => {
       'its fingerprint is denied',
       () => {
         const { certificate } = leafOf(node);
-        return [certificate, { ...rules, denied: new Set([fingerprintOf(certificate)]) }];
+        return [certificate, { ...rules, denyList: new Set([certificateFingerprint(certificate)]) }];
       },
     ],
     [
       'its key is denied',
       () => {
         const { certificate } = leafOf(node);
-        return [certificate, { ...rules, denied: new Set([keyFingerprintOf(certificate.publicKey)]) }];
+        return [certificate, { ...rules, denyList: new Set([computeKeyFingerprint(certificate.publicKey)]) }];
       },
     ],
     [
       'kvorum://shop/node/n1 is denied',
-      () => [leafOf(node).certificate, { ...rules, denied: new Set([identityUri(node)]) }],
+      () => [leafOf(node).certificate, { ...rules, denyList: new Set([identityUri(node)]) }],
     ],
     [
       'a key of 1024 bits is below the minimum of 2048',

@@ -3,7 +3,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { checkDenyList, parseDenyList } from '../../src/certificates/deny-list.js';
-import { fingerprintOf } from '../../src/certificates/verify.js';
+import { certificateFingerprint } from '../../src/certificates/verify.js';
 import { decodeText, encodePem, readCertificates, readKey } from '../../src/certificates/pem.js';
 import { makeCa } from './pki.js';
 
@@ -76,7 +76,7 @@ test.each<[string, string | Uint8Array]>([
 });
 
 describe('a deny list', () => {
-  const digits = fingerprintOf(first.certificate);
+  const digits = certificateFingerprint(first.certificate);
   const { fingerprint, fingerprint256 } = first.certificate;
   const user = 'kvorum://shop/user/orders';
 

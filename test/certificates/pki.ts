@@ -5,7 +5,7 @@ import { Credentials } from '../../src/certificates/credentials.js';
 import { bitString, element, objectId, sequence, tags } from '../../src/certificates/der.js';
 import { parseIpAddress } from '../../src/certificates/hosts.js';
 import { generateKey, type Validity } from '../../src/certificates/issue.js';
-import { extensionIds, fieldTags, nameTags, purposes, rawSubject } from '../../src/certificates/x509.js';
+import { extensionIds, fieldTags, nameTags, purposeOids, rawSubject } from '../../src/certificates/x509.js';
 import { validity, type TestCa } from './helpers.js';
 
 export interface Issued extends TestCa {
@@ -27,8 +27,8 @@ export function extension(id: string, value: Uint8Array, isCritical = false): Ui
   return sequence(objectId(id), ...(isCritical ? [yes] : []), element(tags.octetString, value));
 }
 
-export const usage = (...names: (keyof typeof purposes)[]): Uint8Array =>
-  extension(extensionIds.extendedKeyUsage, sequence(...names.map((name) => objectId(purposes[name]))));
+export const usage = (...names: (keyof typeof purposeOids)[]): Uint8Array =>
+  extension(extensionIds.extendedKeyUsage, sequence(...names.map((name) => objectId(purposeOids[name]))));
 export const bits = (id: string, byte: number): Uint8Array => extension(id, bitString(Buffer.of(byte)));
 export const dns = (name: string): Uint8Array => element(nameTags.dns, Buffer.from(name));
 export const uri = (name: string): Uint8Array => element(nameTags.uri, Buffer.from(name));

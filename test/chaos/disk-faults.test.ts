@@ -10,7 +10,13 @@ import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { heldSyncsMarker, syncOffsetsName, withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
-import { corruptLog, holdSyncs, corruptTable, setDiskFull, tearTail } from '../../src/chaos/faults/disk-faults.js';
+import {
+  corruptLog,
+  setSyncsBlocked,
+  corruptTable,
+  setDiskFull,
+  tearTail,
+} from '../../src/chaos/faults/disk-faults.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { aWhile } from '../waiting.js';
 
@@ -124,13 +130,13 @@ describe('sync notes', () => {
     const world = makeWorld();
     const file = world.disk.openSync('wal/a.wal', { create: true });
     await write(file, 0, ones(10));
-    holdSyncs(world, true);
+    setSyncsBlocked(world, true);
     let done = false;
     const synced = sync(file).then(() => (done = true));
     await aWhile();
     expect(done).toBe(false);
     expect(noteOf(world, 'wal/a.wal')).toEqual([0, 10]);
-    holdSyncs(world, false);
+    setSyncsBlocked(world, false);
     await synced;
     expect(noteOf(world, 'wal/a.wal')).toEqual([10, 10]);
     expect(existsSync(join(world.syncLogDirectory, heldSyncsMarker))).toBe(false);

@@ -4,7 +4,7 @@
 import type { FaultRecord } from '../../src/chaos/faults/injector.js';
 import { products, initialStock, type OrderRecord } from '../../src/chaos/order-check.js';
 import { makePlan } from '../../src/chaos/plan.js';
-import { finalClient, type ChaosEvidence } from '../../src/chaos/run.js';
+import { finalReadClientId, type ChaosEvidence } from '../../src/chaos/run.js';
 import type { LockRecord } from '../../src/chaos/lock-check.js';
 import type { LeaseRecord } from '../../src/chaos/lease-check.js';
 import type { WatcherRecord } from '../../src/chaos/watch-check.js';
@@ -85,7 +85,7 @@ export function validOperations(): HistoryOperation[] {
     }),
     operation('c1.2', { op: 'delete', k: key }, 5_200, 15, { st: 'ok', rev: 3, n: 1 }),
     operation('c1.1', { op: 'put', k: key, v: 'e' }, 6_000, 12, { st: 'ok', rev: 4 }),
-    operation(finalClient, { op: 'get', k: key }, 9_000, 5, { st: 'ok', v: 'e', mod: 4, ver: 1 }),
+    operation(finalReadClientId, { op: 'get', k: key }, 9_000, 5, { st: 'ok', v: 'e', mod: 4, ver: 1 }),
   ];
 }
 
@@ -184,7 +184,7 @@ export function busyEvidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     return [
       operation('c1.3', { op: 'put', k, v: 'a' }, 6_100 + 20 * i, 8, { st: 'ok', rev }),
       operation('c1.3', { op: 'get', k }, 6_110 + 20 * i, 8, read),
-      operation(finalClient, { op: 'get', k }, 9_010 + i, 0.5, read),
+      operation(finalReadClientId, { op: 'get', k }, 9_010 + i, 0.5, read),
     ];
   });
   return evidence({ operations: [...validOperations(), ...more.flat()], finalRevision: 48, ...part });

@@ -27,8 +27,8 @@ describe('the lease check', () => {
   it('accepts keys that exist while the lease is alive and are deleted atomically', () => {
     expect(checkLeaseRecords(sound, [])).toEqual({
       problems: [],
-      revoked: 2,
-      abandoned: 2,
+      revokedCount: 2,
+      abandonedCount: 2,
       reads: 3,
       deletions: 1,
     });

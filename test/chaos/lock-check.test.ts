@@ -35,7 +35,7 @@ describe('the lock check', () => {
       acquisitions: 2,
       elections: 0,
       writes: 2,
-      refused: 1,
+      rejectedWrites: 1,
     });
     expect(lockRevisionBounds(sound)).toEqual({ min: 5, max: 11 });
   });

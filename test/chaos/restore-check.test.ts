@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { markUncertainOrders } from '../../src/chaos/restore-check.js';
-import { finalClient } from '../../src/chaos/run.js';
+import { finalReadClientId } from '../../src/chaos/run.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import type { HistoryOperation } from '../../src/sim/history/file.js';
 import { evidence, key, loadFromNs, operation } from './evidence.js';
@@ -33,7 +33,7 @@ const secondLife: readonly HistoryOperation[] = [
     mod: raised + 2,
   }),
   operation('a', { op: 'put', k: key, v: '6' }, 5_200, 10, { st: 'ok', rev: raised + 3 }),
-  operation(finalClient, { op: 'get', k: key }, 9_000, 5, { st: 'ok', v: '6', mod: raised + 3, ver: 3 }),
+  operation(finalReadClientId, { op: 'get', k: key }, 9_000, 5, { st: 'ok', v: '6', mod: raised + 3, ver: 3 }),
 ];
 
 /** The result of the `restored` check for these operations after the restore. */
@@ -72,7 +72,7 @@ describe('the restore check', () => {
       mod: raised + 3,
     });
     const next = operation('a', { op: 'put', k: key, v: '6' }, 5_200, 10, { st: 'ok', rev: raised + 4 });
-    const last = operation(finalClient, { op: 'get', k: key }, 9_000, 5, {
+    const last = operation(finalReadClientId, { op: 'get', k: key }, 9_000, 5, {
       st: 'ok',
       v: '6',
       ver: 4,
@@ -88,7 +88,7 @@ describe('the restore check', () => {
       ver: 3,
       mod: raised + 3,
     });
-    const last = { ...there, c: finalClient, call: there.call + 4e9, ret: (there.ret ?? 0) + 4e9 };
+    const last = { ...there, c: finalReadClientId, call: there.call + 4e9, ret: (there.ret ?? 0) + 4e9 };
     expect(restored([there, last])[0]).toBe('holds');
   });
 

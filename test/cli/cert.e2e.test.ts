@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { createServer } from 'node:tls';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { fingerprintOf, verifyCertificate, keyFingerprintOf } from '../../src/certificates/verify.js';
+import { certificateFingerprint, verifyCertificate, computeKeyFingerprint } from '../../src/certificates/verify.js';
 import { createRequest } from '../../src/certificates/request.js';
 import { createProgram } from '../../src/cli/main.js';
 import { exitCodeForError, exitCodes } from '../../src/cli/terminal/exit-codes.js';
@@ -111,7 +111,7 @@ function expectStrict(name: string, directory = 'certs'): void {
   expect(`${stdout}${stderr}`).toBe(`${directory}/${name}.crt: OK\n`);
 }
 
-const rules = { cluster: 'shop', names: new Map(), denied: new Set<string>() };
+const rules = { cluster: 'shop', identityByDnsName: new Map(), denyList: new Set<string>() };
 const modeOf = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 
 describe('a CA', () => {
@@ -398,7 +398,7 @@ describe('certificates are renewed', () => {
     await cert('node', 'n3', '--folder', 'evil', '--days', '10');
     copyFileSync('evil/node-n3.crt', 'certs/node-n3.crt');
     copyFileSync('certs/node-n2.crt', 'certs/node-n4.crt');
-    writeFileSync('certs/denied', fingerprintOf(certificateAt('certs/user-ann.crt')));
+    writeFileSync('certs/denied', certificateFingerprint(certificateAt('certs/user-ann.crt')));
     const before = serials();
     const { out } = await cert('renew', '--all');
     expect(renewed(before)).toEqual([true, true, false]);
@@ -410,7 +410,7 @@ describe('certificates are renewed', () => {
       'renew',
       'ann',
     );
-    writeFileSync('certs/denied', keyFingerprintOf(certificateAt('certs/user-ann.crt').publicKey));
+    writeFileSync('certs/denied', computeKeyFingerprint(certificateAt('certs/user-ann.crt').publicKey));
     await expectRejection('cannot be renewed: the key of kvorum://shop/user/ann is denied', 'renew', 'ann');
   });
 
@@ -454,7 +454,7 @@ describe('cert show', () => {
     await cert('node', 'n1', '--days', '40');
     const { out, messages: message } = await cert('show');
     expect(message).toBe('');
-    const fingerprint = fingerprintOf(certificateAt('certs/node-n1.crt'));
+    const fingerprint = certificateFingerprint(certificateAt('certs/node-n1.crt'));
     expect(out).toMatch(/^certs\/ca\.crt\n  identity +O=kvorum shop, CN=authority\n/);
     expect(out).toMatch(new RegExp(`\n  SHA-256 +${fingerprint}\n  key SHA-256 +[0-9a-f]{64}\n`));
     expect(out).toMatch(/\n  hosts +localhost, 127.0.0.1, ::1\n/);
@@ -478,7 +478,7 @@ describe('cert show', () => {
     try {
       const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
       const signerAt = async (path: string): Promise<unknown> => (await certJson('show', path))[0]?.['signedBy'];
-      const before = fingerprintOf(certificateAt('certs/ca.crt'));
+      const before = certificateFingerprint(certificateAt('certs/ca.crt'));
       const [step] = await certJson('rotate', '--yes');
       const [old, next] = (step?.['authorities'] as { fingerprint: string }[]).map((one) => one.fingerprint);
       expect([old, next === old]).toEqual([before, false]);

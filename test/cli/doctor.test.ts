@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { estimateClockOffset } from '../../src/cli/doctor/clock-offset.js';
 import { diagnose, diagnosisLines } from '../../src/cli/doctor/diagnosis.js';
 import { isBootstrapping, type NodeObservation, type Observation } from '../../src/cli/doctor/observation.js';
-import { Samples } from '../../src/cli/doctor/samples.js';
+import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
 
 type Values = Record<string, number>;
@@ -16,8 +16,8 @@ const syncs = (count: number, seconds: number, slow = 0): Values => ({
   [`${sync}_sum`]: seconds,
   [`${sync}_bucket{le="0.1"}`]: count - slow,
 });
-const samplesOf = (values: Values): Samples =>
-  new Samples(
+const samplesOf = (values: Values): MetricSamples =>
+  new MetricSamples(
     Object.entries(values)
       .map(([name, value]) => `${name} ${value}\n`)
       .join(''),

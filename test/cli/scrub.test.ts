@@ -37,7 +37,7 @@ test('an unknown or unreachable node is rejected', () => {
 test('a node that does not support scrubbing is reported with advice', async () => {
   const engine = {
     nowMs: () => 0,
-    alarm: () => ({ set: () => undefined, clear: () => undefined }),
+    createTimer: () => ({ set: () => undefined, clear: () => undefined }),
     openStream: (_request: unknown, reader: StreamReader) => {
       queueMicrotask(() => reader.end(new KvorumError('UNSUPPORTED', 'this node has no such streams')));
       return { close: () => undefined };

@@ -5,7 +5,7 @@ import { createProgram } from '../../src/cli/main.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { parseSeed } from '../../src/cli/commands/sim.js';
 import { classifyFailure, type RunReport } from '../../src/cli/sim/jobs.js';
-import { failuresKept, SimReport } from '../../src/cli/sim/report.js';
+import { keptFailuresMax, SimReport } from '../../src/cli/sim/report.js';
 import { coverageLines } from '../../src/cli/sim/coverage.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import { coveragePoints, groupCounts, seedsForAllFloors } from '../../src/sim/run/coverage.js';
@@ -57,7 +57,7 @@ describe('the kind of a failure', () => {
 describe('the report', () => {
   test('fails on insufficient coverage over many seeds, if enabled', () => {
     const report = new SimReport(1);
-    report.hasFloors = true;
+    report.enforcesMinCoverage = true;
     const coverage = Object.fromEntries(coveragePoints.map(({ name }) => [name, 1]));
     for (let seed = 1; seed < seedsForAllFloors; seed++) report.add({ ...run(seed), coverage }, false);
     expect(report.exitCode).toBe(exitCodes.ok);
@@ -66,7 +66,7 @@ describe('the report', () => {
     const poor = new SimReport(1);
     for (let seed = 1; seed <= seedsForAllFloors; seed++) poor.add({ ...run(seed), coverage: {} }, false);
     expect(poor.exitCode).toBe(exitCodes.ok);
-    poor.hasFloors = true;
+    poor.enforcesMinCoverage = true;
     expect(poor.exitCode).toBe(exitCodes.failure);
     expect(poor.lines().filter((line) => line.includes('too rare'))).toHaveLength(coveragePoints.length);
   });
@@ -110,10 +110,10 @@ describe('the report', () => {
 
   test('keeps the first failures only', () => {
     const report = new SimReport(1);
-    for (let seed = 1; seed <= 2 * failuresKept; seed++) report.add(run(seed, 'logMatching'), true);
-    expect(report.failures).toHaveLength(failuresKept);
-    expect(report.failed).toBe(2 * failuresKept);
-    expect(report.lines().join('\n')).toContain(`${failuresKept} more failures`);
+    for (let seed = 1; seed <= 2 * keptFailuresMax; seed++) report.add(run(seed, 'logMatching'), true);
+    expect(report.failures).toHaveLength(keptFailuresMax);
+    expect(report.failedSeeds).toBe(2 * keptFailuresMax);
+    expect(report.lines().join('\n')).toContain(`${keptFailuresMax} more failures`);
   });
 });
 

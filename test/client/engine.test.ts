@@ -9,7 +9,7 @@ import { decodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 import type { EngineRequest } from '../../src/client/engine/requests.js';
 import { FakeCluster, type ClusterNode } from './fake-cluster.js';
 import { getRequest, Harness, putRequest, type Call } from './harness.js';
@@ -317,7 +317,7 @@ describe('connections', () => {
       harness.world.run(50);
       expect(call.verdict).toBe('PROTOCOL none');
       expect(call.error.retryable).toBe(false);
-      const { protocolMin, protocolMax } = ownVersions;
+      const { protocolMin, protocolMax } = localVersions;
       for (const word of [...phrases, `this client ${protocolMin} .. ${protocolMax}`]) {
         expect(call.error.message).toContain(word);
       }
@@ -327,7 +327,7 @@ describe('connections', () => {
 
   test('a node that speaks more versions, and writes newer formats, is as good as any', () => {
     const harness = new Harness();
-    const newer = { protocolMin: 1, protocolMax: ownVersions.protocolMax + 5, formatLevelMax: 99 };
+    const newer = { protocolMin: 1, protocolMax: localVersions.protocolMax + 5, formatLevelMax: 99 };
     for (const each of harness.cluster.nodes) each.versions = newer;
     const call = harness.put('a', 'a');
     harness.world.run(50);
@@ -336,7 +336,7 @@ describe('connections', () => {
 
   test('an older node is not sent requests that it cannot decode', () => {
     const harness = new Harness();
-    for (const each of harness.cluster.nodes) each.versions = { ...ownVersions, formatLevelMax: 1 };
+    for (const each of harness.cluster.nodes) each.versions = { ...localVersions, formatLevelMax: 1 };
     harness.put('a', 'a');
     harness.world.run(50);
     const transaction = { kind: 'transaction', compare: [], success: [], failure: [] } as const;
@@ -533,7 +533,7 @@ describe('close', () => {
     harness.world.run(1);
     expect(closed).toBe(3);
     // An alarm set during cleanup must not keep the process alive.
-    harness.engine.alarm(() => expect.unreachable()).set(harness.engine.nowMs() + 10);
+    harness.engine.createTimer(() => expect.unreachable()).set(harness.engine.nowMs() + 10);
     expect(harness.world.timerCount).toBe(0);
     harness.world.run(20);
   });

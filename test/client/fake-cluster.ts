@@ -19,7 +19,7 @@ import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import type { ClientFrame, WriteRequest } from '../../src/wire/clients/requests.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
-import { ownVersions, type Versions } from '../../src/wire/versions.js';
+import { localVersions, type Versions } from '../../src/wire/versions.js';
 import type { FakeLink } from './fake-world.js';
 import { type FakeNode, type FakeWorld } from './fake-world.js';
 
@@ -260,7 +260,7 @@ export class ClusterNode implements FakeNode {
   }
 
   get supportsSlots(): boolean {
-    return (this.versions.formatLevelMax ?? ownVersions.formatLevelMax) >= commandLevels.sessionSlot;
+    return (this.versions.formatLevelMax ?? localVersions.formatLevelMax) >= commandLevels.sessionSlot;
   }
 
   accept(): 'accept' | 'refuse' | 'silent' {
@@ -392,7 +392,7 @@ export class ClusterNode implements FakeNode {
     const { clusterId, leader, term, clusterTimeMs, nodes } = this.cluster;
     return {
       kind: 'hello',
-      ...ownVersions,
+      ...localVersions,
       formatLevel: 1,
       ...this.versions,
       clusterId,

@@ -5,7 +5,7 @@ import { RestoreLineage } from '../../src/client/engine/context.js';
 
 test('a client accepts only a later cluster whose revisions it has not seen, and never one that it left', () => {
   const lineage = new RestoreLineage();
-  lineage.accepted({ clusterId: 'b', earlierIds: ['a'], compactedRevision: 100 });
+  lineage.recordHello({ clusterId: 'b', earlierIds: ['a'], compactedRevision: 100 });
   const c = { clusterId: 'c', earlierIds: ['a'], compactedRevision: 200 };
   expect(lineage.isLaterRestore(c, 150)).toBe(true);
   expect(lineage.isLaterRestore(c, 250)).toBe(false);
@@ -13,6 +13,6 @@ test('a client accepts only a later cluster whose revisions it has not seen, and
   expect(lineage.isLaterRestore({ clusterId: 'c', earlierIds: ['a'] }, 0)).toBe(false);
   expect(lineage.isLaterRestore({ ...c, earlierIds: ['x'] }, 0)).toBe(false);
   lineage.markSuperseded('b');
-  lineage.accepted(c);
+  lineage.recordHello(c);
   expect(lineage.isLaterRestore({ ...c, clusterId: 'b', compactedRevision: 300 }, 0)).toBe(false);
 });

@@ -14,7 +14,7 @@ class Nodes {
   /** The start position requested from each node. */
   readonly requested: string[] = [];
   readonly engine = {
-    alarm: () => ({ set: () => undefined, clear: () => undefined }),
+    createTimer: () => ({ set: () => undefined, clear: () => undefined }),
     nowMs: () => 0,
     pause: (_min: number, _max: number, done: () => void) => done(),
     observeRevision: () => undefined,

@@ -60,7 +60,7 @@ class Bench implements RequestOwner {
 type Action = (bench: Bench) => void;
 
 const actions = {
-  stamp: ({ request, session }) => request.stamp(session, session.take()),
+  stamp: ({ request, session }) => request.stamp(session, session.takeSequence()),
   unstamp: ({ request }) => request.unstamp(),
   send: ({ request }) => request.send(carrier, 7),
   left: ({ request }) => request.markTransmitted(5),
@@ -228,7 +228,7 @@ describe.each(Object.entries(table))('a write that is %s', (_name, row) => {
     const { request } = prepared(row);
     const cancelled = abandonedError(request, 'ABORTED', 'the call was aborted', undefined);
     expect(`${cancelled.code} ${cancelled.outcome}`).toBe(row.cancelled);
-    const late = deadlineError(request, true, { describe: () => '', reasons: () => ({}) });
+    const late = deadlineError(request, true, { describe: () => '', stateByAddress: () => ({}) });
     expect(`${late.code} ${late.outcome}`).toBe(row.timeout);
   });
 

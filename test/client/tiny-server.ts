@@ -9,7 +9,7 @@ import type { Member, ServerFrame } from '../../src/wire/clients/responses.js';
 import { decodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 
 /** One node that leads alone, keeps values in memory, and knows each write's stamp. */
 export class TinyServer {
@@ -89,7 +89,7 @@ export class TinyServer {
         const members = [{ nodeId: this.nodeId, address: this.endpoint }, ...this.otherMembers];
         const leader = { leaderId: this.leaderId, term: 1, clusterTimeMs: 0 };
         const own = { clusterId: 'c1', nodeId: this.nodeId, formatLevel: 1 };
-        return { kind: 'hello', ...ownVersions, ...own, members, ...leader };
+        return { kind: 'hello', ...localVersions, ...own, members, ...leader };
       }
       case 'write':
         return this.write(frame, socket);

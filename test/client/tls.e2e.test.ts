@@ -365,7 +365,7 @@ describe('a function that gives credentials', () => {
     expect(await clusterAt(120_999)).toBe('3');
     expect(await clusterAt(180_998)).toBe('3');
     // The node may no longer accept them.
-    source.lost();
+    source.onConnectionLost();
     expect(await clusterAt(180_998)).toBe('4');
     expect(await clusterAt(189_000)).toBe('4');
   });

@@ -46,7 +46,7 @@ async function replay(batches: readonly (readonly [atMs: number, ...unknown[][]]
   const empty = new Level(copy);
   await empty.open();
   await empty.close();
-  const state = await LegacyState.open({ original: copy, copy, scratch: join(directory, 'keys') });
+  const state = await LegacyState.open({ originalStore: copy, copy, scratch: join(directory, 'keys') });
   const versions: SavedVersion[] = [];
   try {
     await state.replay({ lastIndex: entries.length, entriesFrom: (index) => entries.slice(index - 1) });
@@ -137,6 +137,6 @@ test.each([
   const keys = await store.keys({ gt: Buffer.from('V/'), lt: Buffer.from('V0') }).all();
   await store.del(keys.at(which === 'the last one' ? -1 : 500) as Buffer);
   await store.close();
-  const opening = LegacyState.open({ original: copy, copy, scratch: join(directory, 'keys') });
+  const opening = LegacyState.open({ originalStore: copy, copy, scratch: join(directory, 'keys') });
   await expect(opening).rejects.toThrow(message);
 });

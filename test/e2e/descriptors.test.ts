@@ -9,7 +9,7 @@ import { afterEach, expect, test } from 'vitest';
 import WebSocket from 'ws';
 import { loadingFilesMin } from '../../src/server/resources/open-files.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 import { freePorts } from '../ports.js';
 import { aWhile, until } from '../waiting.js';
 import {
@@ -46,7 +46,7 @@ async function handshake(port: number): Promise<string> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/client`);
   onCleanup(() => socket.terminate());
   let response: string | undefined;
-  socket.on('open', () => socket.send(encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }])));
+  socket.on('open', () => socket.send(encodeClientFrames([{ kind: 'hello', ...localVersions, clusterId: undefined }])));
   socket.on('message', () => (response ??= 'greeted'));
   socket.on('error', () => undefined);
   socket.on('close', (_code, reason) => (response ??= reason.toString()));

@@ -6,7 +6,7 @@ import type { Backend, Call, Command, WatchEvent, WatchRequest } from '../../src
 import { engineIdleMs, enginesMax } from '../../src/gateway/engine-pool.js';
 import { anonymous } from '../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
-import { subMax } from '../../src/wire/limits.js';
+import { subRevisionMax } from '../../src/wire/limits.js';
 import { backendOf, followerOf } from './backends.js';
 
 const call: Call = { principal: anonymous };
@@ -202,7 +202,7 @@ describe('watches', () => {
     ranges: [{ start: '', end: undefined }],
     from: 'place',
     revision: 0,
-    sub: subMax,
+    sub: subRevisionMax,
     only: 'all',
     keysOnly: false,
     previous: false,

@@ -1,7 +1,7 @@
 // Gives each node of a test cluster a gateway that runs in virtual time.
 
 import type { Timers } from '../../src/base/env.js';
-import type { Activity } from '../../src/gateway/context.js';
+import type { WaitTracker } from '../../src/gateway/context.js';
 import { Gateway } from '../../src/gateway/gateway.js';
 import type { ServerNode } from '../../src/server/node.js';
 import type { TestCluster } from '../../src/sim/testing/test-cluster.js';
@@ -40,7 +40,7 @@ export function followerOf(cluster: TestCluster): string {
 }
 
 /** Advances time while calls are pending, and pauses it after each step that may have settled a promise. */
-class TimeDriver implements Activity {
+class TimeDriver implements WaitTracker {
   private pending = 0;
   private steps = 0;
   private isDriving = false;

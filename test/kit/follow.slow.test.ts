@@ -323,7 +323,7 @@ describe('software with other handlers', () => {
 describe('a log with keepMs', () => {
   const keepMs = 600_000;
   const keys = new LogKeys('bus/');
-  const remaining = (kv: Kvorum): Promise<number> => kv.count({ prefix: keys.events });
+  const remaining = (kv: Kvorum): Promise<number> => kv.count({ prefix: keys.eventsPrefix });
 
   /** A log whose events are old as soon as they are published. */
   function oldBus(cluster: TestCluster): Log<typeof schemas> {
@@ -387,7 +387,7 @@ describe('a log with keepMs', () => {
 
   test('is trimmed past a corrupt record', () =>
     withNode(async (kv, cluster) => {
-      await kv.batch([{ putStamped: keys.events, value: 'not an event' }]);
+      await kv.batch([{ putStamped: keys.eventsPrefix, value: 'not an event' }]);
       await oldBus(cluster).publish(added(1));
       await log(kv, 'bus/', schemas, { keepMs }).publish(added(2));
       expect([await trim(kv, keys), await remaining(kv)]).toEqual(['trimmed', 1]);

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { defined } from '../../src/base/assert.js';
 import type { KeyRecord } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter, type RestoredState } from '../../src/kv/backup/writer.js';
 import type { EntryToApply, StateMachine } from '../../src/kv/state-machine.js';
@@ -20,7 +20,7 @@ const raisedBy = 2 ** 32 + (nowMs / 1_000) * 2 ** 20;
 /** `batchBytes` is the size of the restore's batches. */
 function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStore; restored: RestoredState } {
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, nowMs, currentSoftware);
+  const writer = new RestoreWriter(store, state, nowMs, currentFormatSupport);
   for (const part of parts) {
     const pieces: SavedPart[] =
       part.kind === 'versions' ? part.versions.map((version) => ({ kind: 'versions', versions: [version] })) : [part];
@@ -121,7 +121,7 @@ describe('a restored store', () => {
   test('has higher revisions than any written after an earlier restore of any backup', () => {
     const { state } = save(leasedBench().store);
     const firstOf = (revision: number, atMs: number): number =>
-      new RestoreWriter(new FakeStore(), { ...state, revision }, atMs, currentSoftware).end().revision;
+      new RestoreWriter(new FakeStore(), { ...state, revision }, atMs, currentFormatSupport).end().revision;
     const backups = [7, 2 ** 20 - 1, 3_000_000_000, firstOf(7, nowMs - 86_400_000)];
     for (const wrong of backups) {
       const written = firstOf(wrong, nowMs) + 10 * 500_000;
@@ -157,7 +157,7 @@ describe('a restored store', () => {
     while (gc.isDue) {
       gc.gather((error) => expect(error).toBeUndefined());
       store.drain();
-      store.writeBatch(gc.take(), () => gc.written());
+      store.writeBatch(gc.take(), () => gc.onBatchWritten());
       store.drain();
     }
     const other = new FakeStore();

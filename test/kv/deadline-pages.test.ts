@@ -44,7 +44,7 @@ class Stored {
   }
 
   get deadlines(): readonly number[] {
-    return this.table.after(0, Infinity).map(({ deadlineMs }) => deadlineMs);
+    return this.table.leasesAfter(0, Infinity).map(({ deadlineMs }) => deadlineMs);
   }
 }
 

@@ -6,8 +6,8 @@ import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { kvLimits, type ClientOperation, type TransactionStep } from '../../src/kv/commands.js';
-import { etcdLevel, newestFeatureOf, commandLevels, currentSoftware } from '../../src/kv/format-level.js';
-import { subMax } from '../../src/kv/records/schema.js';
+import { etcdLevel, findNewestFeature, commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
+import { subRevisionMax } from '../../src/kv/records/schema.js';
 import { copyVerified } from '../../src/kv/snapshot/copy.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
@@ -32,7 +32,7 @@ function collectGarbage(store: FakeStore, { gc }: StateMachine): void {
   while (gc.isDue) {
     gc.gather((error) => expect(error).toBeUndefined());
     store.drain();
-    store.writeBatch(gc.take(), () => gc.written());
+    store.writeBatch(gc.take(), () => gc.onBatchWritten());
     store.drain();
   }
 }
@@ -47,7 +47,7 @@ function snapshotOf(source: FakeStore): FakeStore {
 function rebuildOf(source: FakeStore): FakeStore {
   const target = new FakeStore();
   const outcomes: unknown[] = [];
-  const plan = { source, target, software: currentSoftware, kinds: tableKinds, dropsCompacted: true };
+  const plan = { source, target, software: currentFormatSupport, tableKinds, dropsCompacted: true };
   copyVerified(plan, (error) => outcomes.push(error));
   for (let round = 0; round < 100 && outcomes.length === 0; round++) {
     source.drain();
@@ -60,7 +60,7 @@ function rebuildOf(source: FakeStore): FakeStore {
 function restoreOf(source: FakeStore): FakeStore {
   const { state, parts } = save(source);
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, 0, currentSoftware);
+  const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.take(part);
   writer.endLeases();
   writer.end();
@@ -80,9 +80,9 @@ describe.each<[string, ClientOperation]>([
   ['beginRevisions', { kind: 'beginRevisions' }],
 ])('%s', (_name, operation) => {
   test('needs format level 9', () => {
-    expect(commandLevels[newestFeatureOf({ operation })]).toBe(9);
+    expect(commandLevels[findNewestFeature({ operation })]).toBe(9);
     const check = (level: number) => () =>
-      checkEntryPayload(encodeEntryPayload(times, level, [encodeCommand(command(operation, 1))]), currentSoftware);
+      checkEntryPayload(encodeEntryPayload(times, level, [encodeCommand(command(operation, 1))]), currentFormatSupport);
     expect(check(8)).toThrow('format level 9');
     expect(check(9)).not.toThrow();
   });
@@ -113,7 +113,7 @@ test('a watch can start at a revision whose changes were kept, also after a rest
     const machine = openMachine(store);
     collectGarbage(store, machine);
     let seen: unknown;
-    machine.readRevisions({ revision, sub: subMax }, 3, (error, { versions }) => {
+    machine.readRevisions({ revision, sub: subRevisionMax }, 3, (error, { versions }) => {
       seen = error ?? versions.map((version) => [version.deleted, text(machine.previousRecord(version))]);
     });
     store.drain();
@@ -186,7 +186,7 @@ test('a bulk delete removes more keys than one command may touch, invisibly and 
     expect(machine.get('k0')).toBeDefined();
     if (step.kind === 'more') continue;
     const { range } = step;
-    store.fetchRange(range, (_error, records) => machine.provide(range, records));
+    store.fetchRange(range, (_error, records) => machine.provideRecords(range, records));
     store.drain();
   }
   expect(ticks).toBeGreaterThan(5);

@@ -37,7 +37,7 @@ function setTablesHash(store: FakeStore, hashes: readonly (readonly [number, num
   const applied = decodeApplied(defined(store.records.get(appliedKey), 'the applied record'));
   const sum = new ContentHash();
   for (const hash of hashes) sum.add(...hash);
-  const tables = { tablesHigh: sum.high, tablesLow: sum.low };
+  const tables = { tablesHashHigh: sum.high, tablesHashLow: sum.low };
   store.records.set(appliedKey, encodeApplied({ ...applied, ...tables }));
 }
 
@@ -69,7 +69,7 @@ describe('flushes', () => {
     const last = operations.at(-1);
     if (last?.type !== 'put') throw new Error('the batch must end with a put');
     expect(decodeApplied(last.value)).toMatchObject({ appliedIndex: 1, term: 1, revision: 3 });
-    expect(bench.machine.activeBytes).toBe(0);
+    expect(bench.machine.activeMemtableBytes).toBe(0);
     expect(bench.machine.durableAppliedIndex).toBe(0);
     expect(text(bench.machine.get('a'))).toBe('2');
   });
@@ -97,7 +97,7 @@ describe('flushes', () => {
   it('estimate their size closely enough to limit it', () => {
     const bench = new Bench();
     bench.runAll(Array.from({ length: 500 }, (_, i) => put(`key${i}`, 'x'.repeat(256))));
-    const estimate = bench.machine.activeBytes;
+    const estimate = bench.machine.activeMemtableBytes;
     let actual = 0;
     for (const operation of bench.machine.freeze() ?? []) {
       actual += operation.key.length + (operation.type === 'put' ? operation.value.length : 0);

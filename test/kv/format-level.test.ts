@@ -4,26 +4,26 @@
 import { describe, expect, it } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';
-import { checkKnownLevel, currentSoftware, type Software } from '../../src/kv/format-level.js';
+import { checkKnownLevel, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../src/kv/records/schema.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { FakeStore } from './fake-store.js';
 import { command, del, expireTables, machineOf, put } from './helpers.js';
 
 /** Supports level 3, which introduces `delete`. `put` belongs to level 2. */
-const newer: Software = {
+const newer: FormatSupport = {
   formatLevelMax: 3,
-  commandLevels: { ...currentSoftware.commandLevels, put: 2, delete: 3 },
+  commandLevels: { ...currentFormatSupport.commandLevels, put: 2, delete: 3 },
 };
 
 /** Supports only level 1. */
-const first: Software = { ...currentSoftware, formatLevelMax: 1 };
+const first: FormatSupport = { ...currentFormatSupport, formatLevelMax: 1 };
 
 class Node {
   store: FakeStore;
   machine: StateMachine;
 
-  constructor(software: Software = newer, store = new FakeStore()) {
+  constructor(software: FormatSupport = newer, store = new FakeStore()) {
     this.store = store;
     this.machine = machineOf(store, software);
     let outcome: Error | 'none' | undefined;
@@ -124,7 +124,7 @@ describe('the format level of the state', () => {
     const step = node.machine.applyEntry(entry);
     if (step.kind !== 'needs') throw new Error('no range is needed');
     expect([node.machine.formatLevel, node.machine.stateHash]).toEqual([1, stateHash]);
-    node.machine.provide(step.range, []);
+    node.machine.provideRecords(step.range, []);
     expect(node.machine.applyEntry(entry).kind).toBe('done');
     expect(node.machine.formatLevel).toBe(3);
   });
@@ -149,7 +149,7 @@ describe('an operation above the level of the state', () => {
   });
 
   it('leaves the same state on every software version that supports it', () => {
-    const newest: Software = { ...newer, formatLevelMax: 9 };
+    const newest: FormatSupport = { ...newer, formatLevelMax: 9 };
     const nodes = [new Node(newer), new Node(newest)];
     for (const node of nodes) {
       node.form(1);
@@ -162,9 +162,9 @@ describe('an operation above the level of the state', () => {
 });
 
 describe('a leader command above the level of the state', () => {
-  const ahead: Software = {
+  const ahead: FormatSupport = {
     formatLevelMax: 2,
-    commandLevels: { ...currentSoftware.commandLevels, expireTables: 2 },
+    commandLevels: { ...currentFormatSupport.commandLevels, expireTables: 2 },
   };
 
   it('affects only the state hash until the level is upgraded', () => {

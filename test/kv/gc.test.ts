@@ -8,7 +8,7 @@ import { Bench, del, put } from './helpers.js';
 function remove({ machine: { gc }, store }: Bench): void {
   gc.gather((error) => expect(error).toBeUndefined());
   store.drain();
-  store.writeBatch([...gc.take()], () => gc.written());
+  store.writeBatch([...gc.take()], () => gc.onBatchWritten());
   store.drain();
 }
 
@@ -37,7 +37,7 @@ it('a slice never lowers the revision through which history may be missing', () 
   bench.write();
   const { gc } = bench.machine;
   // As a restore leaves it: any record through the compacted revision may be missing already.
-  gc.begin({ startedThrough: 8_302, doneThrough: 0 });
+  gc.begin({ startedThroughRevision: 8_302, doneThroughRevision: 0 });
   const begun: number[] = [];
   while (gc.isDue && begun.length < 10) {
     remove(bench);

@@ -3,7 +3,7 @@
 import { toByteString, toBytes } from '../../src/base/bytes.js';
 import { defined } from '../../src/base/assert.js';
 import type { ClientOperation, Command, CommandResult, Condition, KeyRecord } from '../../src/kv/commands.js';
-import { commandLevels, currentSoftware, type Software } from '../../src/kv/format-level.js';
+import { commandLevels, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import type { RangePage, RangeQuery } from '../../src/kv/state-machine.js';
 import { StateMachine } from '../../src/kv/state-machine.js';
 import type { OrderedStore } from '../../src/kv/store.js';
@@ -65,7 +65,7 @@ export function command(operation: ClientOperation, sequence: number, stamp: Hea
 /** An unloaded state machine. By default it uses this software's levels and tables. */
 export function machineOf(
   store: OrderedStore,
-  software: Software = currentSoftware,
+  software: FormatSupport = currentFormatSupport,
   kinds: TableKinds = tableKinds,
   cacheBytesMax = 1_000_000,
 ): StateMachine {
@@ -74,7 +74,10 @@ export function machineOf(
 
 /** Puts every command at level 1, so that tests need no upgrade. */
 const levelOne = Object.fromEntries(Object.keys(commandLevels).map((kind) => [kind, 1]));
-export const plainSoftware: Software = { ...currentSoftware, commandLevels: levelOne as typeof commandLevels };
+export const plainSoftware: FormatSupport = {
+  ...currentFormatSupport,
+  commandLevels: levelOne as typeof commandLevels,
+};
 
 /** Loads a state machine from a store that responds immediately. */
 export function openMachine(store: FakeStore, cacheBytesMax = 1_000_000): StateMachine {
@@ -106,7 +109,7 @@ export class Bench {
       const step = this.machine.applyEntry(entry);
       if (step.kind === 'done') return step.results;
       if (step.kind === 'more') continue;
-      this.store.fetchRange(step.range, (_error, records) => this.machine.provide(step.range, records));
+      this.store.fetchRange(step.range, (_error, records) => this.machine.provideRecords(step.range, records));
       this.store.drain();
     }
   }

@@ -1,7 +1,7 @@
 // History reads that overlap with a compaction, on one replica.
 
 import { expect, test } from 'vitest';
-import { subMax } from '../../src/kv/records/schema.js';
+import { subRevisionMax } from '../../src/kv/records/schema.js';
 import { Bench, deleteRange, put } from './helpers.js';
 
 function removeAll(bench: Bench): void {
@@ -9,7 +9,7 @@ function removeAll(bench: Bench): void {
   while (gc.isDue) {
     gc.gather((error) => expect(error).toBeUndefined());
     bench.store.drain();
-    bench.store.writeBatch(gc.take(), () => gc.written());
+    bench.store.writeBatch(gc.take(), () => gc.onBatchWritten());
     bench.store.drain();
   }
 }
@@ -54,6 +54,6 @@ test.each([false, true])(
       return reported;
     };
     expect(changesAfter(0)).toMatchObject({ code: 'COMPACTED' });
-    expect(changesAfter(subMax)).toEqual(['a']);
+    expect(changesAfter(subRevisionMax)).toEqual(['a']);
   },
 );

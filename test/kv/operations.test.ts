@@ -120,7 +120,7 @@ describe('delete range', () => {
     expect(keysOf(bench.range())).toEqual(['a', 'b']);
     expect(bench.count()).toBe(2);
     expect(() => machine.freeze()).toThrow(/while an entry is partly applied/);
-    bench.store.fetchRange(step.range, (_error, records) => machine.provide(step.range, records));
+    bench.store.fetchRange(step.range, (_error, records) => machine.provideRecords(step.range, records));
     bench.store.drain();
     const results = machine.applyEntry(entry);
     expect(results).toEqual({
@@ -137,7 +137,7 @@ describe('delete range', () => {
   it('rejects a range that was not requested', () => {
     const bench = new Bench();
     const range = { start: 'L/', end: 'L0', limit: 1, reverse: false };
-    expect(() => bench.machine.provide(range, [])).toThrow(/no entry/);
+    expect(() => bench.machine.provideRecords(range, [])).toThrow(/no entry/);
   });
 
   it('rejects more than 10,000 keys without an effect, in memory or in the store', () => {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Hash64 } from '../../src/base/hash.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { leaseRecord } from '../../src/kv/tables/leases.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
@@ -147,7 +147,7 @@ describe('a session', () => {
     const record = sessionRecord.encode(session);
     expect(table.flushBytes).toBe(record.length);
     const decode = (bytes: Uint8Array): unknown => sessionRecord.decode(sessionKey(id), bytes);
-    expect(decode(record)).toEqual({ ...session, isTouched: false });
+    expect(decode(record)).toEqual({ ...session, isDirty: false });
     for (let length = 0; length < record.length; length++) {
       expect(() => decode(record.subarray(0, length)), `${length}`).toThrow(/^store record /);
     }
@@ -330,7 +330,7 @@ describe('a state below the level of principals', () => {
       const machine = machineOf(store);
       machine.load((error) => expect(error).toBeUndefined());
       store.drain();
-      const formatLevel = currentSoftware.commandLevels.principal - 1;
+      const formatLevel = currentFormatSupport.commandLevels.principal - 1;
       machine.applyEntry({ index: 1, term: 1, times: undefined, commands: [], formatLevel });
       const times = { clusterTimeMs: 1, wallTimeMs: 1 };
       const step = machine.applyEntry({ index: 2, term: 1, times, commands: entries(principals) });

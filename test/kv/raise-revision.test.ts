@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { kvLimits, type ClientOperation } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { versionKey } from '../../src/kv/records/schema.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
@@ -76,7 +76,7 @@ function perform(bench: Bench, model: Model, action: Action): void {
     while (action.kind === 'remove' && gc.isDue) {
       gc.gather((error) => expect(error).toBeUndefined());
       bench.store.drain();
-      bench.store.writeBatch(gc.take(), () => gc.written());
+      bench.store.writeBatch(gc.take(), () => gc.onBatchWritten());
       bench.store.drain();
     }
   }
@@ -95,7 +95,7 @@ function expectHistory(machine: Bench['machine'], model: Model, offset = 0): voi
 function restored(source: FakeStore): FakeStore {
   const { state, parts } = save(source);
   const store = new FakeStore();
-  const writer = new RestoreWriter(store, state, 0, currentSoftware);
+  const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.take(part);
   expect(writer.endLeases()).toBe(false);
   writer.end();

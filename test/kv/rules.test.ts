@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { commandLevels, formatLevels, currentSoftware } from '../../src/kv/format-level.js';
+import { commandLevels, formatLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { leaderCommandRules, operationRules, soleKeyOf, visitTouches } from '../../src/kv/operations/index.js';
 import { recordKindOf, recordKinds } from '../../src/kv/record-kinds.js';
 import { liveKey, sessionKey, tombstoneKey, versionKey } from '../../src/kv/records/schema.js';
@@ -88,7 +88,7 @@ describe('operations', () => {
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());
     expect(Math.max(...Object.values(commandLevels))).toBeLessThanOrEqual(formatLevels.max);
     expect(Math.min(...Object.values(commandLevels))).toBeGreaterThanOrEqual(1);
-    expect(currentSoftware).toEqual({ formatLevelMax: formatLevels.max, commandLevels });
+    expect(currentFormatSupport).toEqual({ formatLevelMax: formatLevels.max, commandLevels });
   });
 });
 
@@ -129,7 +129,7 @@ describe('records', () => {
     const seen = new Set<string>();
     for (const [key, value] of bench.store.records) {
       const kind = recordKindOf(key) ?? expect.fail(key);
-      seen.add(kind.keys);
+      seen.add(kind.keyOrPrefix);
       expect(Buffer.compare(kind.encode(kind.decode(key, value)), value)).toBe(0);
       const flipped = Uint8Array.from(value);
       flipped[flipped.length - 1] = (flipped[flipped.length - 1] ?? 0) ^ 1;
@@ -140,7 +140,7 @@ describe('records', () => {
   });
 
   it('of every table are among the kinds, and go into snapshots as tables', () => {
-    const kinds: unknown[] = Object.values(recordKinds).filter(({ inSnapshot }) => inSnapshot === 'table');
+    const kinds: unknown[] = Object.values(recordKinds).filter(({ snapshotRole }) => snapshotRole === 'table');
     const records: unknown[] = orderedKinds(tableKinds).map(({ record }) => record);
     expect(new Set(records)).toEqual(new Set(kinds));
   });

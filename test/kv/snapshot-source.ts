@@ -14,7 +14,7 @@ import {
   type GcProgress,
 } from '../../src/kv/records/schema.js';
 import { SnapshotReader, type ChunkLimits, type ViewState } from '../../src/kv/snapshot/reader.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { prepareStaging } from '../../src/kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
@@ -112,7 +112,7 @@ export function storeOf(
     for (let left = removals(machine.appliedIndex); left > 0 && gc.isDue; left--) {
       gc.gather((error) => expect(error).toBeUndefined());
       store.drain();
-      store.writeBatch(gc.take(), () => gc.written());
+      store.writeBatch(gc.take(), () => gc.onBatchWritten());
       store.drain();
     }
   };
@@ -127,7 +127,7 @@ export function storeOf(
       const step = machine.applyEntry(entry);
       if (step.kind === 'done') break;
       if (step.kind === 'more') continue;
-      store.fetchRange(step.range, (_error, records) => machine.provide(step.range, records));
+      store.fetchRange(step.range, (_error, records) => machine.provideRecords(step.range, records));
       store.drain();
     }
     if (endsGroup(entry.index)) write();
@@ -156,7 +156,7 @@ export function dump(store: FakeStore): string[] {
 export function prepared(store: FakeStore, gcProgress: GcProgress = noGcProgress): SnapshotWriter {
   let failure: Error | undefined;
   let writer: SnapshotWriter | undefined;
-  prepareStaging(store, { gcProgress, software: currentSoftware, kinds: tableKinds }, (error, found) => {
+  prepareStaging(store, { gcProgress, software: currentFormatSupport, kinds: tableKinds }, (error, found) => {
     failure = error;
     writer = found;
   });

@@ -20,7 +20,7 @@ import {
 import { hashDeletion, hashRecord } from '../../src/kv/state-hash.js';
 import { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
 import { SnapshotReader } from '../../src/kv/snapshot/reader.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
@@ -337,12 +337,12 @@ describe('the writer rejects', () => {
     const nothing = {
       revision: 0,
       sub: 0,
-      contentHigh: 0,
-      contentLow: 0,
-      gcProgress: { startedThrough: 0, doneThrough: 0 },
+      contentHashHigh: 0,
+      contentHashLow: 0,
+      gcProgress: { startedThroughRevision: 0, doneThroughRevision: 0 },
       compactedRevision: 0,
     };
-    const writer = new SnapshotWriter(new FakeStore(), nothing, false, currentSoftware, tableKinds);
+    const writer = new SnapshotWriter(new FakeStore(), nothing, false, currentFormatSupport, tableKinds);
     expect(errorOf(() => writer.takeTables(sessions.toReversed())).message).toMatch(/is out of order/);
     const other = [{ key: 'T/x', value: bytes('') }];
     expect(errorOf(() => writer.takeTables(other)).message).toMatch(/"T\/x" belongs to no table/);
@@ -359,11 +359,11 @@ describe('the writer rejects', () => {
     const source = sampleStore();
     const history = historyOf(source);
     const applied = appliedOf(source);
-    const { contentHigh, ...rest } = decodeApplied(applied.value);
-    const otherHash = { key: appliedKey, value: encodeApplied({ ...rest, contentHigh: contentHigh ^ 1 }) };
+    const { contentHashHigh, ...rest } = decodeApplied(applied.value);
+    const otherHash = { key: appliedKey, value: encodeApplied({ ...rest, contentHashHigh: contentHashHigh ^ 1 }) };
     const otherRevision = {
       key: appliedKey,
-      value: encodeApplied({ ...rest, contentHigh, revision: rest.revision + 1 }),
+      value: encodeApplied({ ...rest, contentHashHigh, revision: rest.revision + 1 }),
     };
     const writer = prepared(new FakeStore());
     writer.takeHistory(history);
@@ -374,7 +374,7 @@ describe('the writer rejects', () => {
     expect(missing.code).toBe('CORRUPT');
     expect(missing.message).toMatch(/revision 13 and table hash [0-9a-f]{16}, but its records have/);
     writer.takeTables(others);
-    const tooHigh = { key: appliedKey, value: encodeApplied({ ...rest, contentHigh, formatLevel: 99 }) };
+    const tooHigh = { key: appliedKey, value: encodeApplied({ ...rest, contentHashHigh, formatLevel: 99 }) };
     const format = errorOf(() => writer.takeEnd([tooHigh]));
     expect(format.code).toBe('FORMAT');
     expect(format.message).toMatch(/format level 99; .* upgrade this node/);

@@ -8,7 +8,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { ChangeRecord, Command, CommandResult } from '../../src/kv/commands.js';
 import type { EntryToApply } from '../../src/kv/state-machine.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import { parseHistoryKey, subMax } from '../../src/kv/records/schema.js';
+import { parseHistoryKey, subRevisionMax } from '../../src/kv/records/schema.js';
 import { ContentHash, hashRecord, hashHex } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
@@ -105,7 +105,7 @@ class World {
       this.store.writeBatch(gc.take(), () => {
         if (generation !== this.generation) return;
         this.writing = false;
-        gc.written();
+        gc.onBatchWritten();
       });
     } else if (gc.isDue) {
       gc.gather((error) => {
@@ -151,7 +151,7 @@ class World {
       this.waiting = true;
       store.fetchRange(step.range, (_error, records) => {
         if (generation !== this.generation) return;
-        machine.provide(step.range, records);
+        machine.provideRecords(step.range, records);
         this.waiting = false;
         this.applyMore();
       });
@@ -311,7 +311,7 @@ class World {
     const { generation } = this;
     const at = requested === 0 ? this.machine.revision : requested;
     this.readsOpen++;
-    const query = { ...span, after: { revision: after, sub: subMax }, revision: requested };
+    const query = { ...span, after: { revision: after, sub: subRevisionMax }, revision: requested };
     this.machine.changes({ ...query, limit: 1_000, bytesMax: 1_000_000 }, (error, page) => {
       if (generation !== this.generation) return;
       this.readsOpen--;
@@ -465,7 +465,7 @@ class Replica {
       const step = this.machine.applyEntry(entry);
       if (step.kind === 'done') return step.results;
       if (step.kind === 'more') continue;
-      this.store.fetchRange(step.range, (_error, records) => this.machine.provide(step.range, records));
+      this.store.fetchRange(step.range, (_error, records) => this.machine.provideRecords(step.range, records));
       this.store.drain();
     }
   }

@@ -7,10 +7,10 @@ import { defined } from '../../src/base/assert.js';
 import type { Hash64 } from '../../src/base/hash.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { hasValidChecksum, writeChecksum } from '../../src/kv/records/checksum.js';
 import type { RecordKind } from '../../src/kv/records/record-kind.js';
-import { appliedKey, corrupt, decodeApplied, noGcProgress } from '../../src/kv/records/schema.js';
+import { appliedKey, corruptRecordError, decodeApplied, noGcProgress } from '../../src/kv/records/schema.js';
 import { prepareStaging } from '../../src/kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../src/kv/snapshot/writer.js';
 import { ContentHash, hashHex } from '../../src/kv/state-hash.js';
@@ -23,15 +23,15 @@ import { command, expireTables, machineOf, put } from './helpers.js';
 import { appliedOf, eachChunk, historyOf, readerOf, writeTo } from './snapshot-source.js';
 
 const tickRecord: RecordKind<number> = {
-  keys: 'Q/',
-  inSnapshot: 'table',
+  keyOrPrefix: 'Q/',
+  snapshotRole: 'table',
   encode: (count) => {
     const bytes = Buffer.alloc(8);
     bytes.writeUInt32BE(count, 0);
     return writeChecksum(bytes);
   },
   decode: (storeKey, record) => {
-    if (record.length !== 8 || !hasValidChecksum(record)) throw corrupt(storeKey, 'is no tick');
+    if (record.length !== 8 || !hasValidChecksum(record)) throw corruptRecordError(storeKey, 'is no tick');
     return asBuffer(record).readUInt32BE(0);
   },
 };
@@ -116,7 +116,7 @@ function withTicks(): Ticks {
 }
 
 function open(store: FakeStore, kinds: TableKinds): StateMachine {
-  const machine = machineOf(store, currentSoftware, kinds);
+  const machine = machineOf(store, currentFormatSupport, kinds);
   let outcome: Error | 'none' | undefined;
   machine.load((error) => (outcome = error ?? 'none'));
   store.drain();
@@ -153,12 +153,12 @@ function write(store: FakeStore, machine: StateMachine): void {
 }
 
 const tablesHash = (store: FakeStore): string => {
-  const { tablesHigh, tablesLow } = decodeApplied(appliedOf(store).value);
-  return hashHex(tablesHigh, tablesLow);
+  const { tablesHashHigh, tablesHashLow } = decodeApplied(appliedOf(store).value);
+  return hashHex(tablesHashHigh, tablesHashLow);
 };
 
 /** A snapshot without garbage-collected history. */
-const whole = { gcProgress: noGcProgress, software: currentSoftware };
+const whole = { gcProgress: noGcProgress, software: currentFormatSupport };
 
 describe('a table of the registry', () => {
   it('is flushed, counts towards the flush size, and is loaded page by page at startup', () => {
@@ -166,9 +166,9 @@ describe('a table of the registry', () => {
     const store = new FakeStore();
     const machine = open(store, kinds);
     tick(machine, 5);
-    expect(machine.activeBytes).toBeGreaterThan(5_000);
+    expect(machine.activeMemtableBytes).toBeGreaterThan(5_000);
     write(store, machine);
-    expect(machine.activeBytes).toBe(0);
+    expect(machine.activeMemtableBytes).toBe(0);
     const keys = [...store.records.keys()].filter((key) => key.startsWith('Q/')).sort();
     expect(keys).toEqual([keyOf(3), keyOf(4), keyOf(5)]);
     const before = { ticks: [...table().ticks.values()], hash: machine.stateHash, next: 600 };
@@ -215,7 +215,7 @@ describe('a table of the registry', () => {
       if (/^[QS]\//.test(key)) sum.add(...hashTableRecord(key, value));
     }
     expect(tablesHash(lazyStore)).toBe(hashHex(sum.high, sum.low));
-    expect(kind.record.keys).toBe('Q/');
+    expect(kind.record.keyOrPrefix).toBe('Q/');
   });
 
   it.each([keyOf(3), 'S/'])('detects a missing record of %s', (prefix) => {
@@ -291,7 +291,7 @@ describe('a table of the registry', () => {
 
   it('is ordered by key prefix, regardless of registry order', () => {
     const { kinds } = withTicks();
-    expect(orderedKinds(kinds).map(({ record }) => record.keys)).toEqual(['A/', 'C/', 'E/', 'Q/', 'R/', 'S/']);
+    expect(orderedKinds(kinds).map(({ record }) => record.keyOrPrefix)).toEqual(['A/', 'C/', 'E/', 'Q/', 'R/', 'S/']);
   });
 });
 

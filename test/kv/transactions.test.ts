@@ -141,7 +141,7 @@ describe('a transaction', () => {
       if (next.kind === 'done') break;
       if (next.kind === 'more') rounds++;
       else {
-        bench.store.fetchRange(next.range, (_error, records) => bench.machine.provide(next.range, records));
+        bench.store.fetchRange(next.range, (_error, records) => bench.machine.provideRecords(next.range, records));
         bench.store.drain();
       }
     }

@@ -20,7 +20,7 @@ function begun(cacheBytesMax = 0): {
   const layers = new Memtables(new FakeStore(), cacheBytesMax);
   const change = new WriteTxn(layers, { revisionTimes: new RevisionTimeTable(), leases: new LeaseTable() }, 1);
   const effects = new Hash64();
-  const run = { effects, formatLevel: 1, clusterTimeMs: 0, wallTimeMs: 0 };
+  const run = { effectsHash: effects, formatLevel: 1, clusterTimeMs: 0, wallTimeMs: 0 };
   change.begin(run);
   return { layers, change, effects, run };
 }
@@ -72,7 +72,7 @@ describe('a write transaction', () => {
   it('adds every write to the state hash and updates the content hash', () => {
     const hashes = new Set<string>();
     const { layers, change, effects } = begun();
-    const empty = hashHex(change.content.high, change.content.low);
+    const empty = hashHex(change.contentHash.high, change.contentHash.low);
     hashes.add(effects.hex());
     change.put('a', bytes('1'), undefined, 0);
     hashes.add(effects.hex());
@@ -81,6 +81,6 @@ describe('a write transaction', () => {
     for (const key of ['a', 'b']) change.delete(key, layers.head(key) ?? expect.fail(key));
     hashes.add(effects.hex());
     expect(hashes.size).toBe(4);
-    expect(hashHex(change.content.high, change.content.low)).toBe(empty);
+    expect(hashHex(change.contentHash.high, change.contentHash.low)).toBe(empty);
   });
 });

@@ -34,7 +34,7 @@ const rows: readonly Row[] = [
     "privilege: 'user'",
     "privilege: 'anyone'",
   ],
-  ['requests are not charged', 'rate', limits, 'buckets.requests--;', ''],
+  ['requests are not charged', 'rate', limits, 'buckets.availableRequests--;', ''],
   ['keep-alives are limited', 'bytes', limits, "kind === 'keepLeases' || ", ''],
   [
     'a closed stream keeps its slot',

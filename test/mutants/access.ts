@@ -94,7 +94,13 @@ const rows: readonly Row[] = [
   ],
   ['any user has every verb', 'table', rejections, '!permissions.verbs.has(privilege)', 'false'],
   ['any user may change access', 'table', rights, "? 'user' : 'root'; }", "? 'user' : 'user'; }"],
-  ['an unknown user is allowed', 'table', 'server/access/authorizer.ts', '? unknownUser(principal) :', '? undefined :'],
+  [
+    'an unknown user is allowed',
+    'table',
+    'server/access/authorizer.ts',
+    '? unknownUserDenial(principal) :',
+    '? undefined :',
+  ],
   ['a stream topic without a rule is open', 'topics', rights, "? 'operate' : 'root'", "? 'operate' : 'user'"],
   [
     'only the start of a range is checked',
@@ -189,7 +195,7 @@ const rows: readonly Row[] = [
     'connections outlive their token',
     'closes',
     'server/access/tokens.ts',
-    'for (const ended of [...holders.ended]) ended();',
+    'for (const ended of [...holders.endCallbacks]) ended();',
     '',
   ],
   ['tokens never expire', 'expires', rejections, '!isExpired(token, wallMs())', 'true'],
@@ -229,8 +235,8 @@ const rows: readonly Row[] = [
     'a restarted node forgets that access control was on',
     'restart',
     gate,
-    'marker.update(this.isEnabled)',
-    'marker.update(false)',
+    'accessMarker.update(this.isEnabled)',
+    'accessMarker.update(false)',
   ],
   [
     'a joining node does not learn that access control is on',
@@ -243,7 +249,7 @@ const rows: readonly Row[] = [
     'a node without a table serves metrics',
     'repair',
     'server/access/service.ts',
-    'this.marker.isSet ? true : undefined',
+    'this.accessMarker.isSet ? true : undefined',
     'undefined',
   ],
   [

@@ -43,7 +43,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS6',
     name: 'a member may use an old TLS version',
     test: ofNodes('is refused with a reason: an old protocol'),
-    edits: [{ file: security, find: 'if (version !== memberVersion)', replace: 'if (false)' }],
+    edits: [{ file: security, find: 'if (version !== memberTlsVersion)', replace: 'if (false)' }],
   },
   {
     id: 'TLS7',
@@ -59,7 +59,7 @@ export const certificateMutants: readonly Mutant[] = [
       {
         file: security,
         find: 'return verifyCertificate(leaf, this.policy.rules, ',
-        replace: 'return verifyCertificate(leaf, { ...this.policy.rules, denied: new Set() }, ',
+        replace: 'return verifyCertificate(leaf, { ...this.policy.rules, denyList: new Set() }, ',
       },
     ],
   },
@@ -133,7 +133,7 @@ export const certificateMutants: readonly Mutant[] = [
     id: 'TLS17',
     name: 'a node dials with its old certificates after a reload',
     test: ofNodes('is dialed with the current certificates'),
-    edits: [{ file: security, find: 'this.dialing = undefined;', replace: '' }],
+    edits: [{ file: security, find: 'this.outboundContext = undefined;', replace: '' }],
   },
   {
     id: 'TLS18',

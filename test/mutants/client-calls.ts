@@ -69,7 +69,7 @@ export const clientCallMutants: readonly Mutant[] = [
       file: atomicity,
       name: 'a function that blocks the event loop beyond the deadline commits nothing',
     },
-    edits: [{ file: attempt, find: 'if (leftMs <= 0) waitScope.stop(this.call.timedOut());', replace: '' }],
+    edits: [{ file: attempt, find: 'if (leftMs <= 0) waitScope.stop(this.call.timeoutError());', replace: '' }],
   },
   {
     id: 'CC7',

@@ -43,8 +43,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'new GarbageCollector(store, () => this.durable.prunedRevision);',
-        replace: 'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durable.prunedRevision));',
+        find: 'new GarbageCollector(store, () => this.durableState.prunedRevision);',
+        replace: 'new GarbageCollector(store, () => Math.max(this.prunedRevision, this.durableState.prunedRevision));',
       },
     ],
   },
@@ -80,7 +80,7 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/snapshot/staging.ts',
-        find: 'return isSame || revision === 0 || Math.max(gcProgress.startedThrough, startedThrough) < revision;',
+        find: 'return isSame || revision === 0 || Math.max(gcProgress.startedThroughRevision, startedThroughRevision) < revision;',
         replace: 'return isSame || revision >= 0;',
       },
     ],
@@ -126,8 +126,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: gc,
-        find: 'const startedThrough = Math.max(this.stored.startedThrough, slice.through);',
-        replace: 'const startedThrough = slice.through;',
+        find: 'const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, slice.throughRevision);',
+        replace: 'const startedThroughRevision = slice.throughRevision;',
       },
     ],
   },

@@ -26,7 +26,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
     [
       'server/resources/store-quota.ts',
       '!operationRules[operation.kind].growsStore(operation))\n      return undefined;',
-      "false) return undefined;\n    if (operation.kind === 'delete') return this.noSpace('');",
+      "false) return undefined;\n    if (operation.kind === 'delete') return this.noSpaceError('');",
     ],
     levels,
   ),

@@ -65,13 +65,13 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/raft.ts',
-        find: 'apply: new ApplyQueue(appliedIndex),',
-        replace: 'apply: new ApplyQueue(Math.max(log.baseIndex, appliedIndex - 1)),',
+        find: 'applyQueue: new ApplyQueue(appliedIndex),',
+        replace: 'applyQueue: new ApplyQueue(Math.max(log.baseIndex, appliedIndex - 1)),',
       },
       {
         file: 'kv/state-machine.ts',
-        find: '      entry.index === this.applied.appliedIndex + 1,\n',
-        replace: '      entry.index <= this.applied.appliedIndex + 1,\n',
+        find: '      entry.index === this.appliedState.appliedIndex + 1,\n',
+        replace: '      entry.index <= this.appliedState.appliedIndex + 1,\n',
       },
     ],
   },
@@ -98,7 +98,7 @@ export const diskMutants: readonly Mutant[] = [
       {
         file: recovery,
         find: '    if (index.lastIndex < appliedIndexFloor) {\n',
-        replace: '    if (index.lastIndex < appliedIndexFloor && active.capacityBytes < 0) {\n',
+        replace: '    if (index.lastIndex < appliedIndexFloor && activeSegment.capacityBytes < 0) {\n',
       },
     ],
   },
@@ -174,8 +174,8 @@ export const diskMutants: readonly Mutant[] = [
       { file: recovery, find: '      zeroFill(segment.file, from, to);\n', replace: '' },
       {
         file: recovery,
-        find: '      active,\n      offset: this.offset,\n',
-        replace: '      active,\n      offset: torn === undefined ? this.offset : Math.ceil(torn.to / 8) * 8,\n',
+        find: '      activeSegment,\n      offset: this.offset,\n',
+        replace: '      activeSegment,\n      offset: torn === undefined ? this.offset : Math.ceil(torn.to / 8) * 8,\n',
       },
     ],
   },
@@ -202,8 +202,8 @@ export const diskMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/state-machine.ts',
-        find: '    this.memtables.markFlushed();\n    this.durable =',
-        replace: '    this.durable =',
+        find: '    this.memtables.markFlushed();\n    this.durableState =',
+        replace: '    this.durableState =',
       },
     ],
   },
@@ -232,8 +232,8 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/apply.ts',
-        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (apply.applyingIndex',
-        replace: '  const endIndex = Math.min(state.commitIndex, log.lastIndex);\n  if (apply.applyingIndex',
+        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (applyQueue.applyingIndex',
+        replace: '  const endIndex = Math.min(state.commitIndex, log.lastIndex);\n  if (applyQueue.applyingIndex',
       },
     ],
   },
@@ -309,7 +309,7 @@ export const diskMutants: readonly Mutant[] = [
       {
         file: reader,
         find: 'if (mark === undefined) return false;',
-        replace: 'if (mark === undefined) return this.mark !== undefined;',
+        replace: 'if (mark === undefined) return this.indexPoint !== undefined;',
       },
       { file: reader, find: 'this.request.firstIndex <= this.index.baseIndex;', replace: 'false;' },
     ],
@@ -324,7 +324,7 @@ export const diskMutants: readonly Mutant[] = [
   {
     id: 'D9f',
     name: 'a log that lacks spare segments on a full disk deletes the segments it truncates',
-    edits: [{ file: segments, find: ', readySegments - this.ready.length)', replace: ', 0)' }],
+    edits: [{ file: segments, find: ', readySegmentsTarget - this.readySegments.length)', replace: ', 0)' }],
     test: { file: spares, name: 'let the log continue at once when no new file fits' },
   },
 ];

@@ -184,8 +184,9 @@ export const electionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/heartbeat.ts',
-        find: '  leader.round++;\n',
-        replace: '  leader.round++;\n  leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;\n',
+        find: '  leader.heartbeatRound++;\n',
+        replace:
+          '  leader.heartbeatRound++;\n  leader.nextHeartbeatMs = state.now + state.config.heartbeatIntervalMs;\n',
       },
     ],
   },

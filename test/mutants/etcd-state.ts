@@ -56,8 +56,9 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/state-machine.ts',
-        find: 'this.frozen = this.applied; return',
-        replace: 'this.frozen = { ...this.applied, prunedRevision: this.applied.compactedRevision }; return',
+        find: 'this.frozenState = this.appliedState; return',
+        replace:
+          'this.frozenState = { ...this.appliedState, prunedRevision: this.appliedState.compactedRevision }; return',
       },
     ],
   },
@@ -91,7 +92,9 @@ export const etcdStateMutants: readonly Mutant[] = [
     test: level(
       'a retry of a transaction that was rejected for its readable step gets the same result after a restart',
     ),
-    edits: [{ file: 'kv/operations/transactions/plan.ts', find: 'this.rejected ??= this.unreadable;', replace: '' }],
+    edits: [
+      { file: 'kv/operations/transactions/plan.ts', find: 'this.writeRejection ??= this.readRejection;', replace: '' },
+    ],
   },
   {
     id: 'ES10',

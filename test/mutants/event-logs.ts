@@ -95,7 +95,7 @@ export const eventLogMutants: readonly Mutant[] = [
       file: logs,
       name: 'with another keepMs is refused, also when two processes create the log at once',
     },
-    edits: [{ file: 'kit/log/store.ts', find: 'compare: [{ key: keys.about, exists: false }],', replace: '' }],
+    edits: [{ file: 'kit/log/store.ts', find: 'compare: [{ key: keys.settingsKey, exists: false }],', replace: '' }],
   },
   {
     id: 'KL10',
@@ -104,7 +104,7 @@ export const eventLogMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kit/log/store.ts',
-        find: 'last === undefined ? floor : stampOf(last.keyText)',
+        find: 'last === undefined ? floor : extractStamp(last.keyText)',
         replace: 'floor',
       },
     ],
@@ -137,7 +137,9 @@ export const eventLogMutants: readonly Mutant[] = [
     id: 'KL14',
     name: 'the writes of a failed handler are committed',
     test: { file: follow, name: 'blocks the follower until it is skipped, if its handler throws' },
-    edits: [{ file: 'kit/log/batch.ts', find: 'rollBack();\nif (!overdue', replace: 'if (!overdue' }],
+    edits: [
+      { file: 'kit/log/batch.ts', find: 'rollBack();\nif (!handlerAbortSignal', replace: 'if (!handlerAbortSignal' },
+    ],
   },
   {
     id: 'KL15',
@@ -146,8 +148,8 @@ export const eventLogMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kit/log/batch.ts',
-        find: 'expectations > 0 && !isFirstHandler',
-        replace: 'expectations < 0 && !isFirstHandler',
+        find: 'expectationCount > 0 && !isFirstHandler',
+        replace: 'expectationCount < 0 && !isFirstHandler',
       },
     ],
   },
@@ -167,8 +169,8 @@ export const eventLogMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kit/log/plan.ts',
-        find: '(type) => !dropped.includes(type)',
-        replace: '(type) => types.includes(type) && !dropped.includes(type)',
+        find: '(type) => !droppedTypes.includes(type)',
+        replace: '(type) => types.includes(type) && !droppedTypes.includes(type)',
       },
     ],
   },
@@ -191,7 +193,7 @@ export const eventLogMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kit/log/retention.ts',
-        find: 'compare: [{ key: keys.about, modRevision: entry.modRevision }],',
+        find: 'compare: [{ key: keys.settingsKey, modRevision: entry.modRevision }],',
         replace: '',
       },
     ],
@@ -290,6 +292,6 @@ export const eventLogMutants: readonly Mutant[] = [
       file: 'test/kv/write-txn.test.ts',
       name: 'writes keys that were looked up while they were absent',
     },
-    edits: [{ file: 'kv/memtables.ts', find: 'this.absent.delete(version.key);', replace: '' }],
+    edits: [{ file: 'kv/memtables.ts', find: 'this.absentKeys.delete(version.key);', replace: '' }],
   },
 ];

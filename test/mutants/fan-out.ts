@@ -24,7 +24,7 @@ const rows: readonly (readonly [
   [
     'a watcher that waited for memory is not woken',
     'server/watch/hub.ts',
-    'for (const { out } of waiting) out.wake();',
+    'for (const { sink } of waiting) sink.wake();',
     '',
     sharing,
     'without memory, large changes and history wait, and follow in order once there is some',

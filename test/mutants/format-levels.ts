@@ -22,8 +22,8 @@ export const formatLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/lifecycle/bootstrap.ts',
-        find: '    const formatLevel = Math.min(own.formatLevelMax, ...onEmptyPeer);\n',
-        replace: '    const formatLevel = own.formatLevelMax;\n',
+        find: '    const formatLevel = Math.min(localIdentity.formatLevelMax, ...onEmptyPeer);\n',
+        replace: '    const formatLevel = localIdentity.formatLevelMax;\n',
       },
     ],
   },

@@ -24,7 +24,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'a write does not wait for open snapshots',
     simulated,
     gate,
-    '      if (next.isWrite && this.readers > 0) return;\n',
+    '      if (next.isWrite && this.readerCount > 0) return;\n',
     '',
   ),
   mutant('LS2', 'a snapshot is opened during a write', simulated, gate, '      if (this.isWriting) return;\n', ''),
@@ -33,7 +33,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'the main database is written past its gate',
     newestValue,
     store,
-    'this.gated.main.write(batch)',
+    'this.snapshotSafeDatabases.main.write(batch)',
     'batch.write()',
   ),
   mutant(
@@ -41,7 +41,7 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'history is deleted past its gate',
     onLevel('does not delete a key'),
     store,
-    'this.gated.history.write(removals)',
+    'this.snapshotSafeDatabases.history.write(removals)',
     'removals.write()',
   ),
   mutant(
@@ -73,8 +73,8 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'a store is marked as safe before it is rebuilt',
     onLevel('for good once an older release has opened it'),
     store,
-    'if (!needsRebuild) await renewGateMarker',
-    'await renewGateMarker',
+    'if (!needsRebuild) await markStoreSnapshotSafe',
+    'await markStoreSnapshotSafe',
   ),
   mutant(
     'LS9',

@@ -80,7 +80,7 @@ export const lockMutants: readonly Mutant[] = [
     id: 'LK10',
     name: 'close forgets leases whose grant or revocation is under way',
     test: inEndings('at any moment ends the call and leaves nothing'),
-    edits: [{ file: leases, find: '[...this.#inFlight, ', replace: '[' }],
+    edits: [{ file: leases, find: '[...this.#inFlightLeases, ', replace: '[' }],
   },
   {
     id: 'LK11',

@@ -10,7 +10,7 @@ export const logDeploymentMutants: readonly Mutant[] = [
     id: 'LD1',
     name: 'a closing follower begins further handlers',
     test: { file: deploy, name: 'lets the running handler finish, flushes and commits, and begins no other' },
-    edits: [{ file: 'kit/log/batch.ts', find: 'if (draining.aborted || (', replace: 'if ((' }],
+    edits: [{ file: 'kit/log/batch.ts', find: 'if (drainSignal.aborted || (', replace: 'if ((' }],
   },
   {
     id: 'LD2',
@@ -43,7 +43,7 @@ export const logDeploymentMutants: readonly Mutant[] = [
     id: 'LD5',
     name: "a migration continues at another range's cursor",
     test: { file: migrations, name: 'is refused if a range that it began has changed' },
-    edits: [{ file: 'kit/migrate/progress.ts', find: 'progress.begun === call.through', replace: 'true' }],
+    edits: [{ file: 'kit/migrate/progress.ts', find: 'progress.begun === call.rangesHashAfter', replace: 'true' }],
   },
   {
     id: 'LD6',

@@ -54,8 +54,8 @@ export const memberCommandMutants: readonly Mutant[] = [
     edits: [
       {
         file: transfers,
-        find: 'round: this.beginRound(nodeId) });',
-        replace: 'round: this.beginRound(nodeId) });\n    this.peerApplied(nodeId, raft.lastIndex);',
+        find: 'catchUpRound: this.beginCatchUpRound(nodeId) });',
+        replace: 'catchUpRound: this.beginCatchUpRound(nodeId) });\n    this.peerApplied(nodeId, raft.lastIndex);',
       },
     ],
   },
@@ -66,7 +66,7 @@ export const memberCommandMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/transfer.ts',
-        find: 'if (state.apply.appliedIndex < state.commitIndex) return;',
+        find: 'if (state.applyQueue.appliedIndex < state.commitIndex) return;',
         replace: '',
       },
     ],

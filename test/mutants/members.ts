@@ -31,7 +31,7 @@ export const memberMutants: readonly Mutant[] = [
       {
         file: 'raft/configurations.ts',
         find: 'return this.last.configuration;',
-        replace: 'return (this.known[0] as ConfigurationAt).configuration;',
+        replace: 'return (this.history[0] as ConfigurationAt).configuration;',
       },
     ],
   },
@@ -73,8 +73,8 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/configurations.ts',
-        find: 'return this.known.some(({ configuration }) => isVoter(configuration, node));',
-        replace: 'return this.known.some(({ configuration }) => isVoter(configuration, node) || true);',
+        find: 'return this.history.some(({ configuration }) => isVoter(configuration, node));',
+        replace: 'return this.history.some(({ configuration }) => isVoter(configuration, node) || true);',
       },
     ],
   },
@@ -112,7 +112,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterView,
-        find: 'return this.applied?.removed.includes(nodeId) ?? false;',
+        find: 'return this.appliedMembers?.removed.includes(nodeId) ?? false;',
         replace: 'return this.effectiveMembers?.members.every((member) => member.nodeId !== nodeId) ?? false;',
       },
     ],
@@ -175,7 +175,7 @@ export const memberMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/members/auto-promotion.ts',
-        find: 'learners.filter(({ nodeId }) => this.rounds.isReady(nodeId));',
+        find: 'learners.filter(({ nodeId }) => this.catchUpRounds.isReady(nodeId));',
         replace: 'learners;',
       },
     ],

@@ -22,7 +22,7 @@ export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C2',
     name: 'cached metadata of a key survives a write',
-    edits: [{ file: layers, find: '    this.keys.set(version.key, version);\n', replace: '' }],
+    edits: [{ file: layers, find: '    this.keyCache.set(version.key, version);\n', replace: '' }],
   },
   {
     id: 'C3',
@@ -70,7 +70,7 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'if (hasByteString(records, key, at + keyOffset)) return slot;',
+        find: 'if (matchesByteStringAt(records, key, at + keyOffset)) return slot;',
         replace: 'return slot;',
       },
     ],

@@ -67,7 +67,7 @@ export const peerAuthenticationMutants: readonly Mutant[] = [
         find: 'for (const frame of decodeHandshake(message)) this.receiveHandshake(link, frame);',
         replace:
           'for (const frame of decodePeerFrames(message)) {\n' +
-          "        if (frame.kind === 'raft') this.options.message(frame.message);\n" +
+          "        if (frame.kind === 'raft') this.options.onRaftMessage(frame.message);\n" +
           '        else this.receiveHandshake(link, frame as HandshakeFrame);\n' +
           '      }',
       },

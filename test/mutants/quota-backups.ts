@@ -37,7 +37,7 @@ const rows: readonly Row[] = [
   [
     'a flush does not save the size',
     'kv/state-machine.ts',
-    'this.dataSize.save(operations, this.txn.content);',
+    'this.dataSize.save(operations, this.txn.contentHash);',
     '',
     quotaTests,
     'the quota holds from the first write after a restart',
@@ -61,7 +61,7 @@ const rows: readonly Row[] = [
   [
     'a key that is deleted twice is credited twice',
     'kv/growth.ts',
-    'if (this.freed.has(key)) return 0;',
+    'if (this.freedKeys.has(key)) return 0;',
     '',
     quotaTests,
     'writes that do not grow the data are admitted, however large',

@@ -13,7 +13,7 @@ export const readLevelMutants: readonly Mutant[] = [
       {
         file: 'raft/heartbeat.ts',
         find: 'progress.leaseAcks.recordPromise(message.round);',
-        replace: 'progress.leaseAcks.fromMs = state.now;',
+        replace: 'progress.leaseAcks.promiseStartMs = state.now;',
       },
     ],
   },
@@ -73,7 +73,7 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/engine/read-routing.ts',
-        find: '    return { ...request, minRevision: this.newest };\n',
+        find: '    return { ...request, minRevision: this.highestRevision };\n',
         replace: '    return request;\n',
       },
     ],

@@ -28,7 +28,7 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR3',
     name: 'a snapshot may skip any revisions',
     test: raise('a snapshot that lacks the first revision after a raise is refused'),
-    edits: [{ file: 'kv/revision-gaps.ts', find: ' && revision % revisionStep === 0', replace: '' }],
+    edits: [{ file: 'kv/revision-gaps.ts', find: ' && revision % revisionBumpUnit === 0', replace: '' }],
   },
   {
     id: 'DR4',
@@ -90,6 +90,6 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR11',
     name: 'a migration executes a retry in the log a second time',
     test: legacy('retries and commands of ended sessions in the log write nothing'),
-    edits: [{ file: 'legacy/sessions.ts', find: ' || session.executed.has(sequence)', replace: '' }],
+    edits: [{ file: 'legacy/sessions.ts', find: ' || session.executedSequences.has(sequence)', replace: '' }],
   },
 ];

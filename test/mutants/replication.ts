@@ -195,8 +195,8 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/reads.ts',
-        find: 'const confirmedCount = waitingReads.indexOf(message.requestId) + 1;',
-        replace: 'const confirmedCount = waitingReads.length;',
+        find: 'const confirmedCount = waitingReadIds.indexOf(message.requestId) + 1;',
+        replace: 'const confirmedCount = waitingReadIds.length;',
       },
     ],
   },

@@ -32,7 +32,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR1b',
     name: 'a second restore reuses the revisions of the first',
     test: saved('has higher revisions than any written after an earlier restore of any backup'),
-    edits: [{ file: 'kv/revision-gaps.ts', find: ' + behindSeconds * revisionStep;', replace: ';' }],
+    edits: [{ file: 'kv/revision-gaps.ts', find: ' + behindSeconds * revisionBumpUnit;', replace: ';' }],
   },
   {
     id: 'BR2',
@@ -168,6 +168,12 @@ export const restoreMutants: readonly Mutant[] = [
       file: 'test/cli/mirror.slow.test.ts',
       name: 'under faults of both clusters nothing is skipped or written twice: seed 1',
     },
-    edits: [{ file: 'mirror/mirror.ts', find: 'from: record.revision,', replace: 'from: record.revision + 1,' }],
+    edits: [
+      {
+        file: 'mirror/mirror.ts',
+        find: 'fromRevision: record.revision,',
+        replace: 'fromRevision: record.revision + 1,',
+      },
+    ],
   },
 ];

@@ -38,7 +38,7 @@ export const scanMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/leveldb/gated-database.ts',
-        find: '(this.standby ?? this.database)',
+        find: '(this.standbyDatabase ?? this.database)',
         replace: 'this.database',
       },
     ],

@@ -110,8 +110,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/reads.ts',
-        find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.release(round);',
-        replace: 'if (readIndex >= 0) this.release(round);',
+        find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.release(batch);',
+        replace: 'if (readIndex >= 0) this.release(batch);',
       },
     ],
   },
@@ -143,8 +143,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'raft/apply.ts',
-        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (apply.applyingIndex',
-        replace: '  const endIndex = log.durableIndex;\n  if (apply.applyingIndex',
+        find: '  const endIndex = Math.min(state.commitIndex, log.durableIndex);\n  if (applyQueue.applyingIndex',
+        replace: '  const endIndex = log.durableIndex;\n  if (applyQueue.applyingIndex',
       },
     ],
   },
@@ -154,8 +154,8 @@ export const serviceMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/lifecycle/bootstrap.ts',
-        find: 'own.nodeId !== own.memberIds[0] || this.missing.length > 0',
-        replace: 'own.nodeId !== own.memberIds[0] || this.missing.length > 1',
+        find: 'localIdentity.nodeId !== localIdentity.memberIds[0] || this.missingMembers.length > 0',
+        replace: 'localIdentity.nodeId !== localIdentity.memberIds[0] || this.missingMembers.length > 1',
       },
     ],
   },

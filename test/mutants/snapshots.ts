@@ -167,8 +167,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: receiver,
-        find: 'queue.slice(incoming.acknowledged - written, batchChunksMax)',
-        replace: 'queue.slice(incoming.acknowledged - written)',
+        find: 'queue.slice(incoming.ackedSequence - written, batchChunksMax)',
+        replace: 'queue.slice(incoming.ackedSequence - written)',
       },
     ],
   },
@@ -251,8 +251,9 @@ export const snapshotMutants: readonly Mutant[] = [
       },
       {
         file: 'kv/state-machine.ts',
-        find: '    if (found === expected) return;\n    throw corrupt(appliedKey, `records the table hash',
-        replace: '    if (found !== undefined) return;\n    throw corrupt(appliedKey, `records the table hash',
+        find: '    if (found === expected) return;\n    throw corruptRecordError(appliedKey, `records the table hash',
+        replace:
+          '    if (found !== undefined) return;\n    throw corruptRecordError(appliedKey, `records the table hash',
       },
     ],
   },
@@ -262,8 +263,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/wal/wal.ts',
-        find: '{ index, term }, () => this.writer.sealed.dropUpTo(index));',
-        replace: '{ index, term }, () => undefined);\n    this.writer.sealed.dropUpTo(index);',
+        find: '{ index, term }, () => this.writer.sealedSegments.dropUpTo(index));',
+        replace: '{ index, term }, () => undefined);\n    this.writer.sealedSegments.dropUpTo(index);',
       },
     ],
   },
@@ -322,8 +323,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: recovering,
-        find: 'if (missing.length > 0 || known.length < floors.length) return',
-        replace: 'if (this.terms.size === 0) return',
+        find: 'if (missingMembers.length > 0 || known.length < floors.length) return',
+        replace: 'if (this.termsByMember.size === 0) return',
       },
     ],
   },
@@ -333,8 +334,8 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: rebuild,
-        find: 'const next: Current = { store, log, catchingUp: true };',
-        replace: 'const next: Current = { store, log, catchingUp: false };',
+        find: 'const next: CurrentFile = { store, log, catchingUp: true };',
+        replace: 'const next: CurrentFile = { store, log, catchingUp: false };',
       },
     ],
   },

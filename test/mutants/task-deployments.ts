@@ -62,7 +62,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD10', 'a closing client revokes the lease before the tasks are back'],
     'a client gives the tasks of its workers back without counting an attempt',
-    ['task/session', 'revokeAfter(lease, untilAborted(this.#ended.signal));', ''],
+    ['task/session', 'revokeAfter(lease, untilAborted(this.#endedController.signal));', ''],
   ),
   mutant(
     ['TD11', 'a process goes by its own wrong clock'],
@@ -78,7 +78,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     ['TD13', 'a worker of 0.2.0 can continue a task with a higher code'],
     'a task that has used a code waits for a current worker',
-    ['task/execution', 'if (claim.code > 1) await claim.ensureEnvelope();', ''],
+    ['task/execution', 'if (claim.codeVersion > 1) await claim.ensureEnvelope();', ''],
     'releases.e2e',
   ),
   mutant(

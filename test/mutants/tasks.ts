@@ -115,7 +115,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT17',
     'a cancel does not compare the record, which holds the decision',
     ['races', 'of a saga that decides to confirm meanwhile is refused'],
-    ['admin', '{ key: this.#layout.records + id, modRevision: found.recordRevision },', ''],
+    ['admin', '{ key: this.#layout.recordPrefix + id, modRevision: found.recordRevision },', ''],
   ),
   mutant(
     'KT18',
@@ -151,7 +151,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT23',
     'once reads its record outside the transaction',
     ['races', 'applies concurrent calls with one id once, and gives each the same result'],
-    ['once', 'tx.get(layout.records + id)', 'kv.get(layout.records + id)'],
+    ['once', 'tx.get(layout.recordPrefix + id)', 'kv.get(layout.recordPrefix + id)'],
   ),
   mutant(
     'KT24',

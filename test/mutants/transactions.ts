@@ -50,8 +50,8 @@ export const transactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'kv/tables/sessions.ts',
-        find: 'session.outcomes.set(sequence, { ...outcome, path });',
-        replace: "session.outcomes.set(sequence, { ...outcome, path: path.replaceAll('\\x01', '\\x00') });",
+        find: 'session.outcomesBySequence.set(sequence, { ...outcome, path });',
+        replace: "session.outcomesBySequence.set(sequence, { ...outcome, path: path.replaceAll('\\x01', '\\x00') });",
       },
     ],
   },

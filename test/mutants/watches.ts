@@ -48,7 +48,7 @@ export const watchMutants: readonly Mutant[] = [
     name: 'the position of all watchers advances only after delivery',
     test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
-      { file: hub, find: 'this.syncedRevision = found?.through ?? stateMachine.revision;', replace: '' },
+      { file: hub, find: 'this.syncedRevision = found?.throughRevision ?? stateMachine.revision;', replace: '' },
       {
         file: hub,
         find: 'this.unsyncAll(before);',
@@ -57,14 +57,14 @@ export const watchMutants: readonly Mutant[] = [
       {
         file: hub,
         find: 'this.deliverToSynced(found, before);',
-        replace: 'this.deliverToSynced(found, before); this.syncedRevision = found.through;',
+        replace: 'this.deliverToSynced(found, before); this.syncedRevision = found.throughRevision;',
       },
     ],
   },
   {
     id: 'W2',
     name: 'a partly delivered revision counts as fully delivered',
-    edits: [{ file: bundle, find: 'sub: isWhole ? subMax : sub }', replace: 'sub: subMax }' }],
+    edits: [{ file: bundle, find: 'sub: isWhole ? subRevisionMax : sub }', replace: 'sub: subRevisionMax }' }],
   },
   {
     id: 'W3',
@@ -115,8 +115,8 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: fromHistory,
-        find: 'if (revision === syncedRevision && sub === subMax) {',
-        replace: 'if (revision >= syncedRevision - 1 && sub === subMax) {',
+        find: 'if (revision === syncedRevision && sub === subRevisionMax) {',
+        replace: 'if (revision >= syncedRevision - 1 && sub === subRevisionMax) {',
       },
     ],
   },
@@ -128,15 +128,15 @@ export const watchMutants: readonly Mutant[] = [
       { file: fromHistory, find: 'if (revision > syncedRevision) {', replace: 'if (revision < 0) {' },
       {
         file: fromHistory,
-        find: 'if (revision === syncedRevision && sub === subMax) {',
-        replace: 'if (revision >= syncedRevision && sub === subMax) {',
+        find: 'if (revision === syncedRevision && sub === subRevisionMax) {',
+        replace: 'if (revision >= syncedRevision && sub === subRevisionMax) {',
       },
     ],
   },
   {
     id: 'W10',
     name: 'a watch stays on a node that cannot confirm the latest revision',
-    edits: [{ file: subscription, find: "if (frame.state === 'stalled') this.move();", replace: '' }],
+    edits: [{ file: subscription, find: "if (frame.state === 'stalled') this.switchNode();", replace: '' }],
   },
   {
     id: 'W11',

@@ -187,9 +187,9 @@ test('a promise in response to a resent heartbeat counts from the first copy', (
   times.recordPromise(1);
   times.sent(1, 150);
   times.recordPromise(1);
-  expect(times.fromMs).toBe(100);
+  expect(times.promiseStartMs).toBe(100);
   times.sent(2, 200);
   times.sent(3, 250);
   times.recordPromise(3);
-  expect(times.fromMs).toBe(200);
+  expect(times.promiseStartMs).toBe(200);
 });

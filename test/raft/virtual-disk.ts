@@ -2,11 +2,11 @@
 // Messages that wait for a write are stored with it, as in the real loop.
 
 import type { Message } from '../../src/raft/messages.js';
-import type { Output, Persist, ReadEntriesRequest } from '../../src/raft/io.js';
+import type { Output, WalWriteId, ReadEntriesRequest } from '../../src/raft/io.js';
 import type { HardState, LogEntry, LogIndex, NodeId, RecoveredState, Term, TermRun } from '../../src/raft/types.js';
 
 interface WalUnit {
-  readonly persist: Persist;
+  readonly persist: WalWriteId;
   readonly hardState: HardState | undefined;
   readonly truncateSuffix: LogIndex | undefined;
   readonly entries: readonly LogEntry[];
@@ -14,7 +14,7 @@ interface WalUnit {
 }
 
 export interface DurableWrite {
-  readonly persist: Persist;
+  readonly persist: WalWriteId;
   readonly messages: readonly Message[];
 }
 

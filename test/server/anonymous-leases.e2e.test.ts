@@ -85,7 +85,7 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
     disk: new NodeDisk(directory),
     node: {
       raft: { leaderId: 'n1', role, currentTerm: 3 },
-      stateMachine: { ...stateMachine, leasesAfter: (id: number, limit: number) => table.after(id, limit) },
+      stateMachine: { ...stateMachine, leasesAfter: (id: number, limit: number) => table.leasesAfter(id, limit) },
       local: {
         request: (_caller: unknown, { command }: { command: Uint8Array }) => {
           const { operation } = decodeClientCommand(command);

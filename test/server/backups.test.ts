@@ -85,7 +85,7 @@ class World {
 
   write(): void {
     this.bench.write();
-    this.backups.written();
+    this.backups.onStoreWritten();
   }
 }
 

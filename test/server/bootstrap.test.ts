@@ -12,7 +12,7 @@ import {
 import { encodeBootstrap, type BootstrapRecord } from '../../src/wire/commands/entry-codec.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import type { PeerBootstrap, PeerHello, PeerRejection } from '../../src/wire/peers/frames.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 
 const memberIds = ['n1', 'n2', 'n3'];
 const instanceOf = (nodeId: string): string => nodeId.slice(1).repeat(32);
@@ -40,7 +40,7 @@ function frameOf(reported: BootstrapRecord, formatLevel: number): PeerBootstrap 
 function hello(nodeId: string, change: Partial<PeerHello> = {}): PeerHello {
   return {
     kind: 'hello',
-    ...ownVersions,
+    ...localVersions,
     formatLevelMax: 1,
     nodeId,
     to: 'n1',
@@ -61,7 +61,7 @@ function viewOf(nodeId: string): ClusterView {
 
 function forming(nodeId: string): Bootstrapper {
   return new Bootstrapper({
-    own: own(nodeId),
+    localIdentity: own(nodeId),
     view: viewOf(nodeId),
     newClusterId: () => 'c'.repeat(32),
     newSecret: () => secret,
@@ -73,7 +73,7 @@ describe('first start', () => {
     const first = forming('n1');
     expect(first.begin().kind).toBe('wait');
     expect(first.onEmptyPeer(hello('n2')).kind).toBe('wait');
-    expect(first.missing).toEqual(['n3']);
+    expect(first.missingMembers).toEqual(['n3']);
     expect(first.onEmptyPeer(hello('n2')).kind).toBe('wait');
     expect(first.onEmptyPeer(hello('n3'))).toEqual(joined);
   });
@@ -87,7 +87,7 @@ describe('first start', () => {
 
   test('the cluster starts at the highest level that all members support', () => {
     const first = new Bootstrapper({
-      own: { ...own('n1'), formatLevelMax: 5 },
+      localIdentity: { ...own('n1'), formatLevelMax: 5 },
       view: viewOf('n1'),
       newClusterId: () => 'c'.repeat(32),
       newSecret: () => secret,
@@ -132,7 +132,7 @@ describe('first start', () => {
 
   test('a wiped member stops instead of voting under its old identity', () => {
     const emptied = new Bootstrapper({
-      own: { ...own('n2'), instanceId: 'b'.repeat(32) },
+      localIdentity: { ...own('n2'), instanceId: 'b'.repeat(32) },
       view: viewOf('n2'),
       newClusterId: () => '',
       newSecret: () => secret,
@@ -149,7 +149,7 @@ describe('first start', () => {
     first.onEmptyPeer(hello('n2'));
     first.onPeerDisconnected('n2');
     expect(first.onEmptyPeer(hello('n3')).kind).toBe('wait');
-    expect(first.missing).toEqual(['n2']);
+    expect(first.missingMembers).toEqual(['n2']);
     expect(first.onEmptyPeer(hello('n2'))).toEqual(joined);
   });
 
@@ -162,7 +162,7 @@ describe('first start', () => {
 
   test('a single-node cluster bootstraps alone', () => {
     const alone = new Bootstrapper({
-      own: { ...own('n1'), memberIds: ['n1'] },
+      localIdentity: { ...own('n1'), memberIds: ['n1'] },
       view: new ClusterView('n1', [{ nodeId: 'n1', address: 'n1:1' }]),
       newClusterId: () => 'c'.repeat(32),
       newSecret: () => secret,

@@ -13,8 +13,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { fingerprintOf } from '../../src/certificates/verify.js';
-import { loadDenied, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from '../../src/server/config/tls.js';
+import { certificateFingerprint } from '../../src/certificates/verify.js';
+import { loadDenyList, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from '../../src/server/config/tls.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
 import { systemClock } from '../../src/server/platform.js';
@@ -69,14 +69,14 @@ function watched(meanwhile = (_certs: string): void => undefined): {
     timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
     report: ({ kind }: NodeEvent) => void reported.push(kind),
     load,
-    loadDenied: () => loadDenied(tls, 'n1'),
-    version: () => tlsFilesVersion(tls, 'n1'),
+    loadDenyList: () => loadDenyList(tls, 'n1'),
+    filesVersion: () => tlsFilesVersion(tls, 'n1'),
     applyPolicy: (policy: TlsPolicy) => {
       used++;
-      denied.splice(0, Infinity, ...policy.rules.denied);
+      denied.splice(0, Infinity, ...policy.rules.denyList);
     },
   };
-  const [version, proofs] = [options.version(), load()];
+  const [version, proofs] = [options.filesVersion(), load()];
   meanwhile(certs);
   const own = new CertificateReloader(options as never, proofs, version);
   expect(own.warnings).toBe('');
@@ -159,7 +159,7 @@ test('the trusted CAs have distinct labels in the metrics', () => {
   const next = caOf();
   appendFileSync(join(certs, 'ca.crt'), next.pem);
   poll();
-  expect(own.caExpiries.map(({ label }) => label)).toEqual([...before, fingerprintOf(next.certificate)]);
+  expect(own.caExpiries.map(({ label }) => label)).toEqual([...before, certificateFingerprint(next.certificate)]);
   expect(own.caExpiries[1]?.leftMs).toBeGreaterThan(29 * dayMs);
 });
 

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Validity } from '../../src/certificates/issue.js';
-import { fingerprintOf } from '../../src/certificates/verify.js';
+import { certificateFingerprint } from '../../src/certificates/verify.js';
 import { connect } from '../../src/client/index.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
-import { loadDenied, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from '../../src/server/config/tls.js';
+import { loadDenyList, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from '../../src/server/config/tls.js';
 import { loadTls } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
@@ -58,11 +58,11 @@ function watch(tls: TlsConfig): Watched {
     timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
     report: (event: NodeEvent) => events.push(event),
     load: () => load(tls, nowMs),
-    loadDenied: () => loadDenied(tls, 'n1'),
-    version: () => tlsFilesVersion(tls, 'n1'),
+    loadDenyList: () => loadDenyList(tls, 'n1'),
+    filesVersion: () => tlsFilesVersion(tls, 'n1'),
     applyPolicy: (policy: TlsPolicy) => used.push(policy),
   };
-  const own = new CertificateReloader(options as never, load(tls), options.version());
+  const own = new CertificateReloader(options as never, load(tls), options.filesVersion());
   const pollAt = (elapsedMs: number): void => {
     nowMs = startMs + elapsedMs;
     poll();
@@ -132,13 +132,13 @@ test('a mistyped line of the deny list does not delay the others', () => {
   const { own, used, pollAt } = watch(tls);
   write(tls, { denied: 'orders\nkvorum://shop/user/stock\n' });
   pollAt(0);
-  expect(used.map(({ rules }) => [...rules.denied])).toEqual([['kvorum://shop/user/stock']]);
+  expect(used.map(({ rules }) => [...rules.denyList])).toEqual([['kvorum://shop/user/stock']]);
   expect(own.warnings).toMatch('line 1 must be');
 });
 
 test('a node whose own CA is denied does not start', () => {
   const tls = secretOf([root], n1);
-  write(tls, { denied: fingerprintOf(root.certificate) });
+  write(tls, { denied: certificateFingerprint(root.certificate) });
   expect(() => load(tls)).toThrow('its CA (CN=root) is denied');
 });
 
@@ -153,7 +153,7 @@ describe('the expiry of a CA', () => {
   ])('is announced in the log, the status and the metrics: %s', (_name, { certificate }, make) => {
     const { own, events, pollAt } = watch(make());
     for (const days of [9, 10.5, 11, 33.5, 34, 39.5]) pollAt(days * dayMs);
-    const fingerprint = fingerprintOf(certificate);
+    const fingerprint = certificateFingerprint(certificate);
     const warning = { kind: 'certificateEnds', authority: 'CN=ending', fingerprint };
     expect(events).toEqual([29, 6, 0].map((daysLeft) => ({ ...warning, daysLeft })));
     expect(own.warnings).toBe('the CA certificate CN=ending expires in 0.5 days');

@@ -26,8 +26,8 @@ describe('cluster time', () => {
   test('a leader continues from the largest timestamp in its log', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
-    cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
-    cluster.log(2, { clusterTimeMs: 300, wallTimeMs: 0 });
+    cluster.recordAppended(1, { clusterTimeMs: 700, wallTimeMs: 0 });
+    cluster.recordAppended(2, { clusterTimeMs: 300, wallTimeMs: 0 });
     cluster.startLeading();
     clock.now += 100;
     expect(cluster.stamp().clusterTimeMs).toBe(800);
@@ -37,10 +37,10 @@ describe('cluster time', () => {
   test('a timestamp that was truncated from the log does not count', () => {
     const clock = new ManualClock();
     const cluster = new ClusterClock(clock, 150, beginning);
-    cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
-    cluster.log(2, { clusterTimeMs: 900, wallTimeMs: 0 });
-    cluster.log(3, { clusterTimeMs: 5_000, wallTimeMs: 0 });
-    cluster.settle(1);
+    cluster.recordAppended(1, { clusterTimeMs: 700, wallTimeMs: 0 });
+    cluster.recordAppended(2, { clusterTimeMs: 900, wallTimeMs: 0 });
+    cluster.recordAppended(3, { clusterTimeMs: 5_000, wallTimeMs: 0 });
+    cluster.commitThrough(1);
     cluster.truncateFrom(2);
     cluster.startLeading();
     expect(cluster.stamp().clusterTimeMs).toBe(700);
@@ -54,7 +54,7 @@ describe('cluster time', () => {
     const receive = (afterMs: number): void => cluster.advance((clock.now += afterMs));
     receive(100);
     clock.now += 60;
-    cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
+    cluster.recordAppended(1, { clusterTimeMs: 700, wallTimeMs: 0 });
     receive(40);
     receive(100);
     const lastContactMs = clock.now;
@@ -84,7 +84,7 @@ describe('cluster time', () => {
     const cluster = new ClusterClock(clock, 150, beginning);
     cluster.startLeading();
     clock.now += 100;
-    cluster.log(1, { clusterTimeMs: 700, wallTimeMs: 0 });
+    cluster.recordAppended(1, { clusterTimeMs: 700, wallTimeMs: 0 });
     cluster.stopLeading();
     cluster.advance(clock.now);
     cluster.startLeading();

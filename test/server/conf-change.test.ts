@@ -270,7 +270,7 @@ describe('a joining learner', () => {
     expect(rounds.isReady('n4')).toBe(true);
     rounds.recordProgress('n4', 7_100, 9_000, 6_000);
     expect(rounds.isReady('n4'), 'it fell behind again').toBe(false);
-    rounds.keep([]);
+    rounds.retainOnly([]);
     rounds.recordProgress('n4', 9_000, 9_000, 7_000);
     expect(rounds.isReady('n4')).toBe(false);
   });

@@ -5,8 +5,8 @@ import { describe, expect, it } from 'vitest';
 import { planDescriptors, type DescriptorPlan } from '../../src/server/resources/descriptor-plan.js';
 import { openFilesOfProcess, parseSoftLimit } from '../../src/server/resources/open-files.js';
 
-const plan = (limit: number, openCount = 20, otherMembers = 2, clientsMax = 10_000) =>
-  planDescriptors({ openFiles: { limit, source: 'the system', openCount }, otherMembers, clientsMax });
+const plan = (limit: number, openCount = 20, peerCount = 2, clientsMax = 10_000) =>
+  planDescriptors({ openFiles: { limit, source: 'the system', openCount }, peerCount, clientsMax });
 
 describe('descriptors', () => {
   it('are never overcommitted, and go to the node itself first', () => {
@@ -58,7 +58,7 @@ describe('descriptors', () => {
 
   it('are budgeted conservatively when the limit is unknown', () => {
     const openFiles = { limit: 1_024, source: 'the system', openCount: undefined } as const;
-    const uncounted = planDescriptors({ openFiles, otherMembers: 2, clientsMax: 10_000 });
+    const uncounted = planDescriptors({ openFiles, peerCount: 2, clientsMax: 10_000 });
     expect(uncounted.clientsMax).toBeLessThan(plan(1_024).clientsMax);
   });
 });

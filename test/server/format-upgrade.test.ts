@@ -2,7 +2,7 @@
 // incoming commands and entries.
 
 import { describe, expect, test } from 'vitest';
-import { currentSoftware, type Software } from '../../src/kv/format-level.js';
+import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import type { Message } from '../../src/raft/messages.js';
 import type { LogEntry } from '../../src/raft/types.js';
 import { checkLogLevels, checkPayloads } from '../../src/server/replica/entry-checks.js';
@@ -19,7 +19,7 @@ import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
 import { VirtualTime } from './snapshot-world.js';
 
-const newer: Software = { ...currentSoftware, formatLevelMax: 3 };
+const newer: FormatSupport = { ...currentFormatSupport, formatLevelMax: 3 };
 const times = { clusterTimeMs: 5, wallTimeMs: 6 };
 
 /** Node n1 of three leads at level 1. All three support levels up to 3. */
@@ -37,7 +37,7 @@ class Bench {
   isFull = false;
   private requestId = 0;
 
-  constructor(software: Software = newer) {
+  constructor(software: FormatSupport = newer) {
     const ids = ['n1', 'n2', 'n3'];
     const members = ids.map((nodeId) => ({ nodeId, address: `${nodeId}:1` }));
     const step = (input: LoopInput): unknown => {
@@ -189,8 +189,8 @@ test('the level of a state is at least the bootstrap level, even before that ent
 });
 
 describe('a command of a higher level', () => {
-  const ahead: Software = { formatLevelMax: 2, commandLevels: { ...currentSoftware.commandLevels, put: 2 } };
-  const older: Software = { ...currentSoftware, formatLevelMax: 1 };
+  const ahead: FormatSupport = { formatLevelMax: 2, commandLevels: { ...currentFormatSupport.commandLevels, put: 2 } };
+  const older: FormatSupport = { ...currentFormatSupport, formatLevelMax: 1 };
   const bytes = encodeCommand(command(put('k', 'v'), 1));
   const entriesOf = (level: number): LogEntry[] => [
     { index: 1, term: 1, kind: 'noop', payload: new Uint8Array() },
@@ -231,9 +231,9 @@ describe('a command of a higher level', () => {
   });
 
   test('is not proposed by the leader itself', () => {
-    const software: Software = {
+    const software: FormatSupport = {
       formatLevelMax: 2,
-      commandLevels: { ...currentSoftware.commandLevels, expireTables: 2 },
+      commandLevels: { ...currentFormatSupport.commandLevels, expireTables: 2 },
     };
     const state = { formatLevel: 1 };
     const levels: (number | undefined)[] = [];

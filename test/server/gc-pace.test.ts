@@ -41,7 +41,7 @@ function pacedWriter() {
     /** Runs one GC batch, and returns the pause that follows it. */
     remove() {
       timers.shift()?.callback();
-      writer.remove();
+      writer.runBetweenFlushes();
       nowMs += 100;
       store.drain();
       return timers[0]?.delayMs;

@@ -88,12 +88,12 @@ export class HeavyWorld {
       sessionLimiter: new SessionLimiter({ clock: this.time.clock, addressPercent: 25 }),
       checkWrite: () => undefined,
       slotOf: () => undefined,
-      raiseFormat: (caller, { requestId }) => {
+      upgradeFormat: (caller, { requestId }) => {
         this.raises++;
         caller.respond({ kind: 'formatRaised', requestId, formatLevel: 1 });
       },
-      members: () => undefined,
-      corrupted: (error) => {
+      handleMemberRequest: () => undefined,
+      onCorruption: (error) => {
         throw error;
       },
       wake,

@@ -57,7 +57,7 @@ class World {
   heartbeat(isDiskLow = false): void {
     this.settle();
     this.writer.checkPins(isDiskLow);
-    this.writer.remove();
+    this.writer.runBetweenFlushes();
     this.settle();
   }
 
@@ -187,7 +187,7 @@ describe('compacted history', () => {
     world.apply(put('a', '1'), put('a', '2'), 'compact');
     world.settle();
     world.nowMs += gcPriorityMs;
-    world.writer.remove();
+    world.writer.runBetweenFlushes();
     const view = world.writer.openView([]);
     world.heartbeat();
     expect(world.read(view, 'V/')).toHaveLength(2);

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import type { Done } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { termMax } from '../../src/base/term-limit.js';
-import { currentSoftware, type Software } from '../../src/kv/format-level.js';
+import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import { appliedKey } from '../../src/kv/records/schema.js';
 import type { OpenStore } from '../../src/kv/store.js';
 import type { AppliedConfiguration } from '../../src/kv/tables/configuration.js';
@@ -16,11 +16,11 @@ import type { Peers } from '../../src/server/peers/peers.js';
 import { readClusterRecord, writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { Services } from '../../src/server/services.js';
 import { AccessMarker } from '../../src/storage/data-dir/access-marker.js';
-import { firstCurrent } from '../../src/storage/data-dir/current.js';
+import { initialCurrentFile } from '../../src/storage/data-dir/current.js';
 import { readCorruptionMarker, writeCorruptionMarker } from '../../src/storage/data-dir/corruption-marker.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import type { Member } from '../../src/wire/clients/responses.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 import { hashChunk } from '../../src/wire/snapshots/codec.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -60,7 +60,7 @@ class Bench {
   settled = 0;
   services: Services | undefined;
 
-  constructor(software = currentSoftware, pair = StorageBench.fresh(1)) {
+  constructor(software = currentFormatSupport, pair = StorageBench.fresh(1)) {
     this.pair = pair;
     pair.software = software;
     const { timers } = pair.world.options();
@@ -124,7 +124,7 @@ class Bench {
   }
 
   peer(nodeId: string): AuthenticatedPeer {
-    const { formatLevelMax } = ownVersions;
+    const { formatLevelMax } = localVersions;
     const incarnation = nodeId.padEnd(32, '0');
     return { nodeId, formatLevelMax, formatLevel: 1, incarnation, currentTerm: 7, catchingUp: false };
   }
@@ -255,7 +255,7 @@ it('a membership change closes no link before the output of the Raft core is pro
 
 describe('a member whose log has a term that no peer accepts', () => {
   it('repairs the log from the others, and continues in their highest term', () => {
-    const bench = new Bench(currentSoftware, StorageBench.fresh(1, undefined, termMax + 1));
+    const bench = new Bench(currentFormatSupport, StorageBench.fresh(1, undefined, termMax + 1));
     bench.open();
     expect(bench.lifecycle.state.kind).toBe('recovering');
     bench.respond('n2');
@@ -266,7 +266,7 @@ describe('a member whose log has a term that no peer accepts', () => {
   });
 
   it('needs no repair up to the term limit', () => {
-    const bench = new Bench(currentSoftware, StorageBench.fresh(1, undefined, termMax));
+    const bench = new Bench(currentFormatSupport, StorageBench.fresh(1, undefined, termMax));
     bench.open();
     expect(bench.lifecycle.running?.replica.raft.currentTerm).toBe(termMax);
   });
@@ -374,8 +374,8 @@ describe('a full disk', () => {
 });
 
 describe('a node whose software is below the level of the cluster', () => {
-  const older: Software = { ...currentSoftware, formatLevelMax: 1 };
-  const newer: Software = { ...currentSoftware, formatLevelMax: 2 };
+  const older: FormatSupport = { ...currentFormatSupport, formatLevelMax: 1 };
+  const newer: FormatSupport = { ...currentFormatSupport, formatLevelMax: 2 };
   const formatErrors = (bench: Bench): unknown[] =>
     bench.failures.map((error) => (KvorumError.is(error) ? error.code : error.message));
 
@@ -384,7 +384,7 @@ describe('a node whose software is below the level of the cluster', () => {
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
     expect(bench.lifecycle.state.kind).toBe('opening');
-    expect(readCorruptionMarker(bench.pair.world.disk, firstCurrent)).toBeUndefined();
+    expect(readCorruptionMarker(bench.pair.world.disk, initialCurrentFile)).toBeUndefined();
     expect([...bench.stores.contents.keys()]).toEqual(['db']);
   });
 
@@ -400,7 +400,7 @@ describe('a node whose software is below the level of the cluster', () => {
     bench.stores.contents.set('db', appliedAt(5, 2, 2));
     bench.open();
     expect(bench.lifecycle.status()).toMatchObject({ state: 'running', formatLevel: 2, formatLevelMax: 2 });
-    expect(bench.lifecycle.own()).toMatchObject({ formatLevelMax: 2, claim: { formatLevel: 2 } });
+    expect(bench.lifecycle.peerIdentity()).toMatchObject({ formatLevelMax: 2, claim: { formatLevel: 2 } });
   });
 
   it('stops when an authenticated member is at a higher level', () => {
@@ -429,14 +429,14 @@ describe('a node whose software is below the level of the cluster', () => {
     const bench = new Bench(older, StorageBench.fresh(1, raise));
     expect(() => bench.open()).toThrow(expect.objectContaining({ code: 'FORMAT' }));
     expect(bench.lifecycle.state.kind).toBe('opening');
-    expect(readCorruptionMarker(bench.pair.world.disk, firstCurrent)).toBeUndefined();
+    expect(readCorruptionMarker(bench.pair.world.disk, initialCurrentFile)).toBeUndefined();
     const upgraded = new Bench(newer, bench.pair);
     upgraded.open();
     expect(upgraded.lifecycle.status()).toMatchObject({ state: 'running', formatLevel: 1 });
   });
 
   it('as a new leader, permanently rejects only what the confirmed level does not support', () => {
-    const ahead: Software = { ...newer, commandLevels: { ...currentSoftware.commandLevels, put: 2 } };
+    const ahead: FormatSupport = { ...newer, commandLevels: { ...currentFormatSupport.commandLevels, put: 2 } };
     const bench = new Bench(ahead, StorageBench.fresh(1, raise));
     bench.open();
     const { replica } = bench.lifecycle.running ?? expect.unreachable();
@@ -470,7 +470,7 @@ describe('a node whose software is below the level of the cluster', () => {
   });
 
   it('uses the bootstrap level before the bootstrap entry is applied', () => {
-    const ahead: Software = { ...newer, commandLevels: { ...currentSoftware.commandLevels, put: 2 } };
+    const ahead: FormatSupport = { ...newer, commandLevels: { ...currentFormatSupport.commandLevels, put: 2 } };
     const bench = new Bench(ahead);
     const bootstrap = { ...bench.pair.bootstrap, formatLevel: 2 };
     writeClusterRecord(bench.pair.world.disk, { ...bench.pair.record, bootstrap, hasCurrentFile: true });

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { lintMetrics } from './metrics-lint.js';
 import { Credentials } from '../../src/certificates/credentials.js';
-import { fingerprintOf } from '../../src/certificates/verify.js';
+import { certificateFingerprint } from '../../src/certificates/verify.js';
 import { tlsFilesVersion } from '../../src/server/config/tls.js';
 import { Listeners } from '../../src/server/listeners.js';
 import type { NodeEvent } from '../../src/server/events.js';
@@ -297,11 +297,12 @@ describe('the authentication metrics', () => {
     const named = (text: string): { source: string; text: string } => ({ source: 'test', text });
     const texts = { ca: named(own.ca), certificate: named(own.cert), key: named(own.key) };
     const credentials = new Credentials(texts, Date.now());
-    const rules = { cluster: 'shop', names: new Map<string, string>(), denied: new Set<string>() };
-    const tls = clients && { ...rules, folder: '/nowhere', clients };
+    const names = new Map<string, string>();
+    const rules = { cluster: 'shop', identityByDnsName: names, denyList: new Set<string>() };
+    const tls = clients && { cluster: rules.cluster, names, folder: '/nowhere', clients };
     const listeners = new Listeners(
       { nodeId: 'n1', listen, health: undefined, tls, passphrase: undefined, isInsecure: true },
-      tls && { policy: { credentials, rules, clients: tls.clients }, version: tlsFilesVersion(tls, 'n1') },
+      tls && { policy: { credentials, rules, clients: tls.clients }, filesVersion: tlsFilesVersion(tls, 'n1') },
       { limits: {}, report: () => undefined, routes: () => ({}) },
     );
     onTestFinished(() => listeners.close());
@@ -331,7 +332,7 @@ describe('the authentication metrics', () => {
     };
     const days = [
       ['node', 10],
-      [fingerprintOf(ca.certificate), 30],
+      [certificateFingerprint(ca.certificate), 30],
     ];
     expect(await daysOf(listenersAt('127.0.0.1:7401', 'required'))).toEqual(days);
     expect(await daysOf(listenersAt('127.0.0.1:7401', undefined))).toEqual([]);

@@ -18,7 +18,7 @@ import { encodeBootstrap } from '../../src/wire/commands/entry-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerBootstrap, PeerFrame, PeerHello, PeerRejection } from '../../src/wire/peers/frames.js';
 import type { SnapshotCursor, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 import { VirtualTime } from './snapshot-world.js';
 export const cursor: SnapshotCursor = { kind: 'snapshotCursor', sendingId: 7, revision: 5, sub: 1 };
 export const secret = new ClusterSecret(new Uint8Array(32).fill(9));
@@ -33,14 +33,14 @@ export const bootstrap = {
 };
 
 export function memberSide(nodeId: string, change: Partial<AuthenticatedPeer> = {}, known = secret): MemberIdentity {
-  const { formatLevelMax = ownVersions.formatLevelMax, ...others } = change;
+  const { formatLevelMax = localVersions.formatLevelMax, ...others } = change;
   const claim = { incarnation: 'b'.repeat(32), formatLevel: 1, currentTerm: 5, catchingUp: false, ...others };
   return { kind: 'member', nodeId, formatLevelMax, bootstrap, secret: known, claim };
 }
 
 export function emptySide(nodeId: string): LocalPeerIdentity {
   const instanceId = nodeId.slice(1).repeat(32);
-  const { formatLevelMax } = ownVersions;
+  const { formatLevelMax } = localVersions;
   return { kind: 'empty', nodeId, formatLevelMax, instanceId, memberIds: ['n1', 'n2', 'n3'] };
 }
 
@@ -98,14 +98,14 @@ export class Bench {
       timers: time.timers,
       certifiedCluster: undefined,
       entropy: { bytes: () => nonceOf(++this.drawn) },
-      own: () => this.side,
+      localIdentity: () => this.side,
       checkHello: () => this.helloVerdict,
       checkPeer: () => this.verdict,
-      authenticated: ({ nodeId }, hasLost) => void this.authentications.push({ peer: nodeId, hasLost }),
-      empty: ({ nodeId }) => void this.empties.push(nodeId),
+      onAuthenticated: ({ nodeId }, hasLost) => void this.authentications.push({ peer: nodeId, hasLost }),
+      onEmptyPeer: ({ nodeId }) => void this.empties.push(nodeId),
       emptyPeerDisconnected: (peer) => void this.empties.splice(this.empties.indexOf(peer), 1),
-      removed: () => void this.removals++,
-      rejected: ({ code }) => void this.rejectedPeers.push(code),
+      onRemoved: () => void this.removals++,
+      onRejected: ({ code }) => void this.rejectedPeers.push(code),
       bootstrapReceived: (_peer, frame) => void this.reported.push(frame),
       bootstrapFrameFor: (_peer, _instanceId, echoes) => ({
         kind: 'bootstrap',
@@ -114,18 +114,18 @@ export class Bench {
         formatLevel: 1,
         echoes,
       }),
-      up: (peer) => void this.up.push(peer),
-      down: nothing,
-      relay: nothing,
+      onPeerUp: (peer) => void this.up.push(peer),
+      onPeerDown: nothing,
+      onForwardedFrame: nothing,
       linkLost: nothing,
       unreachable: (peer) => void this.unreached.push(peer),
       currentTerm: () => this.currentTerm,
-      message: (message) => void this.messages.push(message.kind),
-      snapshot: (peer, frame) => {
+      onRaftMessage: (message) => void this.messages.push(message.kind),
+      onSnapshotFrame: (peer, frame) => {
         this.received.push({ peer, frame });
         this.onSnapshot();
       },
-      stateHash: nothing,
+      onStateHash: nothing,
       wake: nothing,
     });
   }

@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
-import { commandLevels, currentSoftware } from '../../src/kv/format-level.js';
+import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { anonymous, toPrincipal, type Principal } from '../../src/server/api/caller.js';
 import { leaseKeysResponse, leasesResponse } from '../../src/server/api/lease-responses.js';
@@ -45,7 +45,7 @@ describe('proposed writes', () => {
     const [batch] = batchesOf(level, [writeOf(anonymous), writeOf(ada)]);
     const own = batch?.writes.map((write) => write.command);
     expect(own?.map(({ principal }) => principal)).toEqual([undefined, 'kvorum://shop/user/ada']);
-    const read = decodeEntryPayload(batch?.payload ?? new Uint8Array(), currentSoftware).commands;
+    const read = decodeEntryPayload(batch?.payload ?? new Uint8Array(), currentFormatSupport).commands;
     expect(JSON.stringify(read)).toBe(JSON.stringify(own));
   });
 
@@ -78,7 +78,7 @@ describe('proposed writes', () => {
 
 describe('a new leader that has not applied all that was committed', () => {
   const rejection = (principal: Principal, formatLevel: number, isNewest: boolean): string | undefined =>
-    checkPrincipalLevel({ principal }, formatLevel, isNewest, currentSoftware)?.code;
+    checkPrincipalLevel({ principal }, formatLevel, isNewest, currentFormatSupport)?.code;
 
   test('rejects authenticated writes while its own level has no principals', () => {
     expect(rejection(ada, level - 1, false)).toBe('UNAVAILABLE');
@@ -133,7 +133,7 @@ describe('leases', () => {
   }
   table.attach(1_000, 'k');
   table.attach(1_500, 'k');
-  const state = { clusterTimeMs: 0, leasesAfter: (id: number, limit: number) => table.after(id, limit) };
+  const state = { clusterTimeMs: 0, leasesAfter: (id: number, limit: number) => table.leasesAfter(id, limit) };
   const listed = (principal: Principal, limit: number): number[] => {
     const ids: number[] = [];
     for (;;) {

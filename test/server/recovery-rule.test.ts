@@ -3,7 +3,7 @@
 
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { RepairGate } from '../../src/server/replica/repair-gate.js';
+import { RepairCatchUp } from '../../src/server/replica/repair-gate.js';
 import { repairRequestIds } from '../../src/wire/peers/read-index-ids.js';
 import type { LoopInput } from '../../src/server/replica/loop.js';
 import { Incarnations } from '../../src/server/peers/incarnations.js';
@@ -15,7 +15,7 @@ const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
 describe('a member that recovers', () => {
   test('waits for every other member, and starts in the highest reported term', () => {
     const recovering = new RecoveryRule({ nodeId: 'n2', voters: () => [three] });
-    expect(recovering.missing).toEqual(['n1', 'n3']);
+    expect(recovering.missingMembers).toEqual(['n1', 'n3']);
     expect(recovering.record({ nodeId: 'n1', currentTerm: 9 })).toEqual({ kind: 'wait', missing: ['n3'] });
     expect(recovering.record({ nodeId: 'n3', currentTerm: 4 })).toEqual({ kind: 'rebuild', termFloor: 9 });
   });
@@ -51,7 +51,7 @@ describe('a member that recovers', () => {
     recovering.record({ nodeId: 'n3', currentTerm: 5 });
     recovering.record({ nodeId: 'n4', currentTerm: 6 });
     expect(recovering.record({ nodeId: 'n5', currentTerm: 2 })).toEqual({ kind: 'rebuild', termFloor: 6 });
-    expect(recovering.damaged).toEqual(['n2']);
+    expect(recovering.corruptMembers).toEqual(['n2']);
   });
 
   test('needs half of an even number of members, since one of two knows whom they elected', () => {
@@ -115,8 +115,12 @@ describe('a member that recovers', () => {
 });
 
 describe('the current process of a peer', () => {
-  const proved = (received: Incarnations, letter: string, challengedAt = received.challenge(), isDialed = false) =>
-    received.onAuthenticated('n2', letter, challengedAt, isDialed);
+  const proved = (
+    received: Incarnations,
+    letter: string,
+    challengedAt = received.nextChallengeTime(),
+    isDialed = false,
+  ) => received.onAuthenticated('n2', letter, challengedAt, isDialed);
 
   test('is the one that authenticated last, any number of times', () => {
     const received = new Incarnations();
@@ -124,12 +128,12 @@ describe('the current process of a peer', () => {
     expect(proved(received, 'a')).toBe('known');
     expect(proved(received, 'b')).toBe('newer');
     expect(proved(received, 'b')).toBe('known');
-    expect(received.onAuthenticated('n3', 'b', received.challenge(), false)).toBe('newer');
+    expect(received.onAuthenticated('n3', 'b', received.nextChallengeTime(), false)).toBe('newer');
   });
 
   test('is not one whose challenge predates the proof of another', () => {
     const received = new Incarnations();
-    const early = received.challenge();
+    const early = received.nextChallengeTime();
     proved(received, 'a');
     proved(received, 'b');
     for (const isDialed of [false, true]) {
@@ -145,7 +149,7 @@ describe('the current process of a peer', () => {
     expect(proved(received, 'copy')).toBe('newer');
     expect(proved(received, 'original')).toBe('duplicate');
     expect(proved(received, 'copy')).toBe('known');
-    expect(proved(received, 'original', received.challenge(), true)).toBe('newer');
+    expect(proved(received, 'original', received.nextChallengeTime(), true)).toBe('newer');
     expect(proved(received, 'original')).toBe('known');
     expect(proved(received, 'copy')).toBe('duplicate');
     expect(proved(received, 'restarted')).toBe('newer');
@@ -171,7 +175,7 @@ describe('catching up', () => {
     durableIndex: number;
   }
 
-  function bench(): { view: View; requested: number[]; catchUp: RepairGate; isOver: () => boolean } {
+  function bench(): { view: View; requested: number[]; catchUp: RepairCatchUp; isOver: () => boolean } {
     const view: View = { leaderId: undefined, appliedIndex: 0, durableIndex: 0 };
     const requested: number[] = [];
     let over = 0;
@@ -182,7 +186,7 @@ describe('catching up', () => {
       else if (input.kind === 'caughtUp' && over === 1) reported++;
       else expect.unreachable(input.kind);
     };
-    const catchUp = new RepairGate({ raft: view, loop: { step } }, 100, () => over++);
+    const catchUp = new RepairCatchUp({ raft: view, loop: { step } }, 100, () => over++);
     return { view, requested, catchUp, isOver: () => over === 1 && reported === 1 };
   }
 

@@ -5,8 +5,8 @@ import { Prng } from '../../src/base/prng.js';
 import type { Caller, Principal, ResponseFrame } from '../../src/server/api/caller.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
 import { forwarderLimits } from '../../src/server/relay/forwarder.js';
-import type { RelayState } from '../../src/server/peers/links.js';
-import { Relay } from '../../src/server/relay/relay.js';
+import type { ForwardingState } from '../../src/server/peers/links.js';
+import { RequestForwarding } from '../../src/server/relay/relay.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { RelayFrame } from '../../src/wire/peers/relay-frames.js';
@@ -31,14 +31,14 @@ const written = (requestId: number, revision: number): ResponseFrame => ({
 /** The follower `f` and the leader `l`. */
 class Pair {
   readonly world = new FakeWorld();
-  state: RelayState = 'up';
+  state: ForwardingState = 'up';
   isLinkFull = false;
   readonly served: { caller: Caller; frame: RequestFrame }[] = [];
   readonly responses: ResponseFrame[] = [];
   readonly leader = this.relayOf('l', 1);
   follower = this.relayOf('f', 2);
 
-  relayOf(nodeId: string, seed: number): Relay {
+  relayOf(nodeId: string, seed: number): RequestForwarding {
     const { clock, timers } = this.world.env;
     const random = new Prng(seed);
     const sendRelay = (peer: string, frame: RelayFrame): boolean => {
@@ -47,7 +47,7 @@ class Pair {
       timers.set(1, () => (peer === 'l' ? this.leader : this.follower).receive(nodeId, sent));
       return true;
     };
-    const relay: Relay = new Relay({
+    const relay: RequestForwarding = new RequestForwarding({
       nodeId,
       clock,
       timers,

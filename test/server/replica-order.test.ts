@@ -1,7 +1,7 @@
 // The assertions on the order of commit, apply, flush and log compaction.
 
 import { expect, test } from 'vitest';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import { assertOrder } from '../../src/server/replica/invariants.js';
 import { FakeStore } from '../kv/fake-store.js';
@@ -36,7 +36,7 @@ test.each([1, 3])('the applier rejects entry %i after entry 1', (index) => {
     {
       env: new VirtualTime(),
       config: { sliceMs: 2 },
-      software: currentSoftware,
+      software: currentFormatSupport,
       stateMachine,
       store,
       fail: ignore,

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { CommandResult, SessionHeader } from '../../src/kv/commands.js';
-import { commandLevels, currentSoftware } from '../../src/kv/format-level.js';
+import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import { Proposals, type PendingWrite } from '../../src/server/api/proposals.js';
 import type { Reads } from '../../src/server/api/reads.js';
@@ -11,7 +11,7 @@ import { Requests } from '../../src/server/api/requests.js';
 import type { StatusRequests } from '../../src/server/api/status-requests.js';
 import { SessionLimiter } from '../../src/server/api/session-limiter.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../kv/helpers.js';
 import { ClientsWorld, FakeCaller } from './websocket-world.js';
@@ -35,9 +35,9 @@ function world(getAt: (key: string) => undefined) {
     checkWrite: () => undefined,
     slotOf: () => sessionSlot,
     statuses: {} as StatusRequests,
-    raiseFormat: () => undefined,
-    members: () => undefined,
-    corrupted: (error) => damaged.push(error),
+    upgradeFormat: () => undefined,
+    handleMemberRequest: () => undefined,
+    onCorruption: (error) => damaged.push(error),
     wake: () => undefined,
   });
   return { requests, proposals, damaged };
@@ -79,7 +79,7 @@ test('a client supports session slots if its hello says so', () => {
   const node = new ClientsWorld();
   for (const formatLevelMax of [commandLevels.sessionSlot - 1, commandLevels.sessionSlot]) {
     node.clients.accept(formatLevelMax);
-    const hello = { kind: 'hello', ...ownVersions, formatLevelMax, clusterId: undefined } as const;
+    const hello = { kind: 'hello', ...localVersions, formatLevelMax, clusterId: undefined } as const;
     node.send(formatLevelMax, hello, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1, level: 1 });
   }
   expect(node.requests.map(({ caller }) => caller.supportsSlots)).toEqual([false, true]);
@@ -147,7 +147,7 @@ describe('a response that cannot be built', () => {
     const caller = new FakeCaller();
     const failures: Error[] = [];
     const fail = (error: Error): void => void failures.push(error);
-    const software = currentSoftware;
+    const software = currentFormatSupport;
     const context = { env: time, config: { sliceMs: 2 }, software, stateMachine, store, fail };
     const applier = new Applier(context, {
       proposedEntries: proposals,

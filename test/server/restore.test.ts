@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { SavedPart } from '../../src/kv/backup/types.js';
 import { restoreStore, type RestoredStore } from '../../src/server/backup/restore.js';
 import { backupOf, header } from '../backup/samples.js';
@@ -30,7 +30,7 @@ class World {
       {
         stores: this.stores,
         storeName: 'db',
-        software: currentSoftware,
+        software: currentFormatSupport,
         wallTimeMs: 5,
         batchBytesMax: 100,
         read: (done) => {

@@ -59,7 +59,7 @@ test('a salvaged backup cannot pass for a complete one', () => {
 
 test('the loss of access control needs consent, and is recorded', () => {
   const report = new SalvageReport();
-  expect(() => report.loseAccess(false)).toThrow('--without-access-control');
-  report.loseAccess(true);
+  expect(() => report.recordAccessLoss(false)).toThrow('--without-access-control');
+  report.recordAccessLoss(true);
   expect(report.summary?.isAccessLost).toBe(true);
 });

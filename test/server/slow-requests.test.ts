@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { anonymous } from '../../src/server/api/caller.js';
 import type { Batch } from '../../src/server/api/proposals.js';
-import { SlowRequests, type RoundTimes, type TimedRead } from '../../src/server/api/slow-requests.js';
+import { SlowRequests, type ReadIndexTimes, type TimedRead } from '../../src/server/api/slow-requests.js';
 import type { NodeEvent } from '../../src/server/events.js';
 
 const caller = { principal: anonymous };
@@ -90,7 +90,7 @@ test('writes that fail with the leadership are reported once, and do not affect 
   expect(events).toMatchObject([{ outcome: 'unknown', fsyncMs: 5, replicationMs: 1_995, applyMs: 0 }]);
 });
 
-function readOf(kind: string, times?: RoundTimes): TimedRead {
+function readOf(kind: string, times?: ReadIndexTimes): TimedRead {
   return { caller, frame: { kind, timeoutMs: 5_000 }, deadlineMs: 5_000, times };
 }
 

@@ -186,7 +186,7 @@ describe('an offer', () => {
     fixture.chunk('history', fixture.history().slice(6), {}, 'n3');
     fixture.run(20);
     expect(fixture.take()).toEqual(['written 1']);
-    expect(fixture.target.receiver.failed).toBe(1);
+    expect(fixture.target.receiver.failedCount).toBe(1);
   });
 
   test('that is repeated runs one store operation at a time, and the last offer wins', () => {

@@ -122,7 +122,7 @@ test('a newer view with more history removed is skipped, and the transfer finish
   fixture.run(10);
   const { views } = source;
   for (let i = 0; i < 20; i++) source.write(1);
-  const gcProgress = encodeGcProgress({ startedThrough: 5, doneThrough: 5 });
+  const gcProgress = encodeGcProgress({ startedThroughRevision: 5, doneThroughRevision: 5 });
   source.store.writeBatch([{ type: 'put', key: gcProgressKey, value: gcProgress }], () => undefined);
   fixture.finish('n2');
   expect(source.ended).toEqual([{ peer: 'n2', installed: true }]);
@@ -179,7 +179,7 @@ describe('a transfer fails', () => {
     fixture.source.sender.start('n2');
     fixture.run(10);
     fixture.respond('n2', 0, 'refused');
-    expect(fixture.source.sender.failed).toBe(1);
+    expect(fixture.source.sender.failedCount).toBe(1);
     fixture.source.sender.start('n2');
     fixture.run(900);
     expect(fixture.offersTo('n2')).toBe(1);
@@ -314,7 +314,7 @@ describe('scheduling', () => {
     fixture.run(100);
     expect(fixture.chunks()).toEqual([]);
     fixture.finish('n2');
-    expect(fixture.source.sender.installed).toBe(1);
+    expect(fixture.source.sender.installedCount).toBe(1);
   });
 });
 

@@ -57,8 +57,8 @@ test('a transfer delivers the records of its source', () => {
   expect(world.time.run(1_000, () => source.ended.length > 0)).toBe(true);
   expect(source.ended).toEqual([{ peer: 'n2', installed: true }]);
   expect(target.staged[0]?.index).toBe(60);
-  expect([source.sender.startedCount, source.sender.installed, source.sender.failed]).toEqual([1, 1, 0]);
-  expect([target.receiver.startedCount, target.receiver.staged, target.receiver.failed]).toEqual([1, 1, 0]);
+  expect([source.sender.startedCount, source.sender.installedCount, source.sender.failedCount]).toEqual([1, 1, 0]);
+  expect([target.receiver.startedCount, target.receiver.stagedCount, target.receiver.failedCount]).toEqual([1, 1, 0]);
   expect(source.sender.bytesSent).toBe(target.receiver.bytesWritten);
   expect(source.sender.bytesSent).toBeGreaterThan(30_000);
   expect(world.violations).toEqual([]);
@@ -312,7 +312,7 @@ describe('a corrupt chunk', () => {
         expect(target).toBeGreaterThan(5);
         return;
       }
-      expect(receiver.receiver.failed).toBe(1);
+      expect(receiver.receiver.failedCount).toBe(1);
       expect(receiver.lines.join()).toMatch(/chunk \d+ of a snapshot has hash/);
       expect(receiver.stores.removed).toEqual([]);
     }

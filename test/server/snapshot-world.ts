@@ -5,7 +5,7 @@
 import { KvorumError } from '../../src/base/errors.js';
 import type { Clock, Done, Report, NodeTimers, Timers } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import type { OpenStore, Stores } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
@@ -230,7 +230,7 @@ export class Machine {
     this.respondsImmediately = true;
     for (let step = this.stateMachine.applyEntry(entry); step.kind === 'needs';) {
       const { range } = step;
-      this.store.fetchRange(range, (_error, records) => this.stateMachine.provide(range, records));
+      this.store.fetchRange(range, (_error, records) => this.stateMachine.provideRecords(range, records));
       step = this.stateMachine.applyEntry(entry);
     }
     this.makeDurable();
@@ -333,7 +333,7 @@ export class Machine {
     const { timers, send } = this.process();
     return new SnapshotReceiver({
       stores: this.stores,
-      software: currentSoftware,
+      software: currentFormatSupport,
       clock,
       timers,
       report: reportInto(this.lines, this.world.time),
@@ -341,7 +341,7 @@ export class Machine {
       stagingName: () => this.stagingName,
       isNeeded: () => this.isNeeded,
       send,
-      staged: (snapshot, released) => this.staged.push({ ...snapshot, released }),
+      onStaged: (snapshot, released) => this.staged.push({ ...snapshot, released }),
     });
   }
 }

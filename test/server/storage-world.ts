@@ -8,14 +8,14 @@ import { Prng } from '../../src/base/prng.js';
 import { appliedKey, configurationPrefix, encodeApplied } from '../../src/kv/records/schema.js';
 import { configurationRecord, type AppliedConfiguration } from '../../src/kv/tables/configuration.js';
 import { hashTableRecord } from '../../src/kv/tables/table.js';
-import { currentSoftware, type Software } from '../../src/kv/format-level.js';
+import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import type { OpenStore, Stores } from '../../src/kv/store.js';
 import { openDataDir, type BootOptions } from '../../src/server/lifecycle/data-dir.js';
 import { writeClusterRecord, type ClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { openStorage, removeUnusedStores, type OpenedStorage } from '../../src/server/lifecycle/storage.js';
-import { firstCurrent, writeCurrent, type Current } from '../../src/storage/data-dir/current.js';
+import { initialCurrentFile, writeCurrent, type CurrentFile } from '../../src/storage/data-dir/current.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { createWal } from '../../src/storage/wal/wal.js';
 import type { BootstrapRecord } from '../../src/wire/commands/entry-codec.js';
@@ -86,9 +86,9 @@ export const appliedAt = (
 ): StoreSnapshot => {
   const key = `${configurationPrefix}members`;
   const table = members === undefined ? [] : [{ key, value: configurationRecord.encode(members) }];
-  const [tablesHigh, tablesLow] = table[0] === undefined ? [0, 0] : hashTableRecord(key, table[0].value);
-  const hashes = { stateHigh: 1, stateLow: 2, contentHigh: 0, contentLow: 0 };
-  const tables = { tablesHigh, tablesLow };
+  const [tablesHashHigh, tablesHashLow] = table[0] === undefined ? [0, 0] : hashTableRecord(key, table[0].value);
+  const hashes = { stateHashHigh: 1, stateHashLow: 2, contentHashHigh: 0, contentHashLow: 0 };
+  const tables = { tablesHashHigh, tablesHashLow };
   const times = { clusterTimeMs: 0, wallTimeMs: 0 };
   const history = { compactedRevision: 0, supersededBytes: 0 };
   const record = { appliedIndex, term, ...hashes, ...tables, revision: 0, ...times, formatLevel, ...history };
@@ -100,7 +100,7 @@ export class StorageBench {
   readonly world: World;
   readonly stores: MemoryStores;
   readonly bootstrap: BootstrapRecord;
-  software: Software = currentSoftware;
+  software: FormatSupport = currentFormatSupport;
 
   constructor(world: World, stores?: MemoryStores) {
     this.world = world;
@@ -122,7 +122,7 @@ export class StorageBench {
   static fresh(seed: number, last?: Uint8Array, currentTerm = 4): StorageBench {
     const bench = new StorageBench(new World(seed));
     const { clusterId } = bench.bootstrap;
-    writeCurrent(bench.world.disk, firstCurrent);
+    writeCurrent(bench.world.disk, initialCurrentFile);
     writeClusterRecord(bench.world.disk, { ...bench.record, hasCurrentFile: true });
     const entries = Array.from({ length: 8 }, (_, i) => {
       const term = i < 5 ? 2 : 3;
@@ -155,7 +155,7 @@ export class StorageBench {
   }
 
   /** Restarts: removes unused stores and logs, and opens the current ones. */
-  restart(): { current: Current; found: OpenedStorage } {
+  restart(): { current: CurrentFile; found: OpenedStorage } {
     const directory = openDataDir(this.options);
     let found: OpenedStorage | undefined;
     removeUnusedStores(this.options.env, this.stores, directory.current, () => {

@@ -9,12 +9,12 @@ import {
   installSnapshot,
   type InstallHost,
   type InstallOutcome,
-  type Replaced,
+  type ReplacedReplica,
 } from '../../src/server/lifecycle/install.js';
 import { openStore } from '../../src/server/lifecycle/storage.js';
 import { repairStorage } from '../../src/server/lifecycle/repair.js';
 import { writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
-import { firstCurrent, readCurrent } from '../../src/storage/data-dir/current.js';
+import { initialCurrentFile, readCurrent } from '../../src/storage/data-dir/current.js';
 import { writeCorruptionMarker, type Corruption } from '../../src/storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../src/storage/disk/errno.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -59,9 +59,9 @@ describe('a snapshot install', () => {
   ): InstallOutcome['kind'] | undefined {
     let ended: InstallOutcome | undefined;
     const promised = { currentTerm, votedFor: 'n3', commitIndex: 5 };
-    const host: Replaced = {
+    const host: ReplacedReplica = {
       bootstrap: bench.bootstrap,
-      current: readCurrent(bench.world.disk) ?? firstCurrent,
+      current: readCurrent(bench.world.disk) ?? initialCurrentFile,
       isNeeded,
       hardState: () => promised,
       end: (done) => {
@@ -137,7 +137,7 @@ describe('a snapshot install', () => {
     // Committed through 5, with entries of term 3 after that.
     const raft = { commitIndex: 5, termAt: (index: number) => (index <= 8 ? 3 : undefined) };
     const { receiver } = new Installer(bench.options, {
-      running: () => ({ current: firstCurrent, replica: { raft } }),
+      installTarget: () => ({ current: initialCurrentFile, replica: { raft } }),
       send: (_peer: string, frame: SnapshotFrame) => refused.push(frame),
     } as unknown as InstallHost);
     const offer = { kind: 'snapshotOffer', revision: 30, formatLevel: 1 } as const;
@@ -151,7 +151,7 @@ describe('a snapshot install', () => {
     const responses: SnapshotFrame[] = [];
     const raft = { commitIndex: 20, termAt: () => undefined };
     const { receiver } = new Installer(StorageBench.fresh(1).options, {
-      running: () => ({ current: firstCurrent, replica: { raft } }),
+      installTarget: () => ({ current: initialCurrentFile, replica: { raft } }),
       send: (_peer: string, frame: SnapshotFrame) => responses.push(frame),
     } as unknown as InstallHost);
     const offer = { kind: 'snapshotOffer', revision: 30, formatLevel: 1, appliedTerm: 3 } as const;
@@ -191,7 +191,7 @@ describe('a snapshot install', () => {
 
 it('spare segments left by a crash are removed before the store, which needs space, is opened', () => {
   const { options } = StorageBench.fresh(1);
-  const spare = `${firstCurrent.log}/0000000007.spare`;
+  const spare = `${initialCurrentFile.log}/0000000007.spare`;
   options.env.disk.openSync(spare, { create: true }).closeSync();
   openDataDir(options);
   expect(options.env.disk.existsSync(spare)).toBe(false);

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { ClientCommand, ClientOperation, Compare, TransactionOperation } from '../../src/kv/commands.js';
-import { currentSoftware } from '../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { sizeKey } from '../../src/kv/records/size-record.js';
 import { task } from '../../src/kit/index.js';
 import { RequestService } from '../../src/server/api/request-service.js';
@@ -34,8 +34,8 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
     config,
     raft,
     stateMachine: bench.machine,
-    software: currentSoftware,
-    formatLevel: currentSoftware.formatLevelMax,
+    software: currentFormatSupport,
+    formatLevel: currentFormatSupport.formatLevelMax,
     wake: () => undefined,
     fail: () => undefined,
   };

@@ -127,14 +127,14 @@ describe('compacted history', () => {
 
   it('is removed once the compaction is durable and no reader needs it', () => {
     apply(put('a', '1'), put('a', '2'), put('b', '1'), put('a', '3'), { kind: 'compact', revision: 4 });
-    writer.remove();
+    writer.runBetweenFlushes();
     settle();
     expect(versions()).toBe(4);
-    writer.remove();
+    writer.runBetweenFlushes();
     settle();
     expect(versions()).toBe(4);
     mayRemove = true;
-    writer.remove();
+    writer.runBetweenFlushes();
     settle();
     expect(versions()).toBe(2);
     expect(stateMachine.gc.isDue).toBe(false);
@@ -146,7 +146,7 @@ describe('compacted history', () => {
     apply(put('c', '1'));
     timers.shift()?.();
     // The flush is in progress.
-    writer.remove();
+    writer.runBetweenFlushes();
     store.drain();
     let isDrained = false;
     apply(put('d', '1'));
@@ -154,7 +154,7 @@ describe('compacted history', () => {
     settle();
     expect(isDrained).toBe(true);
     expect(stateMachine.durableAppliedIndex).toBe(stateMachine.appliedIndex);
-    writer.remove();
+    writer.runBetweenFlushes();
     settle();
     expect(store.records.has('V/\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00')).toBe(true);
   });

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
-import { keyFingerprintOf } from '../../src/certificates/verify.js';
+import { computeKeyFingerprint } from '../../src/certificates/verify.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer, type RunningServer } from '../../src/embedded/index.js';
 import { caOf, issued, type TestCa, type TestLeaf } from '../certificates/helpers.js';
@@ -221,7 +221,7 @@ describe('a cluster with certificates', () => {
     const watch = client.watch({ prefix: 'greeting' });
     await watch.started;
     tls = renewed;
-    cluster.write('denied', keyFingerprintOf(createPublicKey(own.key)));
+    cluster.write('denied', computeKeyFingerprint(createPublicKey(own.key)));
     const denied = {
       code: 'DENIED',
       message: expect.stringMatching(/its key is denied; certificate: /) as string,

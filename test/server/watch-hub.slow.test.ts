@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { KeySpan } from '../../src/kv/commands.js';
-import { subMax } from '../../src/kv/records/schema.js';
+import { subRevisionMax } from '../../src/kv/records/schema.js';
 import { mergeSpans, RangeIndex } from '../../src/server/watch/range-index.js';
 import type { WatchRequest } from '../../src/wire/clients/watches.js';
 import { WatchWorld } from './watch-world.js';
@@ -39,7 +39,7 @@ function requestOf(prng: TestRandom, newest: number): Partial<WatchRequest> {
     ranges: Array.from({ length: 1 + prng.below(3) }, () => prng.span()),
     from: prng.oneOf(['now', 'place', 'place', 'current']),
     revision: Math.max(0, newest + 2 - prng.below(12)),
-    sub: prng.oneOf([subMax, subMax, prng.below(3)]),
+    sub: prng.oneOf([subRevisionMax, subRevisionMax, prng.below(3)]),
     only: prng.oneOf(['all', 'all', 'puts', 'deletes']),
     keysOnly: prng.below(5) === 0,
     previous: prng.below(2) === 0,

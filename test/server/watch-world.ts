@@ -2,7 +2,7 @@
 // against the full log.
 
 import type { KeySpan } from '../../src/kv/commands.js';
-import { subMax } from '../../src/kv/records/schema.js';
+import { subRevisionMax } from '../../src/kv/records/schema.js';
 import type { StreamSink, StreamSource } from '../../src/server/api/streams.js';
 import { WatchHub } from '../../src/server/watch/hub.js';
 import {
@@ -91,7 +91,7 @@ export class WatchWorld {
         if (error !== undefined) throw error;
       });
       this.bench.store.drain();
-      this.bench.store.writeBatch(gc.take(), () => gc.written());
+      this.bench.store.writeBatch(gc.take(), () => gc.onBatchWritten());
       this.bench.store.drain();
     }
   }
@@ -127,7 +127,7 @@ export const plainRequest: WatchRequest = {
   ranges: [{ start: '', end: undefined }],
   from: 'place',
   revision: 0,
-  sub: subMax,
+  sub: subRevisionMax,
   only: 'all',
   keysOnly: false,
   previous: false,
@@ -218,14 +218,14 @@ export class Reader implements StreamSink {
 
   /** Whether compaction has passed its position. */
   private isOvertaken(): boolean {
-    const { revision, sub } = this.place ?? { revision: 0, sub: subMax };
-    return (sub === subMax ? revision : revision - 1) < this.world.bench.machine.compactedRevision;
+    const { revision, sub } = this.place ?? { revision: 0, sub: subRevisionMax };
+    return (sub === subRevisionMax ? revision : revision - 1) < this.world.bench.machine.compactedRevision;
   }
 
   private begin(revision: number): void {
     const { from, sub } = this.request;
     if (from === 'place' && revision !== this.request.revision) throw this.wrong(`begun at ${revision}`);
-    this.place = { revision, sub: from === 'place' ? sub : subMax };
+    this.place = { revision, sub: from === 'place' ? sub : subRevisionMax };
   }
 
   private checkChange(revision: number, change: WatchedChange): void {
@@ -257,7 +257,7 @@ export class Reader implements StreamSink {
     const wanted = expected.map(([key, value]) => [key, this.request.keysOnly ? '' : value]);
     if (JSON.stringify(given) !== JSON.stringify(wanted)) throw this.wrong(`a set at ${revision}`);
     this.set = undefined;
-    this.place = { revision, sub: subMax };
+    this.place = { revision, sub: subRevisionMax };
   }
 
   /** The next change that it should receive. */

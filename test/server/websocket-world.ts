@@ -12,7 +12,7 @@ import { decodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import type { ServerFrame, ServerHello } from '../../src/wire/clients/responses.js';
-import { ownVersions } from '../../src/wire/versions.js';
+import { localVersions } from '../../src/wire/versions.js';
 import { Held, Numbers } from './stream-topics.js';
 import { VirtualTime } from './snapshot-world.js';
 import { unexpected } from './open-access.js';
@@ -37,11 +37,11 @@ export class FakeCaller implements Caller {
   }
 }
 
-export const clientHello: ClientFrame = { kind: 'hello', ...ownVersions, clusterId: undefined };
+export const clientHello: ClientFrame = { kind: 'hello', ...localVersions, clusterId: undefined };
 
 const serverHello: ServerHello = {
   kind: 'hello',
-  ...ownVersions,
+  ...localVersions,
   formatLevel: 1,
   clusterId: 'c',
   nodeId: 'n1',

@@ -2,7 +2,7 @@
 // counterpart.
 
 import { describe, expect, it } from 'vitest';
-import type { Input, Persist } from '../../src/raft/io.js';
+import type { Input, WalWriteId } from '../../src/raft/io.js';
 import type { Message } from '../../src/raft/messages.js';
 import type { LogEntry } from '../../src/raft/types.js';
 import { CheckerFixture, type Fake } from './checkers-fixture.js';
@@ -37,7 +37,7 @@ describe('the votes of a new leader', () => {
 });
 
 describe('the durable index', () => {
-  const unit = (sequence: number): Persist => ({ term: 2, index: 2, sequence });
+  const unit = (sequence: number): WalWriteId => ({ term: 2, index: 2, sequence });
   const entry = (index: number, term: number): LogEntry => {
     return { index, term, kind: 'command', payload: new Uint8Array(0) };
   };

@@ -65,7 +65,7 @@ export class CheckerFixture {
 
   /** Starts a process that supports format levels up to `formatLevelMax`. */
   runs(nodeId: string, formatLevelMax: number): this {
-    this.checkers.formatLevels.starts(nodeId, formatLevelMax);
+    this.checkers.formatLevels.processStarted(nodeId, formatLevelMax);
     return this;
   }
 

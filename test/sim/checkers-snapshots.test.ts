@@ -300,7 +300,7 @@ describe('the replica comparison', () => {
     expect(verify(changed('L/', flip(7)))).toEqual([expect.stringContaining('the current record of key')]);
     const otherHash = (value: Uint8Array): Uint8Array => {
       const applied = decodeApplied(value);
-      return encodeApplied({ ...applied, contentLow: (applied.contentLow ^ 1) >>> 0 });
+      return encodeApplied({ ...applied, contentHashLow: (applied.contentHashLow ^ 1) >>> 0 });
     };
     expect(verify(changed('M/applied', otherHash))).toEqual([expect.stringContaining('content hash')]);
     const outsider = [...store, { key: 'X/1', value: new Uint8Array(1) }];

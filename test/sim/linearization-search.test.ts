@@ -39,22 +39,22 @@ describe('visited configurations', () => {
     const add = start(budget);
     const count = 5_000;
     for (let i = 0; i < count; i++) expect(add(i, count - i)).toBe(true);
-    expect(budget.exhausted).toBeUndefined();
+    expect(budget.exhaustionReason).toBeUndefined();
     // Only the first thousand are remembered.
     expect([add(0, count), add(999, count), add(count - 1, 1)]).toEqual([false, false, true]);
     const little = new SearchBudget({ stepsMax: 1_000_000 });
     const addMore = start(little);
     for (let i = 0; i < count; i++) addMore(i, count - i);
-    expect(little.exhausted).toBe('gave up after 1000000 steps');
+    expect(little.exhaustionReason).toBe('gave up after 1000000 steps');
   });
 
   it('are forgotten when they are superseded', () => {
     const budget = new SearchBudget({ configurationsMax: 10 });
     const add = start(budget);
     for (let i = 1_000; i > 0; i--) expect(add(i, i)).toBe(true);
-    expect(budget.exhausted).toBeUndefined();
+    expect(budget.exhaustionReason).toBeUndefined();
     for (let i = 0; i < 20; i++) add(100 + i, -i);
-    expect(budget.exhausted).toBe('gave up after 10 configurations');
+    expect(budget.exhaustionReason).toBe('gave up after 10 configurations');
   });
 
   it('count as several when they are large', () => {
@@ -62,6 +62,6 @@ describe('visited configurations', () => {
     const visited = new VisitedConfigurations(budget, true);
     const pending = Array.from({ length: 1_000 }, (_, i) => i);
     for (let i = 0; i < 3; i++) visited.add(i, 1_001, pending, []);
-    expect(budget.exhausted).toBe('gave up after 100 configurations');
+    expect(budget.exhaustionReason).toBe('gave up after 100 configurations');
   });
 });

@@ -69,7 +69,7 @@ async function stallApplying(c: TestCluster, kv: KvorumClient, name: string): Pr
   machine.stores.stuckUntilUs = (c.now + 30_000) * 1_000;
   const backlog = (): number => (machine.node?.raft?.commitIndex ?? 0) - (machine.node?.raft?.appliedIndex ?? 0);
   // As if a lot waited for the store: applying pauses for as long as a batch is being written.
-  vi.spyOn(machine.node?.stateMachine ?? expect.fail(), 'activeBytes', 'get').mockReturnValue(2 ** 30);
+  vi.spyOn(machine.node?.stateMachine ?? expect.fail(), 'activeMemtableBytes', 'get').mockReturnValue(2 ** 30);
   while (backlog() < 3) await kv.put('load', 'x');
 }
 

@@ -1,7 +1,7 @@
 // Tests that generated plans are survivable and as varied as intended.
 
 import { describe, expect, it } from 'vitest';
-import { checkCorruptionLimits, corruptedNodes, corruptedMax } from '../../src/sim/plan/corruption-limits.js';
+import { checkCorruptionLimits, corruptedNodes, corruptedNodesMax } from '../../src/sim/plan/corruption-limits.js';
 import { faultKinds } from '../../src/sim/plan/fault-rules.js';
 import type { Fault } from '../../src/sim/plan/faults.js';
 import { familyNames } from '../../src/sim/plan/families.js';
@@ -89,10 +89,10 @@ describe('plans', () => {
   it('corrupt at most a minority, and never a single-node cluster', () => {
     for (const { machines, faults } of plans) {
       checkCorruptionLimits(machines.length, faults);
-      expect(corruptedNodes(faults).length).toBeLessThanOrEqual(corruptedMax(machines.length));
+      expect(corruptedNodes(faults).length).toBeLessThanOrEqual(corruptedNodesMax(machines.length));
     }
     expect(share(({ faults }) => corruptedNodes(faults).length > 0)).toBeGreaterThan(0.1);
-    expect([1, 3, 5, 7].map(corruptedMax)).toEqual([0, 1, 2, 3]);
+    expect([1, 3, 5, 7].map(corruptedNodesMax)).toEqual([0, 1, 2, 3]);
   });
 
   it('require convergence of a fault-free majority', () => {

@@ -48,8 +48,8 @@ class Fixture {
   /** Alters the node's state, so that its hash differs for every later entry. */
   corrupt({ node }: Machine): void {
     const stateMachine = node?.stateMachine ?? expect.unreachable('the node is not running');
-    const applied = stateMachine['applied'];
-    stateMachine['applied'] = { ...applied, stateLow: (applied.stateLow ^ 1) >>> 0 };
+    const applied = stateMachine['appliedState'];
+    stateMachine['appliedState'] = { ...applied, stateHashLow: (applied.stateHashLow ^ 1) >>> 0 };
     const proposals = [{ kind: 'noop' as const, payload: new Uint8Array() }];
     const leader = this.leader?.node as unknown as { replica: { loop: { step(input: LoopInput): void } } };
     leader.replica.loop.step({ kind: 'propose', proposals });

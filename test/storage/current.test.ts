@@ -9,7 +9,7 @@ import {
   readCurrent,
   stagingStoreName,
   writeCurrent,
-  type Current,
+  type CurrentFile,
 } from '../../src/storage/data-dir/current.js';
 import {
   clearCorruptionMarker,
@@ -24,8 +24,8 @@ import { FaultDisk } from './fault-disk.js';
 
 const none = (): void => undefined;
 const isCorrupt = (error: unknown): boolean => KvorumError.is(error, 'CORRUPT');
-const first: Current = { store: 'db', log: 'wal', catchingUp: false };
-const second: Current = { store: 'db-2', log: 'wal-2', catchingUp: true };
+const first: CurrentFile = { store: 'db', log: 'wal', catchingUp: false };
+const second: CurrentFile = { store: 'db-2', log: 'wal-2', catchingUp: true };
 
 describe('current.json', () => {
   it('is undefined in an empty directory', () => {

@@ -31,9 +31,9 @@ class System implements DescriptorCalls {
     this.onPause();
   }
 
-  descriptors(spares = 2): Descriptors {
+  descriptors(spareCount = 2): Descriptors {
     return new Descriptors({
-      spares,
+      spareCount,
       calls: this,
       report: (event) => this.events.push(event),
       freeDescriptors: () => this.shed++,

@@ -66,7 +66,7 @@ test('new connections are accepted before the next handshake, but cannot delay i
   while (begun.length < 2 && all.length < 100) {
     const socket = from('10.0.0.1');
     all.push(socket);
-    handshakes.accepted();
+    handshakes.noteAccepted();
     handshakes.accept(socket);
     for (const run of due.splice(0)) run();
     vi.advanceTimersByTime(3);

@@ -3,7 +3,7 @@
 import { get } from 'node:https';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
-import { fingerprintOf, keyFingerprintOf } from '../../src/certificates/verify.js';
+import { certificateFingerprint, computeKeyFingerprint } from '../../src/certificates/verify.js';
 import { connect } from '../../src/client/index.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { expired } from '../certificates/helpers.js';
@@ -24,7 +24,7 @@ const routes = { '/livez': { GET: () => ({ status: 200, contentType: 'text/plain
 function policyOf(own: pki.Issued, trusted: readonly pki.Issued[], ...denied: string[]): TlsPolicy {
   return {
     credentials: pki.credentialsOf(pemOf(...trusted), own.pem, own.keyPem),
-    rules: { cluster: 'shop', names: new Map(), denied: new Set(denied) },
+    rules: { cluster: 'shop', identityByDnsName: new Map(), denyList: new Set(denied) },
     clients: 'required',
   };
 }
@@ -44,8 +44,8 @@ function responseOf(node: TestNode, ...sent: pki.Issued[]): Promise<string> {
 
 describe('a denied CA', () => {
   test.each([
-    ['its certificate', fingerprintOf(services.certificate), /^its CA \(CN=services\) is denied/],
-    ['its key', keyFingerprintOf(services.certificate.publicKey), /^the key of its CA \(CN=services\) is denied/],
+    ['its certificate', certificateFingerprint(services.certificate), /^its CA \(CN=services\) is denied/],
+    ['its key', computeKeyFingerprint(services.certificate.publicKey), /^the key of its CA \(CN=services\) is denied/],
   ])('stops a client whether or not it sends that CA: %s', async (_name, entry, cause) => {
     const node = await startNode({ tls: policyOf(n1, [root, services], entry), routes });
     const reissued = makeCa('services', { by: root, key: services.key });
@@ -58,14 +58,14 @@ describe('a denied CA', () => {
   test('may be a root that is never sent', async () => {
     const other = makeCa('other');
     const node = await startNode({
-      tls: policyOf(n1, [root, other], fingerprintOf(other.certificate)),
+      tls: policyOf(n1, [root, other], certificateFingerprint(other.certificate)),
       routes,
     });
     expect(await responseOf(node, makeUser('stock', other))).toMatch('its CA (CN=other) is denied');
   });
 
   test('cannot hide behind a long list of certificates', async () => {
-    const node = await startNode({ tls: policyOf(n1, [root], fingerprintOf(services.certificate)), routes });
+    const node = await startNode({ tls: policyOf(n1, [root], certificateFingerprint(services.certificate)), routes });
     const padding = (count: number): pki.Issued[] => Array.from({ length: count }, () => root);
     expect(await responseOf(node, orders, ...padding(15), services)).toMatch('is denied');
     expect(await responseOf(node, orders, ...padding(20), services)).toMatch('more than 16 CA certificates');
@@ -77,7 +77,7 @@ describe('a denied CA', () => {
     onTestFinished(() => void socket.destroy());
     socket.resume().write(upgradeRequest('/client'));
     await until(() => node.handler.links('client').length > 0, 'a link');
-    node.network.applyTlsPolicy(policyOf(n1, [root, services], fingerprintOf(services.certificate)));
+    node.network.applyTlsPolicy(policyOf(n1, [root, services], certificateFingerprint(services.certificate)));
     await until(() => socket.closed, 'the connection to close');
   });
 
@@ -86,7 +86,7 @@ describe('a denied CA', () => {
     const issuing = makeCa('issuing', { by: other });
     const trusted = [root, other, issuing];
     const peer = await startNode({ tls: policyOf(makeNode('n2', issuing), trusted) });
-    const node = await startNode({ tls: policyOf(n1, trusted, fingerprintOf(other.certificate)) });
+    const node = await startNode({ tls: policyOf(n1, trusted, certificateFingerprint(other.certificate)) });
     node.network.dial('n2', peer.address);
     await until(() => node.handler.unreachable.length + node.handler.opened.length > 0, 'an attempt');
     expect(node.handler.opened).toEqual([]);

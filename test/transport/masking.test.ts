@@ -4,7 +4,7 @@ import { connect as connectTcp, createServer, type AddressInfo } from 'node:net'
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as ws from 'ws';
 import { connect, type ConnectOptions } from '../../src/client/index.js';
-import { connectionHeaderValue, FrameMasks, isDirectLoopback } from '../../src/wire/masking.js';
+import { formatLoopbackPorts, FrameMasks, isDirectLoopback } from '../../src/wire/masking.js';
 import * as pki from '../certificates/pki.js';
 import { TinyServer } from '../client/tiny-server.js';
 import { until } from '../waiting.js';
@@ -76,7 +76,7 @@ test('matching ports prove nothing beyond loopback, where a proxy may be transpa
   const dialed = { remoteAddress: '192.0.2.1', remotePort: 7401, localPort: 50_000 };
   expect(isDirectLoopback(dialed, '50000 7401')).toBe(false);
   expect(isDirectLoopback({ ...dialed, remoteAddress: '::1' }, '50000 7401')).toBe(true);
-  expect(connectionHeaderValue(dialed)).toBeUndefined();
+  expect(formatLoopbackPorts(dialed)).toBeUndefined();
 });
 
 test('no random byte is used for two frames', () => {

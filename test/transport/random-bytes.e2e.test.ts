@@ -144,7 +144,7 @@ async function openNode(isSecure: boolean): Promise<TestListener> {
   const named = (text: string): NamedText => ({ source: 'test', text });
   const tls = {
     credentials: new Credentials({ ca: named(ca), certificate: named(cert), key: named(key) }, Date.now()),
-    rules: { cluster: 'shop', names: new Map(), denied: new Set<string>() },
+    rules: { cluster: 'shop', identityByDnsName: new Map(), denyList: new Set<string>() },
     clients: 'required',
   } as const;
   const options = { host: '127.0.0.1', port: 0, report: nothing, routes: () => routes, limits };

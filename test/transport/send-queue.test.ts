@@ -1,7 +1,7 @@
 // Output that connections share: it is written in order and in slices, counted once, and paced.
 
 import { describe, expect, test } from 'vitest';
-import { SharedValues } from '../../src/base/sharing.js';
+import { LruValueCache } from '../../src/base/sharing.js';
 import { Reservations, selectEvictions, type BufferHolder } from '../../src/transport/buffer-budget.js';
 import { SendQueue } from '../../src/transport/send-queue.js';
 import { encodeServerFrames, encodeStreamDataPrefix } from '../../src/wire/clients/response-codec.js';
@@ -19,7 +19,7 @@ function queueOverSink() {
       if (done !== undefined) callbacks.push(done);
     },
     sliceBytes: () => 10_000,
-    emptied: () => written.push('empty'),
+    onEmptied: () => written.push('empty'),
   });
   queue.sendParts([Buffer.from('a'), Buffer.from('b'), large]);
   queue.send(Buffer.from('own'));
@@ -82,7 +82,7 @@ describe('the budget', () => {
 });
 
 test('shared values are forgotten beyond their limit, the least recently used first', () => {
-  const values = new SharedValues<object>(25);
+  const values = new LruValueCache<object>(25);
   const obtain = (name: string): object => values.getOrCreate(name, 10, () => ({}));
   const [a, b] = [obtain('a'), obtain('b'), obtain('a'), obtain('c')];
   expect([obtain('a') === a, obtain('b') === b]).toEqual([true, false]);

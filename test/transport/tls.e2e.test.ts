@@ -9,7 +9,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Identity } from '../../src/base/env.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { connect as connectClient } from '../../src/client/index.js';
-import { validFor } from '../../src/cli/certificates/ca.js';
+import { validityForDays } from '../../src/cli/certificates/ca.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { caOf, early, expired, foreign, foreignLeaf, issued, type TestLeaf } from '../certificates/helpers.js';
 import { freePorts } from '../ports.js';
@@ -35,7 +35,7 @@ function policyOf(
   };
   return {
     credentials: new Credentials(texts, Date.now()),
-    rules: { cluster: 'shop', names: new Map(), denied: new Set(denied) },
+    rules: { cluster: 'shop', identityByDnsName: new Map(), denyList: new Set(denied) },
     clients,
   };
 }
@@ -222,7 +222,7 @@ describe('an inbound connection', () => {
   test.each(admission)('may be signed by a clock that is less than an hour ahead: %s', async (path, listener) => {
     const node = await startNode({ tls: policyOf(n1) });
     const responseAt = async (aheadHours: number): Promise<string> => {
-      const during = validFor(1, Date.now() + aheadHours * 3_600_000);
+      const during = validityForDays(1, Date.now() + aheadHours * 3_600_000);
       return (await come(node, { ...listener, ...issued(ca, path, { during }) })).text;
     };
     expect(await responseAt(0.9)).toMatch(/^HTTP\/1.1 101 /);

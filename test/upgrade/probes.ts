@@ -1,6 +1,6 @@
 // Calls that need a format level. Each must be rejected below that level, and work at or above it.
 
-import { copiedValue } from '../../src/client/copied-value.js';
+import { allowLargeValue } from '../../src/client/copied-value.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { commandLevels } from '../../src/kv/format-level.js';
@@ -63,6 +63,6 @@ export const probes: readonly Probe[] = [
   {
     name: 'large value',
     level: commandLevels.etcdOption,
-    request: (kv) => kv.put(largeKey, copiedValue(new Uint8Array(kvLimits.largeValueBytesMax))),
+    request: (kv) => kv.put(largeKey, allowLargeValue(new Uint8Array(kvLimits.largeValueBytesMax))),
   },
 ];

@@ -10,7 +10,7 @@ import type { Message } from '../../src/raft/messages.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
-import type { PeerFrame, PeerRaft } from '../../src/wire/peers/frames.js';
+import type { PeerFrame, PeerRaftFrame } from '../../src/wire/peers/frames.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import type { WatchFrame } from '../../src/wire/clients/watches.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
@@ -250,7 +250,7 @@ export const peerFrameOf = {
     hash: hex(16),
     asks: fc.boolean(),
   }),
-} satisfies Arbitraries<Exclude<PeerFrame, PeerRaft>>;
+} satisfies Arbitraries<Exclude<PeerFrame, PeerRaftFrame>>;
 
 export const peerFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
   { weight: 6, arbitrary: raftMessage.map((message) => ({ kind: 'raft' as const, message })) },

@@ -9,7 +9,7 @@ import { keyRecordRow, keyRecord } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
 import { watchFrames } from '../../src/wire/clients/watches.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
-import { frame, frameCodec, extended, type Frame, type FrameCodec, type HasKind } from '../../src/wire/frame.js';
+import { frame, frameCodec, extendFrame, type Frame, type FrameCodec, type HasKind } from '../../src/wire/frame.js';
 import { count, type Row } from '../../src/wire/fields.js';
 import { MessageReader } from '../../src/wire/message-reader.js';
 import { encodeMessage } from '../../src/wire/messages.js';
@@ -82,7 +82,7 @@ describe('a declared frame', () => {
 
   it('sends its optional trailing fields only if they are set', () => {
     const first = { kind: 'sum' as const, count: 1 };
-    const declared = extended(frame(1, 'sum', { count }), { from: count, to: count });
+    const declared = extendFrame(frame(1, 'sum', { count }), { from: count, to: count });
     expect(declared.encode(first)).toEqual([1, 1]);
     expect(declared.decode([1, 1])).toEqual(first);
     for (const later of [{ from: 2, to: 3 }, { from: 0, to: 0 }, { from: 2 }]) {

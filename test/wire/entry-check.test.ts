@@ -4,7 +4,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Command } from '../../src/kv/commands.js';
-import { formatLevels, currentSoftware, type Software } from '../../src/kv/format-level.js';
+import { formatLevels, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -28,16 +28,16 @@ const put = encodeCommand({
 const close = encodeCommand({ kind: 'client', session, operation: { kind: 'closeSession' } });
 
 /** Knows a second level, to which the deletion of ranges belongs. */
-const newer: Software = {
+const newer: FormatSupport = {
   formatLevelMax: 2,
-  commandLevels: { ...currentSoftware.commandLevels, deleteRange: 2 },
+  commandLevels: { ...currentFormatSupport.commandLevels, deleteRange: 2 },
 };
-const older: Software = { ...newer, formatLevelMax: 1 };
+const older: FormatSupport = { ...newer, formatLevelMax: 1 };
 
 const { max } = formatLevels;
 const entryOf = (...commands: Uint8Array[]): Uint8Array => encodeEntryPayload(times, max, commands);
 const ada = 'kvorum://shop/user/ada';
-const rejection = (payload: Uint8Array, software = currentSoftware) =>
+const rejection = (payload: Uint8Array, software = currentFormatSupport) =>
   errorOf(() => checkEntryPayload(payload, software));
 
 describe('an entry', () => {
@@ -67,7 +67,7 @@ describe('an entry', () => {
         changed[at] = byte;
         const error = rejection(changed);
         // It is as strict as the decoder.
-        const inTheEnd = errorOf(() => decodeEntryPayload(changed, currentSoftware));
+        const inTheEnd = errorOf(() => decodeEntryPayload(changed, currentFormatSupport));
         expect(error === undefined, `${at} ${byte}: ${inTheEnd?.message}`).toBe(inTheEnd === undefined);
         if (error === undefined) continue;
         expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'PROTOCOL');
@@ -86,7 +86,7 @@ describe('an entry', () => {
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
         fc.pre(bytes[0] !== 3);
         const payload = entryOf(bytes);
-        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentSoftware));
+        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentFormatSupport));
         expect(rejection(payload) === undefined, inTheEnd?.message).toBe(inTheEnd === undefined);
         if (inTheEnd === undefined) taken++;
       }),
@@ -102,7 +102,7 @@ describe('an entry', () => {
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), edits), (given) => {
         const payload = given instanceof Uint8Array ? given : Buffer.from(base);
         if (!(given instanceof Uint8Array)) for (const [at, byte] of given) payload[at] = byte;
-        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentSoftware));
+        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentFormatSupport));
         if (rejection(payload) === undefined) expect(inTheEnd).toBeUndefined();
       }),
       { ...runs, numRuns: iterations(2_000) },
@@ -140,7 +140,7 @@ describe('an entry', () => {
       expect(rejection(encodeEntryPayload(times, 6, [bytes, put]))).toBeUndefined();
       const early = encodeEntryPayload(times, 5, [bytes]);
       expect(rejection(early)?.message).toContain('needs format level 6, but its entry has level 5');
-      expect(rejection(early, { ...currentSoftware, formatLevelMax: 5 })?.code).toBe('FORMAT');
+      expect(rejection(early, { ...currentFormatSupport, formatLevelMax: 5 })?.code).toBe('FORMAT');
     }
   });
 
@@ -164,7 +164,7 @@ describe('an entry', () => {
     const error = rejection(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: tagAt } });
     expect(error?.message).toMatch(message);
-    const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentSoftware));
+    const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentFormatSupport));
     expect(inTheEnd).toMatchObject({ code: 'CORRUPT' });
     expect(inTheEnd?.message).toMatch(message);
   });

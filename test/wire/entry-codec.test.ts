@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import { kvLimits, type Command } from '../../src/kv/commands.js';
-import { formatLevels, currentSoftware } from '../../src/kv/format-level.js';
+import { formatLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { packValue } from '../../src/wire/codec.js';
 import { commandBytesMax, principalTagBytesMax } from '../../src/wire/limits.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
@@ -29,7 +29,7 @@ const put = encodeCommand({
 });
 const ada = 'kvorum://shop/user/ada';
 const { max } = formatLevels;
-const decode = (payload: Uint8Array): EntryContent => decodeEntryPayload(payload, currentSoftware);
+const decode = (payload: Uint8Array): EntryContent => decodeEntryPayload(payload, currentFormatSupport);
 
 describe('entry payloads', () => {
   it('round trip', () => {
@@ -164,13 +164,13 @@ describe('entry payloads', () => {
       expect(error?.message).toContain('upgrade this node');
       // The header of all levels is the same, and newer software reads the rest.
       expect(decodeEntryTimes(payload)).toEqual(times);
-      expect(decodeEntryPayload(payload, { ...currentSoftware, formatLevelMax: level })).toMatchObject({
+      expect(decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: level })).toMatchObject({
         level,
         times,
       });
       if (level > 2)
         expect(
-          errorOf(() => decodeEntryPayload(payload, { ...currentSoftware, formatLevelMax: level - 1 }))?.code,
+          errorOf(() => decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: level - 1 }))?.code,
         ).toBe('FORMAT');
     }
   });

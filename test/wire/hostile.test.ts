@@ -11,7 +11,7 @@ import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.j
 import { wireLimits } from '../../src/wire/limits.js';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { cpuTimeMs } from '../waiting.js';
-import { agreedProtocol, ownVersions, type ProtocolRange } from '../../src/wire/versions.js';
+import { agreedProtocol, localVersions, type ProtocolRange } from '../../src/wire/versions.js';
 import { iterations } from '../iterations.js';
 import { clientFrame, errorOf, oddValues, peerFrame, plain, serverFrame } from './arbitraries.js';
 
@@ -188,7 +188,7 @@ describe('a hello', () => {
     const hello = frames.find((frame) => frame.kind === 'hello');
     assert(hello !== undefined, `no hello among the ${name} frames`);
     const encode = { peer: encodePeerFrames, client: encodeClientFrames, server: encodeServerFrames }[name];
-    const known: unknown = { ...hello, ...ownVersions };
+    const known: unknown = { ...hello, ...localVersions };
     // All fields known to this version. A newer version appends more.
     const later = { peer: { relays: true }, client: {}, server: { earlierIds: ['c0'], relays: true } }[name];
     const whole = { ...(known as object), ...later };
@@ -212,7 +212,7 @@ describe('a hello', () => {
   });
 
   it.each(hellos)('of a $name with incompatible versions reports the mismatch, whatever follows', ({ decode }) => {
-    const { protocolMin, protocolMax } = ownVersions;
+    const { protocolMin, protocolMax } = localVersions;
     const own = `this one ${protocolMin} .. ${protocolMax}`;
     const newer = packValue([[1, protocolMax + 1, protocolMax + 4, 9, text]]);
     expect(errorOf(() => decode(newer))).toMatchObject({

@@ -32,7 +32,7 @@ export interface ClusterLossContext {
 const restoreMsMax = 60_000;
 
 /** Returns a description, or `undefined` if the run ended before a backup was saved. */
-export async function loseEverything(context: ClusterLossContext, afterMs: number): Promise<string | undefined> {
+export async function loseAllNodes(context: ClusterLossContext, afterMs: number): Promise<string | undefined> {
   const { control, signal } = context;
   const revision = await control.saveBackup(signal);
   await pause(afterMs, signal);
@@ -43,7 +43,7 @@ export async function loseEverything(context: ClusterLossContext, afterMs: numbe
 }
 
 /**
- * Like `loseEverything`, but restores from one of `survivors`, a minority of the nodes. The survivors must
+ * Like `loseAllNodes`, but restores from one of `survivors`, a minority of the nodes. The survivors must
  * have been following the leader, or the uncommitted entries of a deposed leader would be restored as if
  * committed.
  */

@@ -122,15 +122,15 @@ function flipBit(path: string, at: number, prng: Prng): string {
 
 /** Turns the simulated full disk on or off. It affects the node's log and new files. */
 export function setDiskFull({ syncLogDirectory: chaosDirectory }: NodeDirectories, full: boolean): void {
-  setMarker(join(chaosDirectory, fullDiskMarker), full);
+  setMarkerFile(join(chaosDirectory, fullDiskMarker), full);
 }
 
 /** Blocks or unblocks the node's WAL syncs, so that a kill finds unsynced writes. */
-export function holdSyncs({ syncLogDirectory: chaosDirectory }: NodeDirectories, hold: boolean): void {
-  setMarker(join(chaosDirectory, heldSyncsMarker), hold);
+export function setSyncsBlocked({ syncLogDirectory: chaosDirectory }: NodeDirectories, hold: boolean): void {
+  setMarkerFile(join(chaosDirectory, heldSyncsMarker), hold);
 }
 
-function setMarker(path: string, present: boolean): void {
+function setMarkerFile(path: string, present: boolean): void {
   if (present) writeFileSync(path, '');
   else rmSync(path, { force: true });
 }

@@ -8,11 +8,11 @@ import { assertNever } from '../../base/assert.js';
 import { Prng } from '../../base/prng.js';
 import { pause, type RunClock } from '../clock.js';
 import type { ChaosNode, NodeControl } from '../control.js';
-import { corruptLog, holdSyncs, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
+import { corruptLog, setSyncsBlocked, corruptTable, setDiskFull, tearTail } from './disk-faults.js';
 import type { LinkRule, Links } from '../links.js';
-import { loseEverything, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
+import { loseAllNodes, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
 import { networkFault, type NetworkFault } from './network-faults.js';
-import { faultKinds, fatalFaults, type FaultName, type PlannedFault, type Scope } from '../plan.js';
+import { faultKinds, fatalFaults, type FaultName, type PlannedFault, type FaultScope } from '../plan.js';
 
 /** The outcome of a planned fault: one line of faults.jsonl. */
 export interface FaultRecord {
@@ -30,7 +30,7 @@ export interface FaultRecord {
 }
 
 /** What a fault did. */
-type Effect = Pick<FaultRecord, 'words'> & Partial<Pick<FaultRecord, 'pairs'>>;
+type FaultEffect = Pick<FaultRecord, 'words'> & Partial<Pick<FaultRecord, 'pairs'>>;
 
 export interface InjectorOptions {
   readonly nodeIds: readonly string[];
@@ -60,7 +60,7 @@ const healthPollMs = 1_000;
  * How long a fault waits for a leader. On a busy machine, nodes that another fault has just restarted need
  * seconds to elect one.
  */
-const leaderMsMax = 60_000;
+const leaderWaitMsMax = 60_000;
 
 /**
  * How long the fault waits for a new member to become a voter. Other faults may delay the join, so the member
@@ -70,21 +70,21 @@ const joinMsMax = 60_000;
 
 export class FaultInjector {
   private readonly options: InjectorOptions;
-  private readonly stopping = new AbortController();
+  private readonly stopController = new AbortController();
   /** Nodes whose process is controlled by an active fault. */
-  private readonly busy = new Set<string>();
+  private readonly busyNodes = new Set<string>();
   /** Nodes that lost synced data and have not been seen healthy since, with the time of the loss. */
-  private readonly recovering = new Map<string, number>();
+  private readonly dataLossTimeByNode = new Map<string, number>();
 
   constructor(options: InjectorOptions) {
     this.options = options;
     // Every active fault listens to this signal.
-    setMaxListeners(0, this.stopping.signal);
+    setMaxListeners(0, this.stopController.signal);
   }
 
   /** Resolves when all faults have ended, or after `stop`. */
   async run(faults: readonly PlannedFault[]): Promise<void> {
-    const { signal } = this.stopping;
+    const { signal } = this.stopController;
     const running: Promise<void>[] = [];
     const startNs = this.options.clock.nowNs();
     for (const fault of faults) {
@@ -101,7 +101,7 @@ export class FaultInjector {
 
   /** Ends the active faults early and starts no more. `run` resolves soon after. */
   stop(): void {
-    this.stopping.abort();
+    this.stopController.abort();
   }
 
   /** Restores all links and disks, and resumes or starts every process. */
@@ -110,7 +110,7 @@ export class FaultInjector {
     links.heal();
     for (const node of control?.nodes ?? []) {
       setDiskFull(node, false);
-      holdSyncs(node, false);
+      setSyncsBlocked(node, false);
       control?.signal(node.id, 'SIGCONT');
       control?.start(node.id);
     }
@@ -123,28 +123,28 @@ export class FaultInjector {
     const prng = new Prng(fault.dice);
     const usesProcess = faultKinds[kind].holds === 'process';
     const nodes = this.chooseNodes(kind, fault.scope, prng).sort();
-    const record = (done: FaultRecord['done'], { words: description, pairs = [] }: Effect): void =>
+    const record = (done: FaultRecord['done'], { words: description, pairs = [] }: FaultEffect): void =>
       onRecord({ id, kind, nodes, pairs, words: description, done, fromNs, toNs: clock.nowNs() });
     if (nodes.length === 0) {
       record('skipped', { words: 'no target node was available because of other faults' });
       return;
     }
-    if (usesProcess) for (const node of nodes) this.busy.add(node);
+    if (usesProcess) for (const node of nodes) this.busyNodes.add(node);
     try {
-      const effect = await this.effect(fault, nodes, prng);
+      const effect = await this.applyFault(fault, nodes, prng);
       if (effect !== undefined) record('done', effect);
       else record('skipped', { words: 'the fault could not be applied at that time' });
     } finally {
-      if (usesProcess) for (const node of nodes) this.busy.delete(node);
+      if (usesProcess) for (const node of nodes) this.busyNodes.delete(node);
     }
   }
 
-  private async effect(
+  private async applyFault(
     { kind, durationMs }: PlannedFault,
     nodes: readonly string[],
     prng: Prng,
-  ): Promise<Effect | undefined> {
-    const wait = (): Promise<void> => pause(durationMs, this.stopping.signal);
+  ): Promise<FaultEffect | undefined> {
+    const wait = (): Promise<void> => pause(durationMs, this.stopController.signal);
     const names = nodes.join(', ');
     switch (kind) {
       case 'kill':
@@ -165,7 +165,7 @@ export class FaultInjector {
       case 'members':
         return this.replaceMembers(nodes, prng, wait);
       case 'loss':
-        return this.destroyCluster((context) => loseEverything(context, durationMs));
+        return this.destroyCluster((context) => loseAllNodes(context, durationMs));
       case 'rescue':
         // Give nodes that other faults disturbed time to follow the leader again.
         await wait();
@@ -183,14 +183,14 @@ export class FaultInjector {
         const description = await this.options.control?.renewCertificates(
           prng.chance(0.5),
           durationMs,
-          this.stopping.signal,
+          this.stopController.signal,
         );
         return description === undefined ? undefined : { words: description };
       }
       case 'reset': {
         const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
         const count = this.options.links.reset(isTheirs);
-        return { words: `${count} connections of ${names} reset`, pairs: this.pairs(isTheirs) };
+        return { words: `${count} connections of ${names} reset`, pairs: this.affectedPairs(isTheirs) };
       }
       case 'one-way':
       case 'isolate':
@@ -208,19 +208,19 @@ export class FaultInjector {
   }
 
   /** Replaces members with new, empty nodes. */
-  private async replaceMembers(nodes: readonly string[], prng: Prng, wait: () => Promise<void>): Promise<Effect> {
+  private async replaceMembers(nodes: readonly string[], prng: Prng, wait: () => Promise<void>): Promise<FaultEffect> {
     const departure = prng.chance(0.5) ? 'lost' : 'removed';
     // Until the replacements are voters, the quorum depends on the other nodes, so the replaced nodes count
     // as recovering.
-    for (const node of nodes) this.recovering.set(node, Infinity);
+    for (const node of nodes) this.dataLossTimeByNode.set(node, Infinity);
     await this.forEachNode(nodes, (node, control) => control.removeNode(node.id, departure));
     await wait();
     let votes = false;
     const joined = this.forEachNode(nodes, (node, control) => control.join(node.id)).then(() => {
-      for (const node of nodes) this.recovering.set(node, this.options.clock.nowNs());
+      for (const node of nodes) this.dataLossTimeByNode.set(node, this.options.clock.nowNs());
       votes = true;
     });
-    await Promise.race([joined, pause(joinMsMax, this.stopping.signal)]);
+    await Promise.race([joined, pause(joinMsMax, this.stopController.signal)]);
     const names = nodes.join(', ');
     const how =
       departure === 'lost' ? `${names} lost with its data and replaced` : `${names} removed and a new member added`;
@@ -241,8 +241,8 @@ export class FaultInjector {
   /** Waits for a leader and returns the healthy nodes. Returns none on a timeout or when the run stops. */
   private async waitForHealthyLeader(): Promise<string[]> {
     const { nodeIds, clock, isHealthy, leader } = this.options;
-    const { signal } = this.stopping;
-    const endNs = clock.nowNs() + leaderMsMax * 1e6;
+    const { signal } = this.stopController;
+    const endNs = clock.nowNs() + leaderWaitMsMax * 1e6;
     for (let nowNs = clock.nowNs(); nowNs < endNs; nowNs = clock.nowNs()) {
       await pause(healthPollMs, signal);
       if (signal.aborted) break;
@@ -255,12 +255,12 @@ export class FaultInjector {
   /** Runs `destroy`, which replaces the cluster by a restored one, and returns its description. */
   private async destroyCluster(
     destroy: (context: ClusterLossContext) => Promise<string | undefined>,
-  ): Promise<Effect | undefined> {
+  ): Promise<FaultEffect | undefined> {
     const { control, clock } = this.options;
     if (control === undefined) return undefined;
-    const { signal } = this.stopping;
+    const { signal } = this.stopController;
     const onLoss = (loss: ClusterLoss): void => {
-      this.recovering.clear();
+      this.dataLossTimeByNode.clear();
       this.options.onLoss(loss);
     };
     const description = await destroy({ control, clock, signal, onLoss });
@@ -273,19 +273,19 @@ export class FaultInjector {
     nodes: readonly string[],
     prng: Prng,
     wait: () => Promise<void>,
-  ): Promise<Effect | undefined> {
+  ): Promise<FaultEffect | undefined> {
     const actions: string[] = [];
     if (kind === 'torn-tail') {
       // Make sure that some data is written but not synced.
-      await this.forEachNode(nodes, (node) => holdSyncs(node, true));
-      await pause(prng.integer(blockedSyncMs[0], blockedSyncMs[1]), this.stopping.signal);
+      await this.forEachNode(nodes, (node) => setSyncsBlocked(node, true));
+      await pause(prng.integer(blockedSyncMs[0], blockedSyncMs[1]), this.stopController.signal);
     }
     await this.forEachNode(nodes, (node, control) => control.kill(node.id));
-    await this.forEachNode(nodes, (node) => holdSyncs(node, false));
+    await this.forEachNode(nodes, (node) => setSyncsBlocked(node, false));
     await this.forEachNode(nodes, (node) => {
       const done = diskFaults[kind](node, prng);
       if (done === undefined) return;
-      if (faultKinds[kind].destroysData) this.recovering.set(node.id, this.options.clock.nowNs());
+      if (faultKinds[kind].destroysData) this.dataLossTimeByNode.set(node.id, this.options.clock.nowNs());
       actions.push(`${node.id} ${done}`);
     });
     await wait();
@@ -298,11 +298,11 @@ export class FaultInjector {
     victims: readonly string[],
     prng: Prng,
     durationMs: number,
-  ): Promise<Effect> {
+  ): Promise<FaultEffect> {
     const { nodeIds: nodes, clientIds: clients, links, clock } = this.options;
     const { rule, words: description } = networkFault(kind, { nodes, clients, victims, prng });
-    const pairs = this.pairs((from, to) => rule.flow?.(from, to) !== undefined);
-    const { signal } = this.stopping;
+    const pairs = this.affectedPairs((from, to) => rule.flow?.(from, to) !== undefined);
+    const { signal } = this.stopController;
     if (kind !== 'flapping') {
       await this.applyRuleFor(rule, durationMs);
       return { words: description, pairs };
@@ -317,7 +317,7 @@ export class FaultInjector {
   }
 
   /** The affected pairs of nodes. Empty for an external cluster, whose peer links are not proxied. */
-  private pairs(touches: (from: string, to: string) => boolean): FaultRecord['pairs'] {
+  private affectedPairs(touches: (from: string, to: string) => boolean): FaultRecord['pairs'] {
     const { nodeIds, control } = this.options;
     if (control === undefined) return [];
     return nodeIds.flatMap((one, position) =>
@@ -330,7 +330,7 @@ export class FaultInjector {
 
   private async applyRuleFor(rule: LinkRule, durationMs: number): Promise<void> {
     this.options.links.add(rule);
-    await pause(durationMs, this.stopping.signal);
+    await pause(durationMs, this.stopController.signal);
     this.options.links.remove(rule);
   }
 
@@ -347,17 +347,17 @@ export class FaultInjector {
 
   // ---- target selection
 
-  private chooseNodes(kind: FaultName, scope: Scope, prng: Prng): string[] {
+  private chooseNodes(kind: FaultName, scope: FaultScope, prng: Prng): string[] {
     const { nodeIds } = this.options;
     const minority = Math.floor((nodeIds.length - 1) / 2);
-    for (const [node, atNs] of [...this.recovering]) {
-      if (this.options.isHealthy(node, atNs)) this.recovering.delete(node);
+    for (const [node, atNs] of [...this.dataLossTimeByNode]) {
+      if (this.options.isHealthy(node, atNs)) this.dataLossTimeByNode.delete(node);
     }
     const { destroysData, victims } = faultKinds[kind];
     if (destroysData) {
       const isHealthy = (node: string): boolean => this.options.isHealthy(node, 0);
-      const free = this.availableNodes(kind).filter((node) => isHealthy(node) && !this.recovering.has(node));
-      return this.recovering.size < minority ? this.pickNode(scope, free, prng) : [];
+      const free = this.availableNodes(kind).filter((node) => isHealthy(node) && !this.dataLossTimeByNode.has(node));
+      return this.dataLossTimeByNode.size < minority ? this.pickNode(scope, free, prng) : [];
     }
     if (victims === 'all') return [...nodeIds];
     const free = this.availableNodes(kind);
@@ -372,12 +372,12 @@ export class FaultInjector {
 
   private availableNodes(kind: FaultName): string[] {
     const { nodeIds } = this.options;
-    const isFree = (node: string): boolean => faultKinds[kind].holds === 'nothing' || !this.busy.has(node);
+    const isFree = (node: string): boolean => faultKinds[kind].holds === 'nothing' || !this.busyNodes.has(node);
     return nodeIds.filter(isFree);
   }
 
   /** Picks an available node with the wanted role, or else any available node. */
-  private pickNode(scope: Scope, free: readonly string[], prng: Prng): string[] {
+  private pickNode(scope: FaultScope, free: readonly string[], prng: Prng): string[] {
     if (free.length === 0) return [];
     const leader = this.options.leader();
     if (scope === 'leader' && leader !== undefined && free.includes(leader)) return [leader];

@@ -63,7 +63,7 @@ export function networkFault(kind: NetworkFault, situation: NetworkFaultContext)
     case 'drop':
       return impairNetwork(kind, situation);
     case 'clients':
-      return clientsCut(situation);
+      return partitionClients(situation);
     default:
       return assertNever(kind);
   }
@@ -133,7 +133,7 @@ function impairNetwork(
   };
 }
 
-function clientsCut({ clients, victims, prng }: NetworkFaultContext): NetworkFaultEffect {
+function partitionClients({ clients, victims, prng }: NetworkFaultContext): NetworkFaultEffect {
   const names = victims.join(', ');
   const between = (client: string, node: string): boolean => clients.includes(client) && victims.includes(node);
   switch (prng.integer(0, 2)) {

@@ -46,10 +46,10 @@ export class Proxy {
   private readonly prng: Prng;
   private readonly server: Server;
   private readonly connections = new Set<ProxiedConnection>();
-  private refusing = false;
+  private isRefusing = false;
   /** `forward` is from the dialer to the node. */
-  private forward = unimpairedFlow;
-  private backward = unimpairedFlow;
+  private forwardFlow = unimpairedFlow;
+  private backwardFlow = unimpairedFlow;
 
   constructor(target: ProxyTarget, prng: Prng) {
     this.target = target;
@@ -74,14 +74,14 @@ export class Proxy {
   }
 
   setFlows(forward: Flow, backward: Flow): void {
-    this.forward = forward;
-    this.backward = backward;
+    this.forwardFlow = forward;
+    this.backwardFlow = backward;
     for (const connection of this.connections) connection.setFlows(forward, backward);
   }
 
   /** While refusing, new connections are reset and open ones are kept. */
   setRefusing(refusing: boolean): void {
-    this.refusing = refusing;
+    this.isRefusing = refusing;
   }
 
   /** Resets all connections, as a crashed machine or a middlebox does. */
@@ -96,7 +96,7 @@ export class Proxy {
   }
 
   private accept(dialer: Socket): void {
-    if (this.refusing) {
+    if (this.isRefusing) {
       dialer.on('error', () => undefined);
       reset(dialer);
       return;
@@ -104,22 +104,22 @@ export class Proxy {
     const node = connect({ ...this.target, allowHalfOpen: true, noDelay: true });
     const connection = new ProxiedConnection(dialer, node, this.prng, () => this.connections.delete(connection));
     this.connections.add(connection);
-    connection.setFlows(this.forward, this.backward);
+    connection.setFlows(this.forwardFlow, this.backwardFlow);
   }
 }
 
 /** An incoming connection and the matching connection to the node. */
 class ProxiedConnection {
-  private readonly forward: Pipe;
-  private readonly backward: Pipe;
+  private readonly forwardPipe: Pipe;
+  private readonly backwardPipe: Pipe;
   private readonly onClosed: () => void;
   private isClosed = false;
 
   constructor(dialer: Socket, node: Socket, prng: Prng, onClosed: () => void) {
     this.onClosed = onClosed;
     const reset = (): void => this.reset();
-    this.forward = new Pipe(dialer, node, prng, reset);
-    this.backward = new Pipe(node, dialer, prng, reset);
+    this.forwardPipe = new Pipe(dialer, node, prng, reset);
+    this.backwardPipe = new Pipe(node, dialer, prng, reset);
     const closed = (): void => {
       if (dialer.destroyed && node.destroyed) this.end();
     };
@@ -128,13 +128,13 @@ class ProxiedConnection {
   }
 
   setFlows(forward: Flow, backward: Flow): void {
-    this.forward.setFlow(forward);
-    this.backward.setFlow(backward);
+    this.forwardPipe.setFlow(forward);
+    this.backwardPipe.setFlow(backward);
   }
 
   reset(): void {
-    this.forward.destroy();
-    this.backward.destroy();
+    this.forwardPipe.destroy();
+    this.backwardPipe.destroy();
     this.end();
   }
 
@@ -175,7 +175,7 @@ class Pipe {
     this.sink = sink;
     this.prng = prng;
     this.onBroken = onBroken;
-    source.on('data', (bytes: Buffer) => this.take(bytes));
+    source.on('data', (bytes: Buffer) => this.onData(bytes));
     source.once('end', () => this.push('end'));
     // A socket always closes after an error, so forward a reset in place of the error.
     source.on('error', () => this.push('reset'));
@@ -214,7 +214,7 @@ class Pipe {
     this.source.resume();
   }
 
-  private take(bytes: Buffer): void {
+  private onData(bytes: Buffer): void {
     if (this.sink.destroyed) return;
     if (this.flow.mode !== 'drop') this.bufferedBytes += bytes.length;
     this.push(bytes);

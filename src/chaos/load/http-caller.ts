@@ -53,11 +53,11 @@ export class HttpCaller {
   private readonly name: string;
   private readonly prng: Prng;
   private readonly context: HttpCallerContext;
-  private node = 0;
+  private nodeIndex = 0;
   /** Whether the last request succeeded. Until one does, the caller only reads, so few outcomes are unknown. */
   private isNodeHealthy = false;
   private lastRead: { readonly key: string; readonly value: string; readonly etag: string } | undefined;
-  private writes = 0;
+  private writeCount = 0;
 
   constructor(name: string, prng: Prng, context: HttpCallerContext) {
     this.name = name;
@@ -69,7 +69,7 @@ export class HttpCaller {
   async step(): Promise<void> {
     const { prng, lastRead } = this;
     if (prng.chance(0.1)) this.switchNode();
-    const [k, roll, v] = [this.context.key(), prng.fraction(), `${this.name}/${++this.writes}`];
+    const [k, roll, v] = [this.context.key(), prng.fraction(), `${this.name}/${++this.writeCount}`];
     if (!this.isNodeHealthy) return this.get(k);
     if (lastRead !== undefined && prng.chance(0.5)) {
       this.lastRead = undefined;
@@ -101,7 +101,7 @@ export class HttpCaller {
     const { context } = this;
     const mayRepeat = context.idempotent === 'all' || (context.idempotent === 'puts' && write.op === 'put');
     const repeats = mayRepeat && this.prng.chance(0.5);
-    const headers = repeats ? { ...condition, 'idempotency-key': `${this.name}-${this.writes}` } : condition;
+    const headers = repeats ? { ...condition, 'idempotency-key': `${this.name}-${this.writeCount}` } : condition;
     const body = write.v ?? undefined;
     const call = context.nowNs();
     let out: HistoryOutcome = { st: 'fail' };
@@ -128,7 +128,7 @@ export class HttpCaller {
   ): Promise<HttpResult> {
     const timeoutMs = this.prng.pick(this.context.timeoutsMs);
     const query = `key=${encodeURIComponent(key)}&timeoutMs=${timeoutMs}`;
-    const result = await this.context.send(this.node, { method, query, headers, body, timeoutMs });
+    const result = await this.context.send(this.nodeIndex, { method, query, headers, body, timeoutMs });
     this.isNodeHealthy = typeof result === 'object' && expected.includes(result.status);
     if (this.isNodeHealthy) return result;
     this.switchNode();
@@ -139,7 +139,7 @@ export class HttpCaller {
   }
 
   private switchNode(): void {
-    this.node = this.prng.integer(0, this.context.nodeCount - 1);
+    this.nodeIndex = this.prng.integer(0, this.context.nodeCount - 1);
   }
 }
 

@@ -16,7 +16,7 @@ export interface LeaseholderSettings {
 
 export interface LeaseholderContext {
   readonly clock: RunClock;
-  readonly stopping: AbortSignal;
+  readonly stopSignal: AbortSignal;
   options(): CallOptions;
   report(record: LeaseRecord): void;
 }
@@ -44,7 +44,7 @@ export class Leaseholder {
   private readonly settings: LeaseholderSettings;
   private readonly prng: Prng;
   private readonly context: LeaseholderContext;
-  private count = 0;
+  private leaseCount = 0;
 
   constructor(client: KvorumClient, settings: LeaseholderSettings, prng: Prng, context: LeaseholderContext) {
     this.client = client;
@@ -55,15 +55,15 @@ export class Leaseholder {
 
   /** Runs until stopped. Errors from the cluster never make it reject. */
   async run(): Promise<void> {
-    const { clock, stopping } = this.context;
-    while (!stopping.aborted) {
+    const { clock, stopSignal } = this.context;
+    while (!stopSignal.aborted) {
       const ttlMs = this.prng.pick(leaseTtlsMs);
       const renewUntilNs = clock.nowNs() + this.prng.fraction() * renewedTtlsMax * ttlMs * 1e6;
       const lease = await undefinedOnError(
         this.prng.chance(0.5) ? this.grantToRevoke(ttlMs, renewUntilNs) : this.grantToAbandon(ttlMs, renewUntilNs),
       );
       if (lease !== undefined) this.context.report(await this.exerciseLease(lease));
-      await pause(readIntervalMs, stopping);
+      await pause(readIntervalMs, stopSignal);
     }
   }
 
@@ -76,7 +76,7 @@ export class Leaseholder {
       isAlive: () => lease.isAlive,
       shouldContinue: () => Promise.resolve(context.clock.nowNs() < renewUntilNs),
       // A lost lease is left to expire, as if its process were partitioned.
-      release: async () => lease.isAlive && (await isDone(lease.revoke(context.options()))),
+      release: async () => lease.isAlive && (await didSucceed(lease.revoke(context.options()))),
     };
   }
 
@@ -86,7 +86,7 @@ export class Leaseholder {
    */
   private async grantToAbandon(ttlMs: number, renewUntilNs: number): Promise<GrantedLease> {
     const { client, context } = this;
-    const { clock, stopping } = context;
+    const { clock, stopSignal } = context;
     let sentNs = clock.nowNs();
     const id = await client.grantLease({ ttlMs, ...context.options() });
     return {
@@ -94,24 +94,24 @@ export class Leaseholder {
       isAlive: () => clock.nowNs() < sentNs + aliveFraction * ttlMs * 1e6,
       shouldContinue: async () => {
         const nowNs = clock.nowNs();
-        if (nowNs < renewUntilNs && (await isDone(client.keepLease(id, context.options())))) sentNs = nowNs;
+        if (nowNs < renewUntilNs && (await didSucceed(client.keepLease(id, context.options())))) sentNs = nowNs;
         return true;
       },
       // Revoke the last lease, so that the run need not wait for it to expire.
-      release: async () => stopping.aborted && (await isDone(client.revokeLease(id, context.options()))),
+      release: async () => stopSignal.aborted && (await didSucceed(client.revokeLease(id, context.options()))),
     };
   }
 
   private async exerciseLease(lease: GrantedLease): Promise<LeaseRecord> {
-    const { stopping } = this.context;
-    const name = `${this.settings.name}/${++this.count}`;
+    const { stopSignal } = this.context;
+    const name = `${this.settings.name}/${++this.leaseCount}`;
     const prefix = `${this.settings.keyPrefix}${name}/`;
     const written = await this.write(prefix, lease.id);
     const reads = [];
-    while (written === 'ok' && !stopping.aborted && lease.isAlive() && (await lease.shouldContinue())) {
+    while (written === 'ok' && !stopSignal.aborted && lease.isAlive() && (await lease.shouldContinue())) {
       const found = await this.countKeys(prefix);
       if (found !== undefined) reads.push({ found, isAlive: lease.isAlive() });
-      await pause(readIntervalMs, stopping);
+      await pause(readIntervalMs, stopSignal);
     }
     const record = { name, written, reads, revoked: await lease.release() };
     if (written !== 'ok' || !record.revoked) return record;
@@ -183,6 +183,6 @@ async function undefinedOnError<T>(call: Promise<T>): Promise<T | undefined> {
   }
 }
 
-async function isDone(call: Promise<unknown>): Promise<boolean> {
+async function didSucceed(call: Promise<unknown>): Promise<boolean> {
   return (await undefinedOnError(call.then(() => true))) ?? false;
 }

@@ -40,8 +40,8 @@ export class Load {
   private readonly settings: LoadSettings;
   private readonly report: (report: LoadReport) => void;
   private readonly clock: RunClock;
-  private readonly stopping = new AbortController();
-  private readonly giveUp = new AbortController();
+  private readonly stopController = new AbortController();
+  private readonly abortController = new AbortController();
   private operations: HistoryOperation[] = [];
   private orders: OrderRecord[] = [];
   private watcherRecords: WatcherRecord[] = [];
@@ -53,7 +53,7 @@ export class Load {
     this.report = report;
     this.clock = new RunClock(BigInt(settings.clockBase));
     // Every logical client listens to these signals.
-    setMaxListeners(0, this.stopping.signal, this.giveUp.signal);
+    setMaxListeners(0, this.stopController.signal, this.abortController.signal);
   }
 
   async run(): Promise<void> {
@@ -68,10 +68,10 @@ export class Load {
         const usesHttp = this.settings.http !== undefined && index % 4 === 1;
         return usesHttp ? this.httpLoop(`${name}.http`, prng) : this.loop(client, name, prng);
       });
-      const shop = this.shop(client, new Prng(seeds.uint32()));
-      const watching = this.watch(new Prng(seeds.uint32()));
-      const holding = this.hold(new Prng(seeds.uint32()));
-      await Promise.all([...loops, shop, watching, holding, this.lease(client, new Prng(seeds.uint32()))]);
+      const shop = this.runShopClient(client, new Prng(seeds.uint32()));
+      const watching = this.runWatcher(new Prng(seeds.uint32()));
+      const holding = this.runLockHolder(new Prng(seeds.uint32()));
+      await Promise.all([...loops, shop, watching, holding, this.runLeaseholder(client, new Prng(seeds.uint32()))]);
     } finally {
       clearInterval(timer);
       await client.close();
@@ -81,8 +81,8 @@ export class Load {
 
   /** With `abort`, calls in flight are aborted too, and their outcome is unknown. */
   stop(abort: boolean): void {
-    this.stopping.abort();
-    if (abort) this.giveUp.abort();
+    this.stopController.abort();
+    if (abort) this.abortController.abort();
   }
 
   private get timeoutsMs(): readonly number[] {
@@ -105,7 +105,7 @@ export class Load {
 
   private async loop(client: KvorumClient, name: string, prng: Prng): Promise<void> {
     const logical = new LogicalClient(client, name, prng, {
-      signal: this.giveUp.signal,
+      signal: this.abortController.signal,
       timeoutsMs: this.timeoutsMs,
       key: () => this.drawKey(prng),
       perform: (operation, run) => this.perform(name, operation, run),
@@ -115,8 +115,8 @@ export class Load {
 
   private async httpLoop(name: string, prng: Prng): Promise<void> {
     const { endpoints, tls, http } = this.settings;
-    const { signal } = this.stopping;
-    const transport = new HttpTransport(endpoints, tls, this.giveUp.signal);
+    const { signal } = this.stopController;
+    const transport = new HttpTransport(endpoints, tls, this.abortController.signal);
     const caller = new HttpCaller(name, prng, {
       nodeCount: endpoints.length,
       timeoutsMs: this.timeoutsMs,
@@ -135,53 +135,53 @@ export class Load {
   }
 
   private async repeat(logical: { step(): Promise<void> }, prng: Prng): Promise<void> {
-    const { signal } = this.stopping;
+    const { signal } = this.stopController;
     while (!signal.aborted) {
       await logical.step();
       await pause(prng.fraction() * 2 * this.settings.pauseMs, signal);
     }
   }
 
-  private async shop(client: KvorumClient, prng: Prng): Promise<void> {
+  private async runShopClient(client: KvorumClient, prng: Prng): Promise<void> {
     const { id, keyPrefix, compacts } = this.settings;
     const settings = { name: `${id}.shop`, keyPrefix: `${keyPrefix}shop/`, compacts };
     const shop = new ShopClient(client, settings, prng, {
       clock: this.clock,
-      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.giveUp.signal }),
+      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.abortController.signal }),
       report: (record) => this.orders.push(record),
     });
-    const { signal } = this.stopping;
+    const { signal } = this.stopController;
     while (!signal.aborted) {
       await shop.step();
       await pause(prng.fraction() * 2 * shopPauseMs, signal);
     }
   }
 
-  private watch(prng: Prng): Promise<void> {
+  private runWatcher(prng: Prng): Promise<void> {
     const { id, keyPrefix, endpoints, tls } = this.settings;
     const watcher = new Watcher({ name: `${id}.watcher`, keyPrefix, endpoints, tls }, prng, {
       clock: this.clock,
       report: (record) => this.watcherRecords.push(record),
     });
-    return watcher.run(this.stopping.signal, this.giveUp.signal);
+    return watcher.run(this.stopController.signal, this.abortController.signal);
   }
 
-  private hold(prng: Prng): Promise<void> {
+  private runLockHolder(prng: Prng): Promise<void> {
     const { id, keyPrefix, endpoints, tls } = this.settings;
     const holder = new LockHolder({ name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls }, prng, {
       clock: this.clock,
       report: (record) => this.lockRecords.push(record),
     });
-    return holder.run(this.stopping.signal);
+    return holder.run(this.stopController.signal);
   }
 
-  private lease(client: KvorumClient, prng: Prng): Promise<void> {
+  private runLeaseholder(client: KvorumClient, prng: Prng): Promise<void> {
     const { id, keyPrefix } = this.settings;
     const settings = { name: `${id}.leaseholder`, keyPrefix: `${keyPrefix}leased/` };
     const leaseholder = new Leaseholder(client, settings, prng, {
       clock: this.clock,
-      stopping: this.stopping.signal,
-      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.giveUp.signal }),
+      stopSignal: this.stopController.signal,
+      options: () => ({ timeoutMs: prng.pick(this.timeoutsMs), signal: this.abortController.signal }),
       report: (record) => this.leaseRecords.push(record),
     });
     return leaseholder.run();
@@ -230,7 +230,7 @@ class LogicalClient {
   private readonly context: LogicalContext;
   /** The last entry read. It may be stale by the time a condition uses it. */
   private lastRead: { readonly key: string; readonly entry: Entry } | undefined;
-  private writes = 0;
+  private writeCount = 0;
 
   constructor(client: KvorumClient, name: string, prng: Prng, context: LogicalContext) {
     this.client = client;
@@ -260,15 +260,15 @@ class LogicalClient {
   }
 
   private get nextValue(): string {
-    this.writes += 1;
-    return `${this.name}/${this.writes}`;
+    this.writeCount += 1;
+    return `${this.name}/${this.writeCount}`;
   }
 
   private async get(key: string): Promise<void> {
     const readFrom = this.prng.chance(0.4) ? 'nearest' : undefined;
     const entry = await this.context.perform({ op: 'get', k: key }, async () => {
       const found = await this.client.get(key, { ...this.options, readFrom });
-      return { out: { st: 'ok', ...describe(found) }, value: found };
+      return { out: { st: 'ok', ...toOutcomeFields(found) }, value: found };
     });
     if (entry !== undefined) this.lastRead = { key, entry };
   }
@@ -321,13 +321,13 @@ class LogicalClient {
       if (!(error instanceof ConflictError)) throw error;
       const revision = error.details['revision'];
       const rev = typeof revision === 'number' ? { rev: revision } : {};
-      return { out: { st: 'fail', ...rev, ...describe(error.current) }, value: undefined };
+      return { out: { st: 'fail', ...rev, ...toOutcomeFields(error.current) }, value: undefined };
     }
   }
 }
 
 /** Converts an entry to the fields of a history outcome. */
-export function describe(entry: Entry | undefined): { v: string | null; mod?: number; ver: number } {
+export function toOutcomeFields(entry: Entry | undefined): { v: string | null; mod?: number; ver: number } {
   if (entry === undefined) return { v: null, ver: 0 };
   return { v: entry.text(), mod: entry.modRevision, ver: entry.version };
 }

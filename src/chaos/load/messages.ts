@@ -19,7 +19,7 @@ export interface LoadSettings {
   /** The number of logical clients, each with one operation in flight. At least 1. */
   readonly clients: number;
   readonly seed: number;
-  /** `RunClock.baseText`. */
+  /** `RunClock.serializedOrigin`. */
   readonly clockBase: string;
   /** The prefix of all keys. */
   readonly keyPrefix: string;

@@ -24,8 +24,8 @@ export interface ShopSettings {
 type Outcome = Pick<OrderRecord, 'out' | 'seen'>;
 type Product = (typeof products)[number];
 
-const done: Outcome = { out: 'done' };
-const refused: Outcome = { out: 'refused' };
+const doneOutcome: Outcome = { out: 'done' };
+const refusedOutcome: Outcome = { out: 'refused' };
 const outcomes = {
   none: 'fail',
   unknown: 'unknown',
@@ -33,7 +33,7 @@ const outcomes = {
   applied: 'done',
 } as const satisfies Record<KvorumError['outcome'], OrderRecord['out']>;
 /** The number of revisions that a compaction keeps. */
-const keptRevisions = 200;
+const retainedRevisionCount = 200;
 
 export class ShopClient {
   private readonly client: KvorumClient;
@@ -42,8 +42,8 @@ export class ShopClient {
   private readonly clock: RunClock;
   private readonly callOptions: () => CallOptions;
   private readonly report: (record: OrderRecord) => void;
-  private readonly orders: string[] = [];
-  private count = 0;
+  private readonly orderIds: string[] = [];
+  private orderCount = 0;
   private isOpen = false;
 
   constructor(
@@ -93,7 +93,7 @@ export class ShopClient {
         },
         this.callOptions(),
       );
-      return succeeded ? done : refused;
+      return succeeded ? doneOutcome : refusedOutcome;
     });
     this.isOpen = out === 'done' || out === 'refused';
   }
@@ -101,12 +101,12 @@ export class ShopClient {
   /** Places an order with either a single `txn` or a read-then-write `transact`. */
   private async order(): Promise<void> {
     const good = this.prng.pick(products);
-    const id = `${this.settings.name}/${++this.count}`;
+    const id = `${this.settings.name}/${++this.orderCount}`;
     const { out } = await this.perform('order', id, async () => {
       const isDone = await (this.prng.chance(0.5) ? this.orderByTxn(id, good) : this.orderByReading(id, good));
-      return isDone ? done : refused;
+      return isDone ? doneOutcome : refusedOutcome;
     });
-    if (out === 'done') this.orders.push(id);
+    if (out === 'done') this.orderIds.push(id);
   }
 
   private orderByTxn(id: string, good: Product): Promise<boolean> {
@@ -130,7 +130,7 @@ export class ShopClient {
   }
 
   private async cancel(): Promise<void> {
-    const [id] = this.orders.splice(this.prng.integer(0, this.orders.length), 1);
+    const [id] = this.orderIds.splice(this.prng.integer(0, this.orderIds.length), 1);
     if (id === undefined) return;
     const key = this.orderKey(id);
     await this.perform('cancel', id, async () => {
@@ -141,7 +141,7 @@ export class ShopClient {
         },
         this.callOptions(),
       );
-      return succeeded ? done : refused;
+      return succeeded ? doneOutcome : refusedOutcome;
     });
   }
 
@@ -149,15 +149,15 @@ export class ShopClient {
     const from = this.prng.pick(products);
     const to = this.prng.pick(products.filter((good) => good !== from));
     await this.perform('move', undefined, async () =>
-      (await this.decrementStock(from, [{ increment: this.stockKey(to) }])) ? done : refused,
+      (await this.decrementStock(from, [{ increment: this.stockKey(to) }])) ? doneOutcome : refusedOutcome,
     );
   }
 
   private async audit(): Promise<void> {
     await this.perform('look', undefined, async () => {
       const { lastRead, revision } = await audit(this.client, this.settings.keyPrefix, this.callOptions());
-      if (this.settings.compacts && revision > keptRevisions && this.prng.chance(0.1)) {
-        await this.client.compact(revision - keptRevisions, this.callOptions());
+      if (this.settings.compacts && revision > retainedRevisionCount && this.prng.chance(0.1)) {
+        await this.client.compact(revision - retainedRevisionCount, this.callOptions());
       }
       return { out: 'done', seen: lastRead };
     });

@@ -36,7 +36,7 @@ export class Watcher {
   private readonly report: (record: WatcherRecord) => void;
   private position: WatchPosition | undefined;
   /** Every event up to this revision has been read. */
-  private readThrough = 0;
+  private lastReadRevision = 0;
 
   constructor(
     settings: WatcherSettings,
@@ -64,7 +64,7 @@ export class Watcher {
       const { revision } = await client.getWithRevision(this.settings.keyPrefix, { signal: last });
       await this.read(client, last, revision);
     });
-    this.report({ kind: 'ended', c: this.settings.name, rev: this.readThrough });
+    this.report({ kind: 'ended', c: this.settings.name, rev: this.lastReadRevision });
   }
 
   /** Runs `use` with a new client. An error from the cluster ends only that client. */
@@ -84,7 +84,7 @@ export class Watcher {
   private async begin(client: KvorumClient, signal: AbortSignal): Promise<WatchPosition> {
     const { name, keyPrefix } = this.settings;
     const { revision } = await client.getWithRevision(keyPrefix, { signal });
-    this.readThrough = revision;
+    this.lastReadRevision = revision;
     this.report({ kind: 'begun', c: name, rev: revision });
     return { revision };
   }
@@ -92,7 +92,7 @@ export class Watcher {
   /** Reads until the signal is aborted or every event up to `through` has arrived. */
   private async read(client: KvorumClient, signal: AbortSignal, through = Infinity): Promise<void> {
     const { keyPrefix: prefix } = this.settings;
-    if (this.readThrough >= through) return;
+    if (this.lastReadRevision >= through) return;
     const watch = client.watch({ prefix, startAfter: this.position, signal });
     // Poll the watch's status, because the latest revisions may belong to other keys and then produce no
     // event.
@@ -103,19 +103,19 @@ export class Watcher {
       for await (const batch of watch) {
         // As in a crash, events that arrived but were not read are lost.
         if (signal.aborted) return;
-        this.take(batch);
+        this.recordBatch(batch);
       }
-      this.readThrough = Math.max(this.readThrough, through);
+      this.lastReadRevision = Math.max(this.lastReadRevision, through);
     } finally {
       clearInterval(timer);
     }
   }
 
-  private take({ kind, revision, events, more, position }: WatchBatch): void {
+  private recordBatch({ kind, revision, events, more, position }: WatchBatch): void {
     const c = this.settings.name;
     const at = this.clock.nowNs();
     this.position = position;
-    if (!more) this.readThrough = revision;
+    if (!more) this.lastReadRevision = revision;
     if (kind === 'resync') {
       if (!more) this.report({ kind: 'gone', c, rev: revision });
       return;

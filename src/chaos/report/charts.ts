@@ -3,7 +3,7 @@
 // readable at any width. They need no script.
 
 import { assertNever } from '../../base/assert.js';
-import { finalClient, type ChaosEvidence } from '../run.js';
+import { finalReadClientId, type ChaosEvidence } from '../run.js';
 import { isWrite, percentile } from './stats.js';
 import { formatCount, formatDuration, formatNumber, formatRunTime } from '../format.js';
 import { escapeHtml } from './html.js';
@@ -18,12 +18,12 @@ const binsMax = 300;
 interface Bin {
   writes: number;
   reads: number;
-  unknown: number;
-  failed: number;
+  unknownCount: number;
+  failedCount: number;
   readonly latencies: number[];
 }
 
-interface Scale {
+interface BinnedOperations {
   readonly binMs: number;
   readonly totalMs: number;
   readonly bins: readonly Bin[];
@@ -35,24 +35,24 @@ export function renderCharts(evidence: ChaosEvidence): string {
 }
 
 /** Groups operations by response time. */
-function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): Scale {
+function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): BinnedOperations {
   const totalMs = Math.max(1, (loadToNs - loadFromNs) / 1e6);
   const binMs = Math.max(250, Math.ceil(totalMs / binsMax / 250) * 250);
   const count = Math.max(1, Math.ceil(totalMs / binMs));
   const bins = Array.from({ length: count }, (): Bin => {
-    return { writes: 0, reads: 0, unknown: 0, failed: 0, latencies: [] };
+    return { writes: 0, reads: 0, unknownCount: 0, failedCount: 0, latencies: [] };
   });
   for (const operation of operations) {
     const { c, call, ret, out } = operation;
     const at = Math.floor(((ret ?? loadToNs) - loadFromNs) / 1e6 / binMs);
-    const bin = c === finalClient ? undefined : bins[Math.min(at, count - 1)];
+    const bin = c === finalReadClientId ? undefined : bins[Math.min(at, count - 1)];
     if (bin === undefined) continue;
     switch (out.st) {
       case 'unknown':
-        bin.unknown += 1;
+        bin.unknownCount += 1;
         break;
       case 'fail':
-        bin.failed += 1;
+        bin.failedCount += 1;
         break;
       case 'ok':
         if (isWrite(operation)) bin.writes += 1;
@@ -68,7 +68,7 @@ function binOperations({ operations, loadFromNs, loadToNs }: ChaosEvidence): Sca
 
 // ---- the three charts
 
-function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scale): string {
+function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: BinnedOperations): string {
   const perSecond = (count: number): number => (count / binMs) * 1_000;
   const most = Math.max(1, ...bins.map((bin) => perSecond(bin.writes + bin.reads)));
   const top = roundAxisMax(most);
@@ -77,7 +77,7 @@ function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scal
   const writes = bins.map((bin) => y(perSecond(bin.writes)));
   const unknown = bins
     .map((bin, index) => {
-      if (bin.unknown === 0) return '';
+      if (bin.unknownCount === 0) return '';
       const x = ((index + 0.5) * width) / bins.length;
       return `<path class="s-unknown" d="M${round(x)} ${height}V${height - 14}"/>`;
     })
@@ -97,11 +97,11 @@ function throughputChart(evidence: ChaosEvidence, { bins, binMs, totalMs }: Scal
     evidence,
     totalMs,
     shapes,
-    marks: [0, top / 2, top].map((value) => [1 - value / top, formatNumber(value)]),
+    yAxisLabels: [0, top / 2, top].map((value) => [1 - value / top, formatNumber(value)]),
   });
 }
 
-function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: Scale): string {
+function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: BinnedOperations): string {
   const all = bins.map(({ latencies }) => Float64Array.from(latencies).sort());
   const most = Math.max(10, ...all.map((sorted) => percentile(sorted, 1)));
   const decades = Math.ceil(Math.log10(most));
@@ -115,7 +115,7 @@ function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: Scale): string
   const shapes =
     `<path class="s-max" d="${line(1)}"/><path class="s-p99" d="${line(0.99)}"/>` +
     `<path class="s-p50" d="${line(0.5)}"/>`;
-  const marks = Array.from({ length: decades - bottom + 1 }, (_, index): [number, string] => {
+  const yAxisLabels = Array.from({ length: decades - bottom + 1 }, (_, index): [number, string] => {
     return [1 - index / (decades - bottom), formatDuration(10 ** (bottom + index))];
   });
   return renderFigure({
@@ -129,7 +129,7 @@ function latencyChart(evidence: ChaosEvidence, { bins, totalMs }: Scale): string
     evidence,
     totalMs,
     shapes,
-    marks,
+    yAxisLabels,
   });
 }
 
@@ -168,7 +168,7 @@ function leaderChart(evidence: ChaosEvidence): string {
     evidence,
     totalMs,
     shapes: away.join('') + led.join(''),
-    marks: shortLabels(nodes).map((label, index): [number, string] => [(index + 0.5) / nodes.length, label]),
+    yAxisLabels: shortLabels(nodes).map((label, index): [number, string] => [(index + 0.5) / nodes.length, label]),
   });
 }
 
@@ -183,15 +183,15 @@ interface Figure {
   readonly totalMs: number;
   readonly shapes: string;
   /** The y-axis labels, each with its position as a fraction of the height from the top. */
-  readonly marks: readonly (readonly [share: number, words: string])[];
+  readonly yAxisLabels: readonly (readonly [share: number, words: string])[];
 }
 
-function renderFigure({ title, legend, label, evidence, totalMs, shapes, marks }: Figure): string {
-  const grid = marks.map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`).join('');
+function renderFigure({ title, legend, label, evidence, totalMs, shapes, yAxisLabels }: Figure): string {
+  const grid = yAxisLabels.map(([share]) => `<path class="grid" d="M0 ${round(share * height)}H${width}"/>`).join('');
   const ticks = timeTicks(totalMs).map(
     (ms) => `<span style="left:${percent(ms / totalMs)}">${formatRunTime(ms)}</span>`,
   );
-  const sides = marks.map(([share, text]) => `<span style="top:${percent(share)}">${escapeHtml(text)}</span>`);
+  const sides = yAxisLabels.map(([share, text]) => `<span style="top:${percent(share)}">${escapeHtml(text)}</span>`);
   const keys = legend.map(([type, text]) => `<li><i class="key k-${type}"></i>${escapeHtml(text)}</li>`);
   return `<figure class="chart">
 <figcaption><h3>${escapeHtml(title)}</h3><ul class="legend">${keys.join('')}</ul></figcaption>

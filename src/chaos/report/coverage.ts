@@ -2,7 +2,7 @@
 // changes and leaderless periods, and notes on each node.
 
 import type { LeaderChange, LeaderGap } from '../leadership.js';
-import type { Measure, Coverage, NodeCoverage } from '../coverage.js';
+import type { CoverageMeasure, Coverage, NodeCoverage } from '../coverage.js';
 import { formatCount, formatDuration, formatNumber, formatRunTime, formatPercent } from '../format.js';
 import type { ChaosStats } from './stats.js';
 import { escapeHtml } from './html.js';
@@ -29,7 +29,7 @@ ${list('Leader changes caused by faults', explained.map(change))}
 ${list('Periods without a leader', gaps.map(gap))}</section>`;
 }
 
-function renderMeasure({ name, found, least }: Measure): string {
+function renderMeasure({ name, found, least }: CoverageMeasure): string {
   const isEnough = found >= least;
   const minimumNote = least === 0 ? '' : `; at least ${formatNumber(least)} expected for this duration and plan`;
   const description = `${formatNumber(found)}${minimumNote}`;

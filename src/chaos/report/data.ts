@@ -6,7 +6,7 @@ import { appendTo } from '../../base/collections.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
 import { faultKinds } from '../plan.js';
 import { shortLabels } from './labels.js';
-import { finalClient, type ChaosEvidence } from '../run.js';
+import { finalReadClientId, type ChaosEvidence } from '../run.js';
 import type { TimelineData } from './timeline-format.js';
 
 export const operationKinds = ['get', 'put', 'delete', 'cas', 'txn'] as const;
@@ -102,7 +102,7 @@ function groupIntoLanes(
   }
   const order = new Intl.Collator('en', { numeric: true });
   const names = [...byClient.keys()].sort(
-    (a, b) => Number(a === finalClient) - Number(b === finalClient) || order.compare(a, b),
+    (a, b) => Number(a === finalReadClientId) - Number(b === finalReadClientId) || order.compare(a, b),
   );
   return new Map(names.map((name) => [name, (byClient.get(name) ?? []).sort((a, b) => a.call - b.call)]));
 }

@@ -2,11 +2,11 @@
 // and suffix that all names share. No side effects.
 
 /** The number of characters that fit beside a chart 360 pixels wide. */
-const lettersMax = 6;
+const labelLengthMax = 6;
 
 /** Returns one label per name, in order. Distinct names get distinct labels. */
 export function shortLabels(names: readonly string[]): string[] {
-  const isShort = (labels: readonly string[]): boolean => labels.every((label) => [...label].length <= lettersMax);
+  const isShort = (labels: readonly string[]): boolean => labels.every((label) => [...label].length <= labelLengthMax);
   if (isShort(names)) return [...names];
   const [start, end] = commonAffixLengths(names);
   const apart = names.map((name) => {

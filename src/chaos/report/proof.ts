@@ -6,7 +6,7 @@ import type { HistoryOperation } from '../../sim/history/file.js';
 import { quote } from '../../sim/history/file.js';
 import { formatDuration } from '../format.js';
 import { escapeHtml } from './html.js';
-import { finalClient } from '../run.js';
+import { finalReadClientId } from '../run.js';
 import { linearizableName, type Check } from '../verdict.js';
 
 /** Renders one section per violated check that has a proof. `loadFromNs` is shown as 0:00. */
@@ -54,7 +54,7 @@ function renderBar(operation: HistoryOperation, from: number, to: number): strin
 function renderRow(operation: HistoryOperation, loadFromNs: number): string {
   const { c, call, ret } = operation;
   const took = ret === null ? 'no response' : formatDuration((ret - call) / 1e6);
-  return `<tr><td>${escapeHtml(c === finalClient ? 'final read' : c)}</td>
+  return `<tr><td>${escapeHtml(c === finalReadClientId ? 'final read' : c)}</td>
 <td class="wide mono">${escapeHtml(describeRequest(operation))}</td>
 <td class="wide mono">${escapeHtml(describeResponse(operation))}</td>
 <td class="number">${((call - loadFromNs) / 1e9).toFixed(6)} s</td><td class="number">${took}</td></tr>`;

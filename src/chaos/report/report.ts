@@ -75,7 +75,7 @@ function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats
 <p>${escapeHtml(summarizeRun(evidence, stats))}</p>
 </div>
 <div class="verdict ${tested.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(tested.words)}</p></div>
-<dl class="facts">${summaryRows(evidence, stats, tested).map(renderFact).join('')}</dl>
+<dl class="facts">${summaryRows(evidence, stats, tested).map(renderSummaryRow).join('')}</dl>
 </header>`;
 }
 
@@ -140,7 +140,7 @@ function describeSkipped(count: number): string {
   return count === 0 ? 'none skipped' : `${formatNumber(count)} more skipped`;
 }
 
-function renderFact([name, value, more]: SummaryRow): string {
+function renderSummaryRow([name, value, more]: SummaryRow): string {
   return `<div><dt>${escapeHtml(name)}</dt>
 <dd>${escapeHtml(value)}<small>${escapeHtml(more)}</small></dd></div>`;
 }

@@ -3,7 +3,7 @@
 
 import { partitionPoint } from '../../base/collections.js';
 import type { HistoryKind, HistoryOperation } from '../../sim/history/file.js';
-import { finalClient, type ChaosEvidence } from '../run.js';
+import { finalReadClientId, type ChaosEvidence } from '../run.js';
 
 export interface ChaosStats {
   readonly operations: number;
@@ -60,7 +60,7 @@ export function computeStats(evidence: ChaosEvidence): ChaosStats {
     if (isEffectiveWrite(operation)) acknowledgedWrites += 1;
     if (out.st === 'fail' && out.v !== undefined) conflicts += 1;
     if (out.st !== 'ok' || ret === null) continue;
-    if (operation.c !== finalClient) {
+    if (operation.c !== finalReadClientId) {
       latencies.push(ret - call);
       byOperation[operation.op] = (byOperation[operation.op] ?? 0) + 1;
     }

@@ -36,9 +36,9 @@ export class MemberChurn {
   private readonly options: MemberChurnOptions;
   /** Aborted and replaced when the cluster that the nodes were joining is destroyed. */
   private abortController = new AbortController();
-  private readonly leaving = new Set<string>();
+  private readonly leavingNodes = new Set<string>();
   /** The nodes that are not voters yet, each with the member that it replaces, if any. */
-  private readonly joining = new Map<string, string | undefined>();
+  private readonly replacedIdByJoiningNode = new Map<string, string | undefined>();
   private client: Promise<KvorumClient> | undefined;
 
   constructor(options: MemberChurnOptions) {
@@ -48,8 +48,8 @@ export class MemberChurn {
   /** The flags that make a node join. Empty once the node belongs to a cluster. */
   extraFlags(nodeId: string): string[] {
     const { nodes, addressOf } = this.options;
-    if (!this.joining.has(nodeId) || this.memberId(nodeId) !== undefined) return [];
-    const replaces = this.joining.get(nodeId);
+    if (!this.replacedIdByJoiningNode.has(nodeId) || this.memberId(nodeId) !== undefined) return [];
+    const replaces = this.replacedIdByJoiningNode.get(nodeId);
     const others = nodes.filter(({ id }) => id !== nodeId);
     const member = others.find(({ id }) => this.memberId(id) !== undefined);
     if (member === undefined) return [];
@@ -66,12 +66,14 @@ export class MemberChurn {
 
   /** Whether the node may exit on its own: it was removed, or its join failed. */
   mayExit(nodeId: string): boolean {
-    return this.leaving.has(nodeId) || (this.joining.has(nodeId) && this.memberId(nodeId) === undefined);
+    return (
+      this.leavingNodes.has(nodeId) || (this.replacedIdByJoiningNode.has(nodeId) && this.memberId(nodeId) === undefined)
+    );
   }
 
   /** The nodes that are not voters yet. */
   get nonVoters(): string[] {
-    return [...this.joining.keys()];
+    return [...this.replacedIdByJoiningNode.keys()];
   }
 
   /** Resolves when the node is down and its data is deleted. */
@@ -79,22 +81,22 @@ export class MemberChurn {
     const { kill } = this.options;
     const memberId = this.memberId(nodeId);
     if (removalKind === 'removed' && memberId !== undefined) {
-      this.leaving.add(nodeId);
-      await this.until(async (client) => {
+      this.leavingNodes.add(nodeId);
+      await this.retryUntil(async (client) => {
         await client.members.remove(memberId, { timeoutMs: callTimeoutMs });
         return true;
       });
     }
     await kill(nodeId);
-    this.joining.set(nodeId, removalKind === 'removed' ? undefined : memberId);
-    this.leaving.delete(nodeId);
-    removeData(this.nodeOf(nodeId));
+    this.replacedIdByJoiningNode.set(nodeId, removalKind === 'removed' ? undefined : memberId);
+    this.leavingNodes.delete(nodeId);
+    removeData(this.nodeById(nodeId));
   }
 
   /** Starts the node if it is down, and resolves when it is a voter. */
   async join(nodeId: string): Promise<void> {
     const { signal } = this.abortController;
-    await this.until(async (client) => {
+    await this.retryUntil(async (client) => {
       // The process may have exited because no member responded to its join.
       this.options.start(nodeId);
       const memberId = this.memberId(nodeId);
@@ -102,15 +104,15 @@ export class MemberChurn {
       const members = await client.members.list({ timeoutMs: callTimeoutMs });
       return members.some(({ id, role }) => id === memberId && role === 'voter');
     });
-    if (!signal.aborted) this.joining.delete(nodeId);
+    if (!signal.aborted) this.replacedIdByJoiningNode.delete(nodeId);
   }
 
   /** Abandons all joins, because their cluster no longer exists. */
   forget(): void {
     this.abortController.abort();
     this.abortController = new AbortController();
-    this.leaving.clear();
-    this.joining.clear();
+    this.leavingNodes.clear();
+    this.replacedIdByJoiningNode.clear();
   }
 
   async stop(): Promise<void> {
@@ -119,7 +121,7 @@ export class MemberChurn {
   }
 
   /** Retries `attempt` through any cluster fault until it returns true. */
-  private async until(attempt: (client: KvorumClient) => Promise<boolean>): Promise<void> {
+  private async retryUntil(attempt: (client: KvorumClient) => Promise<boolean>): Promise<void> {
     const { nodes, tls } = this.options;
     const { signal } = this.abortController;
     const endpoints = nodes.map(({ address }) => address);
@@ -137,10 +139,10 @@ export class MemberChurn {
 
   /** The member ID in the node's data directory, or `undefined` if it does not belong to a cluster. */
   private memberId(nodeId: string): string | undefined {
-    return localMemberAt(this.nodeOf(nodeId).dataDirectory)?.nodeId;
+    return localMemberAt(this.nodeById(nodeId).dataDirectory)?.nodeId;
   }
 
-  private nodeOf(nodeId: string): ChaosNode {
+  private nodeById(nodeId: string): ChaosNode {
     const node = this.options.nodes.find(({ id }) => id === nodeId);
     if (node === undefined) throw new Error(`there is no node ${nodeId}`);
     return node;

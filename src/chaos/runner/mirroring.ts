@@ -39,7 +39,7 @@ interface MirrorResources {
 export class Mirroring implements MirrorControl {
   private readonly options: MirroringOptions;
   private readonly abortController = new AbortController();
-  private sides: MirrorResources | undefined;
+  private resources: MirrorResources | undefined;
   private mirrorDone: Promise<unknown> = Promise.resolve();
   private mustOverwrite = false;
   private fullCopyCount = 0;
@@ -61,7 +61,7 @@ export class Mirroring implements MirrorControl {
       },
     });
     cluster.startAll();
-    this.sides = {
+    this.resources = {
       cluster,
       source: await connect({
         endpoints: [...endpoints],
@@ -71,19 +71,19 @@ export class Mirroring implements MirrorControl {
       }),
       target: await connect({ endpoints: cluster.endpoints, lazy: true }),
     };
-    this.mirrorDone = this.follow(this.sides, false, this.abortController.signal);
-    await untilStarted(this.sides.target, signal);
+    this.mirrorDone = this.runMirror(this.resources, false, this.abortController.signal);
+    await untilStarted(this.resources.target, signal);
   }
 
   async finish(signal: AbortSignal): Promise<MirrorResult | undefined> {
-    const { sides } = this;
-    if (sides === undefined) return undefined;
+    const { resources } = this;
+    if (resources === undefined) return undefined;
     this.abortController.abort();
     await this.mirrorDone;
     const within = AbortSignal.any([signal, AbortSignal.timeout(takeOverMsMax)]);
     try {
-      const revision = await this.follow(sides, true, within);
-      if (revision !== undefined) return await this.compare(sides, revision, within);
+      const revision = await this.runMirror(resources, true, within);
+      if (revision !== undefined) return await this.compare(resources, revision, within);
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       this.failure = error.message;
@@ -95,9 +95,9 @@ export class Mirroring implements MirrorControl {
   async stop(): Promise<void> {
     this.abortController.abort();
     await this.mirrorDone;
-    await this.sides?.source.close();
-    await this.sides?.target.close();
-    await this.sides?.cluster.stopAll();
+    await this.resources?.source.close();
+    await this.resources?.target.close();
+    await this.resources?.cluster.stopAll();
   }
 
   /** Compares the target with the source at the switch-over revision. */
@@ -115,7 +115,7 @@ export class Mirroring implements MirrorControl {
   }
 
   /** Runs the mirror and returns the switch-over revision, or `undefined` if aborted. */
-  private async follow(
+  private async runMirror(
     { source, target }: MirrorResources,
     switchOver: boolean,
     signal: AbortSignal,

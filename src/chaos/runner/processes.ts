@@ -18,7 +18,7 @@ import { pause } from '../clock.js';
 import { anyDialer, type Links } from '../links.js';
 import type { LoadReport } from '../load/messages.js';
 import type { NodeEventKind } from '../../server/events.js';
-import { hasOwnGroup, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
+import { usesProcessGroups, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
 import { logRecord } from '../../local/log-lines.js';
 import { commandPath } from '../../local/paths.js';
 import { MemberChurn, removeData } from './member-churn.js';
@@ -67,14 +67,14 @@ export class ChaosProcesses implements NodeControl {
   private readonly cluster: LocalCluster;
   private readonly churn: MemberChurn;
   private readonly clusterRestore: ClusterRestore;
-  private readonly logs = new Map<string, WriteStream>();
-  private readonly loads = new Set<LoadProcess>();
-  private readonly paused = new Set<string>();
+  private readonly logStreamByNode = new Map<string, WriteStream>();
+  private readonly loadProcesses = new Set<LoadProcess>();
+  private readonly pausedNodes = new Set<string>();
   /** How many times each node has loaded its certificates, at startup or on reload. */
-  private readonly certificateLoads = new Map<string, number>();
+  private readonly certificateLoadsByNode = new Map<string, number>();
   private isRenewing = false;
   /** The fatal error that each node's current process has logged, if any. */
-  private readonly failures = new Map<string, NodeFailure>();
+  private readonly failureByNode = new Map<string, NodeFailure>();
   private readonly options: ChaosClusterOptions;
 
   /** Writes the nodes' cluster files; starts nothing yet. */
@@ -105,8 +105,8 @@ export class ChaosProcesses implements NodeControl {
       onExit: (nodeId, { code, signal, expected, lastLines }) => {
         const exitDescription = signal ?? `code ${code}`;
         this.log(nodeId, `-- ended with ${exitDescription}${expected ? '' : ', unexpectedly'}`);
-        const failure = this.failures.get(nodeId);
-        this.failures.delete(nodeId);
+        const failure = this.failureByNode.get(nodeId);
+        this.failureByNode.delete(nodeId);
         if (expected || this.churn.mayExit(nodeId)) return;
         const lastLine = lastLines.at(-1) ?? '';
         options.onUnexpectedExit({ nodeId, exitDescription, lastLine, ...(failure === undefined ? {} : { failure }) });
@@ -115,7 +115,7 @@ export class ChaosProcesses implements NodeControl {
     for (const { id } of this.cluster.nodes) {
       const log = createWriteStream(join(logDirectory, `${id}.log`), { flags: 'a' });
       log.on('error', (error) => options.onLogError(error));
-      this.logs.set(id, log);
+      this.logStreamByNode.set(id, log);
     }
     this.nodes = this.cluster.nodes.map((node) => ({ ...node, syncLogDirectory: syncLogDirectory(node.id) }));
     for (const node of this.nodes) mkdirSync(node.syncLogDirectory, { recursive: true, mode: 0o700 });
@@ -155,10 +155,10 @@ export class ChaosProcesses implements NodeControl {
   }
 
   signal(nodeId: string, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    if (signal === 'SIGSTOP') this.paused.add(nodeId);
-    else this.paused.delete(nodeId);
-    const pids = [...this.paused].map((id) => this.cluster.pid(id)).filter((pid) => pid !== undefined);
-    for (const load of this.loads) load.send({ kind: 'paused', pids });
+    if (signal === 'SIGSTOP') this.pausedNodes.add(nodeId);
+    else this.pausedNodes.delete(nodeId);
+    const pids = [...this.pausedNodes].map((id) => this.cluster.pid(id)).filter((pid) => pid !== undefined);
+    for (const load of this.loadProcesses) load.send({ kind: 'paused', pids });
     this.cluster.signal(nodeId, signal);
   }
 
@@ -174,7 +174,7 @@ export class ChaosProcesses implements NodeControl {
     const steps = rotatesCa ? 3 : 1;
     try {
       for (let step = 1; step <= steps; step++) {
-        const before = new Map(this.certificateLoads);
+        const before = new Map(this.certificateLoadsByNode);
         if (rotatesCa) certificates.rotateCa(directory);
         else certificates.renewAll(directory);
         while (!signal.aborted && !this.haveReloaded(before)) await pause(pollMs, signal);
@@ -193,7 +193,7 @@ export class ChaosProcesses implements NodeControl {
    */
   private haveReloaded(before: ReadonlyMap<string, number>): boolean {
     return this.nodes.every(({ id }) => {
-      return !this.cluster.isRunning(id) || (this.certificateLoads.get(id) ?? 0) > (before.get(id) ?? 0);
+      return !this.cluster.isRunning(id) || (this.certificateLoadsByNode.get(id) ?? 0) > (before.get(id) ?? 0);
     });
   }
 
@@ -237,7 +237,7 @@ export class ChaosProcesses implements NodeControl {
   async stopAll(): Promise<void> {
     await this.churn.stop();
     await this.cluster.stopAll();
-    await Promise.all([...this.logs.values()].map((log) => new Promise<void>((done) => log.end(done))));
+    await Promise.all([...this.logStreamByNode.values()].map((log) => new Promise<void>((done) => log.end(done))));
   }
 
   killAll(): void {
@@ -250,25 +250,25 @@ export class ChaosProcesses implements NodeControl {
     if (event === ('damageFound' satisfies NodeEventKind)) this.options.onCorruptionDetected(nodeId);
     const isReading =
       event === ('certificatesRead' satisfies NodeEventKind) || event === ('nodeStarted' satisfies NodeEventKind);
-    if (isReading) this.certificateLoads.set(nodeId, (this.certificateLoads.get(nodeId) ?? 0) + 1);
+    if (isReading) this.certificateLoadsByNode.set(nodeId, (this.certificateLoadsByNode.get(nodeId) ?? 0) + 1);
     if (event === ('leaderChanged' satisfies NodeEventKind)) {
       // A replacement member's ID is its name plus a suffix, such as `n3.1f0c77ab`.
       const leader = typeof leaderId === 'string' ? leaderId.replace(/\..*/, '') : undefined;
       this.options.onLeaderChanged(nodeId, leader, Number(term));
     }
     if (event !== ('nodeFailed' satisfies NodeEventKind)) return;
-    this.failures.set(nodeId, { code: String(code), isOutOfSpace: isOutOfSpace === true });
+    this.failureByNode.set(nodeId, { code: String(code), isOutOfSpace: isOutOfSpace === true });
   }
 
   private log(nodeId: string, line: string): void {
-    const log = this.logs.get(nodeId);
+    const log = this.logStreamByNode.get(nodeId);
     if (log?.destroyed === false) log.write(`${line}\n`);
   }
 
   /** Like `launchLoad`. The load process also resumes paused nodes if this process dies. */
   launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
     const load = launchLoad(onReport);
-    this.loads.add(load);
+    this.loadProcesses.add(load);
     return load;
   }
 }
@@ -277,7 +277,7 @@ export class ChaosProcesses implements NodeControl {
 export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess {
   const child = spawn(process.execPath, [commandPath, loadCommandName], {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-    detached: hasOwnGroup,
+    detached: usesProcessGroups,
   });
   const kill = (): void => void child.kill('SIGKILL');
   process.on('exit', kill);

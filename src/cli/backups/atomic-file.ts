@@ -38,7 +38,7 @@ export class AtomicFile {
   async finish(): Promise<void> {
     await this.#attempt(async () => {
       await this.#handle.sync();
-      if (!(await this.#isOwn())) throw new Error('another process has started writing the same file');
+      if (!(await this.#ownsTemporaryPath())) throw new Error('another process has started writing the same file');
       await rename(temporaryPathFor(this.#path), this.#path);
       await this.#handle.close();
       await syncDirectory(dirname(this.#path));
@@ -47,13 +47,13 @@ export class AtomicFile {
 
   /** Closes and removes the temporary file. */
   async discard(): Promise<void> {
-    const isOwn = await this.#isOwn().catch(() => false);
+    const isOwn = await this.#ownsTemporaryPath().catch(() => false);
     await this.#handle.close().catch(() => undefined);
     if (isOwn) await rm(temporaryPathFor(this.#path), { force: true });
   }
 
   /** Whether the temporary path still refers to this file. Another run may have replaced it. */
-  async #isOwn(): Promise<boolean> {
+  async #ownsTemporaryPath(): Promise<boolean> {
     const [own, found] = await Promise.all([this.#handle.stat(), stat(temporaryPathFor(this.#path))]);
     return own.ino === found.ino;
   }

@@ -84,7 +84,7 @@ export function formatDate(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }
 
-const units = [
+const ageUnits = [
   ['d', 86_400_000],
   ['h', 3_600_000],
   ['min', 60_000],
@@ -92,6 +92,6 @@ const units = [
 
 /** Formats an age in the largest unit that fits at least twice. */
 function formatAge(ms: number): string {
-  const unit = units.find(([, size]) => ms >= 2 * size);
+  const unit = ageUnits.find(([, size]) => ms >= 2 * size);
   return unit === undefined ? `${Math.max(0, Math.round(ms / 1_000))} s` : `${Math.floor(ms / unit[1])} ${unit[0]}`;
 }

@@ -3,7 +3,7 @@
 
 import { Buffer } from 'node:buffer';
 import { checkKey, checkValue } from '../../client/arguments.js';
-import { copiedValue } from '../../client/copied-value.js';
+import { allowLargeValue } from '../../client/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 
 export interface EntryLine {
@@ -49,14 +49,14 @@ const scalarPattern = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|nu
 
 /** Throws `LineError`. */
 export function parseEntryLine(line: string): EntryLine {
-  const fields = new LineReader(line).fields();
+  const fields = new JsonLineParser(line).fields();
   const modRevision = fields.get('modRevision');
   if (modRevision !== undefined && !isRevision(modRevision.value)) {
     throw new LineError(modRevision.column, 'modRevision must be a whole number of at least 1');
   }
   return {
     key: decodeBytesField(fields, 'key', (bytes) => checkKey(bytes)),
-    value: decodeBytesField(fields, 'value', (bytes) => checkValue(copiedValue(bytes))),
+    value: decodeBytesField(fields, 'value', (bytes) => checkValue(allowLargeValue(bytes))),
     modRevision: modRevision?.value as number | undefined,
   };
 }
@@ -96,9 +96,9 @@ function decodeBytesField(
 }
 
 /** Parses one line that contains a flat JSON object. */
-class LineReader {
+class JsonLineParser {
   private readonly line: string;
-  private at = 0;
+  private offset = 0;
 
   constructor(line: string) {
     this.line = line;
@@ -124,39 +124,41 @@ class LineReader {
 
   private end(fields: Map<FieldName, Field>): Map<FieldName, Field> {
     this.take(spacePattern);
-    if (this.at < this.line.length) throw this.fault('the end of the line');
+    if (this.offset < this.line.length) throw this.syntaxError('the end of the line');
     return fields;
   }
 
   private value(expected: string): Field {
     this.take(spacePattern);
-    const column = this.at + 1;
+    const column = this.offset + 1;
     const found = this.take(stringPattern) ?? this.take(scalarPattern);
-    if (found === undefined) throw this.fault(expected);
+    if (found === undefined) throw this.syntaxError(expected);
     return { value: JSON.parse(found) as unknown, column };
   }
 
   private next(character: string): boolean {
     this.take(spacePattern);
-    if (this.line[this.at] !== character) return false;
-    this.at++;
+    if (this.line[this.offset] !== character) return false;
+    this.offset++;
     return true;
   }
 
   private expect(character: string, expected: string): void {
-    if (!this.next(character)) throw this.fault(expected);
+    if (!this.next(character)) throw this.syntaxError(expected);
   }
 
   private take(pattern: RegExp): string | undefined {
-    pattern.lastIndex = this.at;
+    pattern.lastIndex = this.offset;
     const [found] = pattern.exec(this.line) ?? [];
-    if (found !== undefined) this.at = pattern.lastIndex;
+    if (found !== undefined) this.offset = pattern.lastIndex;
     return found;
   }
 
-  private fault(expected: string): LineError {
+  private syntaxError(expected: string): LineError {
     const found =
-      this.at < this.line.length ? JSON.stringify(this.line.slice(this.at, this.at + 10)) : 'the end of the line';
-    return new LineError(this.at + 1, `expected ${expected}, found ${found}`);
+      this.offset < this.line.length
+        ? JSON.stringify(this.line.slice(this.offset, this.offset + 10))
+        : 'the end of the line';
+    return new LineError(this.offset + 1, `expected ${expected}, found ${found}`);
   }
 }

@@ -10,7 +10,7 @@ import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import { LineError, parseEntryLine, type EntryLine } from './entry-lines.js';
-import { raiseOrWarn } from '../../mirror/raise-revision.js';
+import { bumpRevisionOrWarn } from '../../mirror/raise-revision.js';
 import { readLines } from './text-lines.js';
 
 export interface ImportOptions {
@@ -26,7 +26,7 @@ export interface ImportOptions {
 }
 
 export interface NumberedLine extends EntryLine {
-  readonly number: number;
+  readonly lineNumber: number;
 }
 
 /** Limits of one batch. A larger value gets a batch of its own. */
@@ -35,7 +35,7 @@ const batchBytesMax = 524_288;
 /** Maximum attempts for a batch whose outcome is unknown. */
 const attemptsMax = 10;
 
-export interface Counts {
+export interface ImportCounts {
   written: number;
   /** Keys that already had their value. */
   same: number;
@@ -49,15 +49,15 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   let last = 0;
   let newest = 0;
   if (isFile(file)) {
-    for await (const { number, modRevision = 0 } of readEntries(options)) {
-      last = number;
+    for await (const { lineNumber, modRevision = 0 } of readEntries(options)) {
+      last = lineNumber;
       newest = Math.max(newest, modRevision);
     }
   }
   // With --if-unchanged, the cluster's revision need not be moved forward, because only keys whose exported
   // revisions came from this cluster are written.
-  let raised: RevisionRaise = { reached: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
-  const counts: Counts = { written: 0, same: 0, left: 0 };
+  let raised: RevisionBump = { reachedRevision: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
+  const counts: ImportCounts = { written: 0, same: 0, left: 0 };
   let through = 0;
   const progress = json
     ? undefined
@@ -67,9 +67,9 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   try {
     for await (const batch of splitIntoBatches(readEntries(options))) {
       newest = Math.max(newest, ...batch.map(({ modRevision = 0 }) => modRevision));
-      if (newest > raised.reached) raised = await raiseRevisionTo(client, newest, options);
+      if (newest > raised.reachedRevision) raised = await bumpRevisionTo(client, newest, options);
       await writeBatch(client, batch, options, counts);
-      through = batch.at(-1)?.number ?? through;
+      through = batch.at(-1)?.lineNumber ?? through;
     }
   } catch (error) {
     progress?.end();
@@ -85,12 +85,12 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
 }
 
-interface RevisionRaise {
+interface RevisionBump {
   /**
    * The cluster's revision need not be moved forward again until an imported key has a `modRevision` above
    * this value.
    */
-  readonly reached: number;
+  readonly reachedRevision: number;
   readonly warning?: string;
 }
 
@@ -98,20 +98,20 @@ interface RevisionRaise {
  * Raises the cluster's revision to at least `wanted`, so that later revisions, keys written by `putStamped`
  * and fencing tokens are above those of the exporting cluster.
  */
-async function raiseRevisionTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<RevisionRaise> {
+async function bumpRevisionTo(client: KvorumClient, wanted: number, options: ImportOptions): Promise<RevisionBump> {
   const { json, timeoutMs, signal } = options;
   const current = async (): Promise<number> =>
     (await client.countWithRevision({ start: 'a', end: 'a\0', timeoutMs, signal })).revision;
   const before = await current();
-  if (before >= wanted) return { reached: before };
-  const warning = await raiseOrWarn(client, wanted, { timeoutMs, signal });
-  if (warning !== undefined) return { reached: wanted, warning };
+  if (before >= wanted) return { reachedRevision: before };
+  const warning = await bumpRevisionOrWarn(client, wanted, { timeoutMs, signal });
+  if (warning !== undefined) return { reachedRevision: wanted, warning };
   const after = await current();
   if (!json) printMessage(`raised the revision from ${before} to ${after}, past the export's ${wanted}`);
-  return { reached: after };
+  return { reachedRevision: after };
 }
 
-function summarizeImport({ written, same, left }: Counts, only: ImportOptions['only']): string {
+function summarizeImport({ written, same, left }: ImportCounts, only: ImportOptions['only']): string {
   const why = only === 'absent' ? 'a different value exists' : 'modified since the export';
   const others = left === 0 ? '' : `, ${left} skipped (${why})`;
   return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value${others}`;
@@ -121,14 +121,14 @@ export async function writeBatch(
   client: KvorumClient,
   batch: readonly NumberedLine[],
   { only, json, timeoutMs, signal }: Omit<ImportOptions, 'file'>,
-  counts: Counts,
+  counts: ImportCounts,
 ): Promise<void> {
   for (let time = 1; ; time++) {
     try {
       const done = await client.transact(
         async (tx) => {
           const found = await Promise.all(batch.map(({ key }) => tx.get(key)));
-          const now: Counts & { readonly skippedKeys: Uint8Array[] } = {
+          const now: ImportCounts & { readonly skippedKeys: Uint8Array[] } = {
             written: 0,
             same: 0,
             left: 0,
@@ -188,9 +188,9 @@ async function* readEntries({ file, only, signal }: ImportOptions): AsyncGenerat
   const name = displayName(file);
   // A terminal or pipe may block forever, so the read must be abortable.
   const source = addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
-  let number = 0;
+  let lineNumber = 0;
   for await (const line of readLines(source, name)) {
-    number++;
+    lineNumber++;
     signal.throwIfAborted();
     if (line.trim() === '') continue;
     try {
@@ -198,10 +198,10 @@ async function* readEntries({ file, only, signal }: ImportOptions): AsyncGenerat
       if (only === 'unchanged' && entry.modRevision === undefined) {
         throw new LineError(1, 'missing "modRevision", which --if-unchanged requires');
       }
-      yield { ...entry, number };
+      yield { ...entry, lineNumber };
     } catch (error) {
       if (!(error instanceof LineError)) throw error;
-      throw new UsageError(`${name}, line ${number}, column ${error.column}: ${error.message}`);
+      throw new UsageError(`${name}, line ${lineNumber}, column ${error.column}: ${error.message}`);
     }
   }
 }

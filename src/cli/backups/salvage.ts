@@ -23,7 +23,7 @@ export async function salvageDataDirectory(
 ): Promise<void> {
   const { file = 'kvorum', json } = options;
   const scratchDirectory = scratchDirectoryFor(file, dataDirectory);
-  await checkOutside(dirname(scratchDirectory), dataDirectory);
+  await checkOutsideDataDirectory(dirname(scratchDirectory), dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) printMessage(`salvaging ${dataDirectory}`);
@@ -46,7 +46,7 @@ export async function salvageDataDirectory(
   printMessage(salvage === undefined ? 'nothing is missing: this is an ordinary backup' : salvageWarning);
 }
 
-async function checkOutside(output: string, dataDirectory: string): Promise<void> {
+async function checkOutsideDataDirectory(output: string, dataDirectory: string): Promise<void> {
   const resolved = (path: string): Promise<string> =>
     realpath(path).catch((error: unknown) => {
       throw new UsageError(`cannot use ${path}: ${(error as Error).message}`);

@@ -48,7 +48,7 @@ export async function runFailover(
       report(`round ${round} of ${options.rounds}: ${signal} to the leader ${leader}`);
       const writers = new Writers(connections, options);
       await sleep(observeMs);
-      writers.mark();
+      writers.startMeasuring();
       cluster.signal(leader, signal);
       await sleep(observeMs);
       const stats = await writers.stop();
@@ -60,15 +60,15 @@ export async function runFailover(
   return results;
 }
 
-/** Closed-loop writers that record their acknowledgement times. Everything before `mark` is warm-up. */
+/** Closed-loop writers that record their acknowledgement times. Everything before `startMeasuring` is warm-up. */
 class Writers {
-  private running = true;
-  private isMarked = false;
-  private lastResponseAt = performance.now();
+  private isRunning = true;
+  private isMeasuring = false;
+  private lastResponseAtMs = performance.now();
   private longestGapMs = 0;
   private longestWriteMs = 0;
   private failedWrites = 0;
-  private next = 0;
+  private nextWriteNumber = 0;
   private readonly loops: Promise<void>[] = [];
 
   constructor(connections: readonly KvorumClient[], options: FailoverOptions) {
@@ -79,23 +79,23 @@ class Writers {
     }
   }
 
-  mark(): void {
-    this.isMarked = true;
+  startMeasuring(): void {
+    this.isMeasuring = true;
   }
 
-  /** Waits for the writes in flight, and returns the stats since `mark`. */
+  /** Waits for the writes in flight, and returns the stats since `startMeasuring`. */
   async stop(): Promise<{ longestGapMs: number; longestWriteMs: number; failedWrites: number }> {
-    this.running = false;
+    this.isRunning = false;
     await Promise.all(this.loops);
     const { longestGapMs, longestWriteMs, failedWrites } = this;
     return { longestGapMs, longestWriteMs, failedWrites };
   }
 
   private async write(client: KvorumClient, keys: number, value: string): Promise<void> {
-    while (this.running) {
+    while (this.isRunning) {
       const sentAt = performance.now();
       try {
-        await client.put(benchKey(this.next++ % keys), value, { timeoutMs: 30_000 });
+        await client.put(benchKey(this.nextWriteNumber++ % keys), value, { timeoutMs: 30_000 });
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
         this.failedWrites += 1;
@@ -103,11 +103,11 @@ class Writers {
         continue;
       }
       const now = performance.now();
-      if (this.isMarked) {
-        this.longestGapMs = Math.max(this.longestGapMs, now - this.lastResponseAt);
+      if (this.isMeasuring) {
+        this.longestGapMs = Math.max(this.longestGapMs, now - this.lastResponseAtMs);
         this.longestWriteMs = Math.max(this.longestWriteMs, now - sentAt);
       }
-      this.lastResponseAt = now;
+      this.lastResponseAtMs = now;
     }
   }
 }

@@ -79,9 +79,9 @@ export interface LoadCounter {
 }
 
 /** An open loop ends early when this many requests are overdue: the cluster will never keep up. */
-const overdueMax = 1_000_000;
+const overdueRequestsMax = 1_000_000;
 /** Timer resolution. A request that is due sooner is sent immediately and timed from then. */
-const timerMs = 1;
+const timerResolutionMs = 1;
 
 /**
  * Runs one workload, spread evenly over the connections, and updates `counter` as it goes. Failed requests
@@ -108,15 +108,15 @@ class Load {
   private readonly workload: Workload;
   private readonly options: LoadOptions;
   private readonly counter: LoadCounter;
-  private readonly microseconds = createHistogram();
+  private readonly latencyHistogram = createHistogram();
   private readonly value: string;
   private readonly chooseKey: (request: number) => number;
-  private readonly startedAt = performance.now();
-  private endAt: number;
-  private lastSuccessAt = this.startedAt;
-  private next = 0;
-  private succeeded = 0;
-  private failed = 0;
+  private readonly startedAtMs = performance.now();
+  private endAtMs: number;
+  private lastSuccessAtMs = this.startedAtMs;
+  private nextRequestNumber = 0;
+  private successCount = 0;
+  private failureCount = 0;
   private firstFailure: string | undefined;
   private hasGivenUp = false;
 
@@ -126,59 +126,59 @@ class Load {
     this.counter = counter;
     this.value = 'x'.repeat(workload.valueBytes);
     this.chooseKey = keyChooser(workload.distribution, options.keys);
-    this.endAt = this.startedAt + options.durationMs;
+    this.endAtMs = this.startedAtMs + options.durationMs;
   }
 
   /** One simulated client, until the load ends. */
   async loop(client: LoadClient): Promise<void> {
-    while (!this.hasGivenUp && this.next < this.options.operationsMax) {
-      const request = this.next;
-      const dueAt = this.dueAt(request);
-      if (Math.max(dueAt, performance.now()) >= this.endAt) return;
-      this.next += 1;
-      if (dueAt - performance.now() >= timerMs) await sleep(dueAt - performance.now());
+    while (!this.hasGivenUp && this.nextRequestNumber < this.options.operationsMax) {
+      const request = this.nextRequestNumber;
+      const dueAt = this.dueAtMs(request);
+      if (Math.max(dueAt, performance.now()) >= this.endAtMs) return;
+      this.nextRequestNumber += 1;
+      if (dueAt - performance.now() >= timerResolutionMs) await sleep(dueAt - performance.now());
       await this.send(client, request, Math.min(dueAt, performance.now()));
     }
   }
 
   result(): LoadResult {
     const endedAt = performance.now();
-    const seconds = (endedAt - this.startedAt) / 1_000;
-    const unsentFrom = this.next;
+    const seconds = (endedAt - this.startedAtMs) / 1_000;
+    const unsentFrom = this.nextRequestNumber;
     let unsent = 0;
     if (this.workload.rate !== undefined) {
       for (; unsentFrom + unsent < this.options.operationsMax; unsent++) {
-        const dueAt = this.dueAt(unsentFrom + unsent);
-        if (dueAt >= this.endAt) break;
+        const dueAt = this.dueAtMs(unsentFrom + unsent);
+        if (dueAt >= this.endAtMs) break;
         this.record(endedAt - dueAt);
       }
     }
-    const { microseconds } = this;
+    const { latencyHistogram } = this;
     const milliseconds = (percentile: number): number =>
-      microseconds.count === 0 ? -1 : microseconds.percentile(percentile) / 1_000;
+      latencyHistogram.count === 0 ? -1 : latencyHistogram.percentile(percentile) / 1_000;
     return {
       ...this.workload,
-      operations: this.succeeded,
-      failed: this.failed,
+      operations: this.successCount,
+      failed: this.failureCount,
       unsent,
       seconds,
-      operationsPerSecond: Math.round(this.succeeded / seconds),
+      operationsPerSecond: Math.round(this.successCount / seconds),
       p50Ms: milliseconds(50),
       p90Ms: milliseconds(90),
       p99Ms: milliseconds(99),
       p999Ms: milliseconds(99.9),
-      maxMs: microseconds.count === 0 ? -1 : microseconds.max / 1_000,
+      maxMs: latencyHistogram.count === 0 ? -1 : latencyHistogram.max / 1_000,
       ...(this.firstFailure === undefined ? {} : { firstFailure: this.firstFailure }),
     };
   }
 
   /** When to send a request: at its scheduled time in an open loop, immediately in a closed loop. */
-  private dueAt(request: number): number {
+  private dueAtMs(request: number): number {
     const { rate } = this.workload;
     if (rate === undefined) return performance.now();
-    const dueAt = this.startedAt + (request * 1_000) / rate;
-    const giveUpAt = dueAt + (overdueMax * 1_000) / rate;
-    if (performance.now() > giveUpAt) this.endAt = Math.min(this.endAt, giveUpAt);
+    const dueAt = this.startedAtMs + (request * 1_000) / rate;
+    const giveUpAt = dueAt + (overdueRequestsMax * 1_000) / rate;
+    if (performance.now() > giveUpAt) this.endAtMs = Math.min(this.endAtMs, giveUpAt);
     return dueAt;
   }
 
@@ -189,23 +189,23 @@ class Load {
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       if (this.hasGivenUp) return;
-      if (performance.now() - this.lastSuccessAt >= timeoutMs) {
+      if (performance.now() - this.lastSuccessAtMs >= timeoutMs) {
         this.hasGivenUp = true;
         throw noProgressError(this.workload, timeoutMs, error);
       }
-      this.failed += 1;
+      this.failureCount += 1;
       this.firstFailure ??= `${error.code}: ${error.message}`;
       await sleep(10);
       return;
     }
-    this.lastSuccessAt = performance.now();
-    this.record(this.lastSuccessAt - countedFrom);
-    this.succeeded += 1;
+    this.lastSuccessAtMs = performance.now();
+    this.record(this.lastSuccessAtMs - countedFrom);
+    this.successCount += 1;
     this.counter.operations += 1;
   }
 
   private record(milliseconds: number): void {
-    this.microseconds.record(Math.max(1, Math.round(milliseconds * 1_000)));
+    this.latencyHistogram.record(Math.max(1, Math.round(milliseconds * 1_000)));
   }
 
   private otherKey(): string {

@@ -48,7 +48,7 @@ export class CpuMeter {
 
   constructor(processes: readonly NodeProcess[]) {
     this.processes = processes;
-    this.usageAtStart = processorMicroseconds(processes);
+    this.usageAtStart = readCpuTimes(processes);
   }
 
   /** The CPU time since construction, divided by `operations`. */
@@ -56,7 +56,7 @@ export class CpuMeter {
     if (operations === 0) return { processorMicroseconds: 0, processorMicrosecondsOf: {} };
     const { user, system } = process.cpuUsage(this.ownUsageAtStart);
     const used = new Map([['bench', user + system]]);
-    for (const [id, after] of processorMicroseconds(this.processes)) {
+    for (const [id, after] of readCpuTimes(this.processes)) {
       used.set(id, after - (this.usageAtStart.get(id) ?? after));
     }
     const perOperation = (microseconds: number, digits: number): number =>
@@ -72,7 +72,7 @@ export class CpuMeter {
   }
 }
 
-function processorMicroseconds(processes: readonly NodeProcess[]): Map<string, number> {
+function readCpuTimes(processes: readonly NodeProcess[]): Map<string, number> {
   const times = new Map<string, number>();
   for (const { id, pid } of processes) {
     // The second field is the program name in parentheses, and may contain any character. User and system

@@ -39,10 +39,10 @@ export function describeMachine(): BenchReport['machine'] {
 }
 
 /** What a comparison needs of an earlier run. */
-export type EarlierReport = Pick<BenchReport, 'machine' | 'settings' | 'results'>;
+export type BaselineReport = Pick<BenchReport, 'machine' | 'settings' | 'results'>;
 
 /** Reads the `--json` output of an earlier run. Throws `UsageError` if the file is not such a report. */
-export function readReport(path: string): EarlierReport {
+export function readReport(path: string): BaselineReport {
   const reject = (reason: string): UsageError =>
     new UsageError(`--compare: ${path} ${reason}; give the output of "kvorum bench --json"`);
   let report: Partial<BenchReport> | null;
@@ -63,12 +63,12 @@ export function readReport(path: string): EarlierReport {
   return { machine, settings, results };
 }
 
-export function hasWorkload(report: EarlierReport, workload: Workload): boolean {
+export function hasWorkload(report: BaselineReport, workload: Workload): boolean {
   return report.results.some((result) => workloadKey(result) === workloadKey(workload));
 }
 
 /** Compares every workload that both runs contain. */
-export function compareReports(before: EarlierReport, now: BenchReport): Comparison[] {
+export function compareReports(before: BaselineReport, now: BenchReport): Comparison[] {
   return now.results.flatMap((result) => {
     const earlier = before.results.find((candidate) => workloadKey(candidate) === workloadKey(result));
     if (earlier === undefined) return [];
@@ -85,7 +85,7 @@ export function compareReports(before: EarlierReport, now: BenchReport): Compari
 }
 
 /** Lists differences in machine and settings, which make the ratios less meaningful. */
-export function setupDifferences(before: EarlierReport, now: BenchReport): string[] {
+export function setupDifferences(before: BaselineReport, now: BenchReport): string[] {
   return (['machine', 'settings'] as const).flatMap((part) =>
     Object.entries(now[part]).flatMap(([name, value]) => {
       const earlier = before[part][name];

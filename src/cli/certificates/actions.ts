@@ -79,8 +79,8 @@ export async function renew(
 
 export async function rotate({ folder: directory, yes, json }: CertFlags & { readonly yes?: boolean }): Promise<void> {
   const step = nextStep(directory, Date.now());
-  const { before, done, next } = rotationMessages(directory, step);
-  if (before !== undefined && yes !== true && !(await isConfirmed(step, before, json))) {
+  const { precondition, doneMessage, nextStepHint } = rotationMessages(directory, step);
+  if (precondition !== undefined && yes !== true && !(await isConfirmed(step, precondition, json))) {
     printMessage('nothing was changed');
     return;
   }
@@ -88,15 +88,21 @@ export async function rotate({ folder: directory, yes, json }: CertFlags & { rea
   const trusted = describeCertificates(commonFiles(directory).caFile, Date.now());
   if (json) {
     const cas = trusted.map(({ fingerprint, validUntil }) => ({ fingerprint, validUntil }));
-    await writeJson({ step, done, next, authorities: cas, renewed: renewed.map(issuedToJson) });
+    await writeJson({
+      step,
+      done: doneMessage,
+      next: nextStepHint,
+      authorities: cas,
+      renewed: renewed.map(issuedToJson),
+    });
     return;
   }
-  await writeLine(`step ${step} of 3 is done: ${done}`);
+  await writeLine(`step ${step} of 3 is done: ${doneMessage}`);
   for (const made of renewed) await writeLine(`  ${describeIssued(made)}`);
   for (const { fingerprint, validFrom, validUntil } of trusted) {
     await writeLine(`  CA ${fingerprint}, valid from ${formatDay(validFrom)} to ${formatDay(validUntil)}`);
   }
-  await writeLine(next);
+  await writeLine(nextStepHint);
 }
 
 /**
@@ -159,14 +165,14 @@ async function writeIssued(directory: string, all: readonly IssuedFile[], json =
   if (!json) await printNextSteps(directory, all);
 }
 
-function issuedToJson({ identity, hosts, file, endsAtMs }: IssuedFile): Record<string, unknown> {
-  if (endsAtMs === undefined) return { identity, hosts, request: file };
-  return { identity, hosts, certificate: file, validUntil: new Date(endsAtMs).toISOString() };
+function issuedToJson({ identity, hosts, file, expiresAtMs }: IssuedFile): Record<string, unknown> {
+  if (expiresAtMs === undefined) return { identity, hosts, request: file };
+  return { identity, hosts, certificate: file, validUntil: new Date(expiresAtMs).toISOString() };
 }
 
-function describeIssued({ identity, hosts, file, endsAtMs }: IssuedFile): string {
+function describeIssued({ identity, hosts, file, expiresAtMs }: IssuedFile): string {
   const where = hosts.length === 0 ? '' : ` at ${hosts.join(', ')}`;
-  const state = endsAtMs === undefined ? 'to be signed' : `valid until ${formatDay(endsAtMs)}`;
+  const state = expiresAtMs === undefined ? 'to be signed' : `valid until ${formatDay(expiresAtMs)}`;
   return `${file}: ${identity}${where}, ${state}`;
 }
 
@@ -174,14 +180,14 @@ function describeIssued({ identity, hosts, file, endsAtMs }: IssuedFile): string
  * Prints instructions for signing requests, and warns if the CA expires before a certificate that it signed.
  */
 async function printNextSteps(directory: string, all: readonly IssuedFile[]): Promise<void> {
-  const requests = all.filter(({ endsAtMs }) => endsAtMs === undefined).map(({ file }) => basename(file));
+  const requests = all.filter(({ expiresAtMs }) => expiresAtMs === undefined).map(({ file }) => basename(file));
   if (requests.length > 0) {
     const certificateFiles = requests.map((name) => name.replace(/request$/, 'crt')).join(', ');
     await writeLine('copy the signing requests to the machine that has the CA key, and run there:');
     await writeLine(`  kvorum cert sign ${requests.join(' ')}`);
     await writeLine(`then copy ${certificateFiles} and ca.crt back into ${directory}`);
   }
-  const lastMs = Math.max(...all.map(({ endsAtMs }) => endsAtMs ?? 0));
+  const lastMs = Math.max(...all.map(({ expiresAtMs }) => expiresAtMs ?? 0));
   const ending = readTrustedCas(directory).find(
     (one) => caClusterName(one) !== undefined && Date.parse(one.validTo) < lastMs,
   );
@@ -211,9 +217,9 @@ function describeRenewal(renewal: Renewal): string {
 
 interface RotationMessages {
   /** The precondition of the step, if any. */
-  readonly before?: string;
-  readonly done: string;
-  readonly next: string;
+  readonly precondition?: string;
+  readonly doneMessage: string;
+  readonly nextStepHint: string;
 }
 
 function rotationMessages(directory: string, step: RotationStep): RotationMessages {
@@ -222,20 +228,20 @@ function rotationMessages(directory: string, step: RotationStep): RotationMessag
   switch (step) {
     case 1:
       return {
-        done: `${cas} contains the new CA and the old CA, which still signs`,
-        next: `Copy ${cas} to every node and client, and check that they use it: each node's metric kvorum_certificate_left_seconds then lists both CAs. ${again}.`,
+        doneMessage: `${cas} contains the new CA and the old CA, which still signs`,
+        nextStepHint: `Copy ${cas} to every node and client, and check that they use it: each node's metric kvorum_certificate_left_seconds then lists both CAs. ${again}.`,
       };
     case 2:
       return {
-        before: `every node and client must use the current ${cas}`,
-        done: "the new CA signs, and has reissued the old CA's certificates in this directory",
-        next: `Deploy each certificate, and check that it is in use: kvorum cert show <host:port> shows which CA signed the certificate of a running node. On machines that keep their own keys, run kvorum cert renew --all. ${again}.`,
+        precondition: `every node and client must use the current ${cas}`,
+        doneMessage: "the new CA signs, and has reissued the old CA's certificates in this directory",
+        nextStepHint: `Deploy each certificate, and check that it is in use: kvorum cert show <host:port> shows which CA signed the certificate of a running node. On machines that keep their own keys, run kvorum cert renew --all. ${again}.`,
       };
     case 3:
       return {
-        before: 'no node or client may still use a certificate from the old CA',
-        done: `${cas} contains only the new CA`,
-        next: `Copy ${cas} to every node and client, so that they stop trusting the old CA.`,
+        precondition: 'no node or client may still use a certificate from the old CA',
+        doneMessage: `${cas} contains only the new CA`,
+        nextStepHint: `Copy ${cas} to every node and client, so that they stop trusting the old CA.`,
       };
     default:
       return assertNever(step);

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { readCertificates } from '../../certificates/pem.js';
 import { checkDenyList } from '../../certificates/deny-list.js';
 import { commonFiles } from '../../certificates/file-names.js';
-import { isName, nameRule, identityUri } from '../../certificates/identity.js';
+import { isName, nameRuleText, identityUri } from '../../certificates/identity.js';
 import {
   caClusterName,
   issue,
@@ -15,7 +15,7 @@ import {
   type Subject,
   type Validity,
 } from '../../certificates/issue.js';
-import { fingerprintOf, keyFingerprintOf, findKeyWeakness } from '../../certificates/verify.js';
+import { certificateFingerprint, computeKeyFingerprint, findKeyWeakness } from '../../certificates/verify.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { suggestedCommand, createFile, prepareKeyDirectory, readKeyFile, readText } from './files.js';
 
@@ -24,7 +24,7 @@ const dayMs = 86_400_000;
 /** Certificates are backdated by this much to tolerate slow clocks. */
 const backdateMs = 3_600_000;
 
-export function validFor(days: number, nowMs: number): Validity {
+export function validityForDays(days: number, nowMs: number): Validity {
   return { fromMs: nowMs - backdateMs, toMs: nowMs + days * dayMs };
 }
 
@@ -52,7 +52,7 @@ export function formatDay(time: string | number): string {
 export function initCa(directory: string, cluster: string, days: number, nowMs: number): void {
   const { caFile: cas, caKeyFile } = commonFiles(directory);
   if (!isName(cluster)) {
-    throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRule}`);
+    throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRuleText}`);
   }
   if (existsSync(cas)) {
     throw new UsageError(
@@ -61,7 +61,7 @@ export function initCa(directory: string, cluster: string, days: number, nowMs: 
   }
   prepareKeyDirectory(directory);
   if (!existsSync(caKeyFile)) createFile(caKeyFile, encodePrivateKey(generateKey()), 'secret');
-  const pem = createCa(cluster, readKeyFile(caKeyFile), validFor(days, nowMs));
+  const pem = createCa(cluster, readKeyFile(caKeyFile), validityForDays(days, nowMs));
   createFile(cas, pem, 'open');
 }
 
@@ -83,17 +83,17 @@ export function hasCa(directory: string): boolean {
 export class Signer {
   readonly ca: SigningCa;
   /** All trusted CAs, including the signing one. */
-  readonly trusted: readonly X509Certificate[];
+  readonly trustedCas: readonly X509Certificate[];
   /** The signing CA and, during a rotation, the other CA of the same cluster. */
-  readonly own: readonly X509Certificate[];
+  readonly clusterCas: readonly X509Certificate[];
   /** `undefined` if the CA was created by another tool. */
   readonly cluster: string | undefined;
-  private readonly denied: ReadonlySet<string>;
-  private readonly deniedPath: string;
+  private readonly denyList: ReadonlySet<string>;
+  private readonly denyListPath: string;
 
   /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
   constructor(directory: string, nowMs: number) {
-    const { caFile: cas, caKeyFile, denied } = commonFiles(directory);
+    const { caFile: cas, caKeyFile, denyListFile } = commonFiles(directory);
     if (!existsSync(caKeyFile)) {
       throw new UsageError(
         `${caKeyFile} does not exist: run this where kvorum cert init was run, or give the CA's directory with --folder`,
@@ -105,8 +105,8 @@ export class Signer {
       );
     }
     const key = readKeyFile(caKeyFile);
-    this.trusted = readCertificates(readText(cas));
-    const certificate = this.trusted.find((one) => one.checkPrivateKey(key));
+    this.trustedCas = readCertificates(readText(cas));
+    const certificate = this.trustedCas.find((one) => one.checkPrivateKey(key));
     if (certificate === undefined) {
       throw new UsageError(`${caKeyFile} does not match any CA in ${cas}: restore the correct key`);
     }
@@ -119,19 +119,20 @@ export class Signer {
     const cluster = caClusterName(certificate);
     const isOwn = (one: X509Certificate): boolean =>
       one === certificate || (cluster !== undefined && caClusterName(one) === cluster);
-    this.own = this.trusted.filter(isOwn);
+    this.clusterCas = this.trustedCas.filter(isOwn);
     this.cluster = cluster;
-    this.deniedPath = denied;
-    this.denied = existsSync(denied) ? checkDenyList(readText(denied)) : new Set();
+    this.denyListPath = denyListFile;
+    this.denyList = existsSync(denyListFile) ? checkDenyList(readText(denyListFile)) : new Set();
   }
 
   /** Why a certificate for this subject would be rejected, or `undefined` if it can be signed. */
   findSubjectProblem({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
     const uri = identityUri(identity);
-    if (this.denied.has(uri)) return `${uri} is denied in ${this.deniedPath}`;
-    if (this.denied.has(keyFingerprintOf(publicKey))) return `the key of ${uri} is denied in ${this.deniedPath}`;
-    if (earlier !== undefined && this.denied.has(fingerprintOf(earlier))) {
-      return `the certificate of ${uri} is denied in ${this.deniedPath}`;
+    if (this.denyList.has(uri)) return `${uri} is denied in ${this.denyListPath}`;
+    if (this.denyList.has(computeKeyFingerprint(publicKey)))
+      return `the key of ${uri} is denied in ${this.denyListPath}`;
+    if (earlier !== undefined && this.denyList.has(certificateFingerprint(earlier))) {
+      return `the certificate of ${uri} is denied in ${this.denyListPath}`;
     }
     const weakness = findKeyWeakness(publicKey);
     if (weakness !== undefined) return `the key of ${uri} is not accepted: ${weakness}`;

@@ -60,9 +60,9 @@ export function listFiles(directory: string): string[] {
   return withFileError(`read ${directory}`, () => readdirSync(directory).sort());
 }
 
-const modes = { secret: 0o600, open: 0o644 } as const;
+const fileModes = { secret: 0o600, open: 0o644 } as const;
 
-type FileVisibility = keyof typeof modes;
+type FileVisibility = keyof typeof fileModes;
 
 /** Throws `UsageError` if the file exists. Never overwrites it, even with a concurrent writer. */
 export function createFile(path: string, text: string, visibility: FileVisibility): void {
@@ -99,7 +99,7 @@ export function moveFile(from: string, to: string): void {
 /** Writes and syncs a temporary file, whose name cannot be mistaken for a key or certificate. */
 function writeTemporary(path: string, text: string, visibility: FileVisibility): string {
   const temporaryPath = `${path}.${randomBytes(4).toString('hex')}.tmp`;
-  const file = openSync(temporaryPath, 'wx', modes[visibility]);
+  const file = openSync(temporaryPath, 'wx', fileModes[visibility]);
   try {
     writeFileSync(file, text);
     fsyncSync(file);

@@ -6,12 +6,12 @@ import { existsSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { readCertificates } from '../../certificates/pem.js';
 import { commonFiles, identityFiles, type IdentityFiles } from '../../certificates/file-names.js';
-import { normalizeHost, hostRule, hostsMax } from '../../certificates/hosts.js';
-import { isName, nameRule, identityUri } from '../../certificates/identity.js';
+import { normalizeHost, hostRuleText, hostsMax } from '../../certificates/hosts.js';
+import { isName, nameRuleText, identityUri } from '../../certificates/identity.js';
 import { caClusterName, generateKey, type Subject } from '../../certificates/issue.js';
 import { readRequest, createRequest } from '../../certificates/request.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { hasCa, encodePrivateKey, Signer, readTrustedCas, validFor } from './ca.js';
+import { hasCa, encodePrivateKey, Signer, readTrustedCas, validityForDays } from './ca.js';
 import { suggestedCommand, createFile, prepareKeyDirectory, readKeyFile, readText, replaceFile } from './files.js';
 import { splitAddress } from '../../server/config/address.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
@@ -32,7 +32,7 @@ export interface IssuedFile {
   /** The path of the certificate or signing request. */
   readonly file: string;
   /** Expiry as Unix time in milliseconds, or `undefined` for a signing request. */
-  readonly endsAtMs: number | undefined;
+  readonly expiresAtMs: number | undefined;
 }
 
 /** Every node certificate includes these loopback hosts. */
@@ -46,12 +46,12 @@ const loopbackHosts = ['localhost', '127.0.0.1', '::1'];
 export function issueCertificates(directory: string, wanted: IssueOptions, nowMs: number): IssuedFile[] {
   const signer = hasCa(directory) ? new Signer(directory, nowMs) : undefined;
   const cluster = resolveClusterName(directory, wanted.cluster, signer);
-  const validity = validFor(wanted.days, nowMs);
+  const validity = validityForDays(wanted.days, nowMs);
   const plans = [...new Set(wanted.names)].map((name) => {
-    if (!isName(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRule}`);
+    if (!isName(name)) throw new UsageError(`${JSON.stringify(name)} is not a valid name: it must be ${nameRuleText}`);
     const identity = { cluster, kind: wanted.kind, name };
     const files = identityFiles(directory, identity);
-    checkNew(directory, name, files, signer === undefined);
+    checkNotYetIssued(directory, name, files, signer === undefined);
     const hasKey = existsSync(files.key);
     const key = hasKey ? readKeyFile(files.key) : generateKey();
     const hosts = wanted.kind === 'node' ? resolveHosts(name, wanted) : [];
@@ -75,7 +75,7 @@ export function issueCertificates(directory: string, wanted: IssueOptions, nowMs
  */
 export function signRequests(directory: string, paths: readonly string[], days: number, nowMs: number): IssuedFile[] {
   const signer = new Signer(directory, nowMs);
-  const validity = validFor(days, nowMs);
+  const validity = validityForDays(days, nowMs);
   const plans = paths.map((path) => {
     const subject = readRequest(readText(path));
     const files = identityFiles(dirname(path), subject.identity);
@@ -102,8 +102,8 @@ export function signRequests(directory: string, paths: readonly string[], days: 
   });
 }
 
-export function toIssuedFile({ identity, hosts }: Subject, file: string, endsAtMs: number | undefined): IssuedFile {
-  return { identity: identityUri(identity), hosts, file, endsAtMs };
+export function toIssuedFile({ identity, hosts }: Subject, file: string, expiresAtMs: number | undefined): IssuedFile {
+  return { identity: identityUri(identity), hosts, file, expiresAtMs };
 }
 
 /** Takes the cluster name from the signing or trusted CA and from the cluster file, which must agree. */
@@ -121,10 +121,10 @@ function resolveClusterName(directory: string, file: ClusterFile | undefined, si
     );
   }
   if (isName(cluster)) return cluster;
-  throw new UsageError(`${file?.path ?? cas}: the name of the cluster must be ${nameRule}`);
+  throw new UsageError(`${file?.path ?? cas}: the name of the cluster must be ${nameRuleText}`);
 }
 
-function checkNew(directory: string, name: string, files: IdentityFiles, isElsewhere: boolean): void {
+function checkNotYetIssued(directory: string, name: string, files: IdentityFiles, isElsewhere: boolean): void {
   if (existsSync(files.certificate)) {
     throw new UsageError(
       `${files.certificate} already exists: ${suggestedCommand(`renew ${name}`, directory)} issues a new one for the same key`,
@@ -152,7 +152,7 @@ export function checkHostsAndAddLoopback(name: string, hosts: readonly string[])
   const all = [...hosts, ...loopbackHosts].map((text) => {
     const host = normalizeHost(text);
     if (host !== undefined) return host;
-    throw new UsageError(`${JSON.stringify(text)} is not a valid host for ${name}: it must be ${hostRule}`);
+    throw new UsageError(`${JSON.stringify(text)} is not a valid host for ${name}: it must be ${hostRuleText}`);
   });
   const distinct = [...new Set(all)];
   if (distinct.length <= hostsMax) return distinct;

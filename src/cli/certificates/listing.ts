@@ -8,8 +8,8 @@ import { KvorumError } from '../../client/index.js';
 import { buildChain, buildPeerChain, type Chain } from '../../certificates/chain.js';
 import { readCertificates } from '../../certificates/pem.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
-import { fingerprintOf, keyFingerprintOf } from '../../certificates/verify.js';
-import { oneLine, parseSubjectNames } from '../../certificates/x509.js';
+import { certificateFingerprint, computeKeyFingerprint } from '../../certificates/verify.js';
+import { formatDistinguishedName, parseSubjectNames } from '../../certificates/x509.js';
 import { addressProblem, splitAddress } from '../../server/config/address.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { daysLeft, readTrustedCas } from './ca.js';
@@ -92,15 +92,15 @@ function buildReport(file: string, { leaf: certificate, path, isTrusted }: Chain
   return {
     file,
     identity: uris.find((uri) => parseIdentityUri(uri) !== undefined) ?? null,
-    subject: oneLine(certificate.subject),
-    issuer: oneLine(certificate.issuer),
-    signedBy: signer === undefined ? null : fingerprintOf(signer),
+    subject: formatDistinguishedName(certificate.subject),
+    issuer: formatDistinguishedName(certificate.issuer),
+    signedBy: signer === undefined ? null : certificateFingerprint(signer),
     isAuthority: certificate.ca,
     validFrom: new Date(certificate.validFrom).toISOString(),
     validUntil: new Date(certificate.validTo).toISOString(),
     daysLeft: daysLeft(certificate, nowMs),
-    fingerprint: fingerprintOf(certificate),
-    keyFingerprint: keyFingerprintOf(certificate.publicKey),
+    fingerprint: certificateFingerprint(certificate),
+    keyFingerprint: computeKeyFingerprint(certificate.publicKey),
     hosts: [...hosts, ...addresses],
   };
 }

@@ -17,7 +17,7 @@ import { listFiles, readKeyFile, readText, replaceFile } from './files.js';
 import { checkHostsAndAddLoopback, toIssuedFile, type IssuedFile } from './issue.js';
 
 /** A node or user certificate in a directory. */
-export interface Leaf {
+export interface LeafFile {
   readonly name: string;
   readonly file: string;
   readonly certificate: X509Certificate;
@@ -87,7 +87,7 @@ function withHosts(hosts: readonly string[], subject: Subject): Subject {
 /**
  * The node and user certificates, sorted by file name. Throws `UsageError` or `CONFIG` if one is unreadable.
  */
-export function readLeaves(directory: string): Leaf[] {
+export function readLeaves(directory: string): LeafFile[] {
   return listFiles(directory).flatMap((fileName) => {
     const name = /^(?:node|user)-(.+)\.crt$/.exec(fileName)?.[1];
     if (name === undefined) return [];
@@ -109,22 +109,22 @@ function readSubject(directory: string, file: string, certificate: X509Certifica
 const identityMismatch = 'its identity does not match its file name, or it was created by another tool';
 
 /** The subject to sign again, or the reason why it cannot be signed. */
-export function subjectToSign(signer: Signer, { certificate, subject }: Leaf): Subject | string {
+export function subjectToSign(signer: Signer, { certificate, subject }: LeafFile): Subject | string {
   if (subject === undefined) return identityMismatch;
-  if (!signer.own.some((ca) => isSignedBy(certificate, ca))) {
+  if (!signer.clusterCas.some((ca) => isSignedBy(certificate, ca))) {
     return 'it was not signed by the CA in this directory';
   }
   return signer.findSubjectProblem(subject, certificate) ?? subject;
 }
 
-function subjectToRequest(directory: string, { certificate, subject }: Leaf): Subject | string {
+function subjectToRequest(directory: string, { certificate, subject }: LeafFile): Subject | string {
   if (subject === undefined) return identityMismatch;
   const { key } = identityFiles(directory, subject.identity);
   if (!existsSync(key)) return `${key} does not exist`;
   return certificate.checkPrivateKey(readKeyFile(key)) ? subject : `${key} does not match the certificate`;
 }
 
-export function reissue(signer: Signer, { file, certificate }: Leaf, subject: Subject, nowMs: number): IssuedFile {
+export function reissue(signer: Signer, { file, certificate }: LeafFile, subject: Subject, nowMs: number): IssuedFile {
   const validity = renewedValidity(certificate, nowMs);
   replaceFile(file, signer.sign(subject, validity), 'open');
   return toIssuedFile(subject, file, validity.toMs);

@@ -9,13 +9,13 @@ import { existsSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
 import { commonFiles } from '../../certificates/file-names.js';
 import { createCa, generateKey, type Subject } from '../../certificates/issue.js';
-import { fingerprintOf } from '../../certificates/verify.js';
+import { certificateFingerprint } from '../../certificates/verify.js';
 import { isSignedBy } from '../../certificates/x509.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { encodePrivateKey, Signer, readTrustedCas, renewedValidity } from './ca.js';
 import { createFile, moveFile, readKeyFile, readText, replaceFile } from './files.js';
 import type { IssuedFile } from './issue.js';
-import { readLeaves, reissue, subjectToSign, type Leaf } from './renewal.js';
+import { readLeaves, reissue, subjectToSign, type LeafFile } from './renewal.js';
 
 /**
  * 1: trust the new CA alongside the old CA. The old CA still signs, because other machines do not trust the
@@ -25,17 +25,17 @@ export type RotationStep = 1 | 2 | 3;
 
 /** The step to run or finish next. Throws `UsageError` or `CONFIG` with the file name. */
 export function nextStep(directory: string, nowMs: number): RotationStep {
-  if (isNextTrusted(directory)) return 2;
+  if (isNextCaTrusted(directory)) return 2;
   const signer = new Signer(directory, nowMs);
-  if (signer.own.length === 1) return 1;
-  expectNewest(directory, signer);
+  if (signer.clusterCas.length === 1) return 1;
+  checkSigningCaIsNewest(directory, signer);
   return leavesOfOldCa(directory, signer).length === 0 ? 3 : 2;
 }
 
 /** Returns the reissued certificates. Throws `UsageError` or `CONFIG` with the file name. */
 export function runRotationStep(directory: string, step: RotationStep, nowMs: number): IssuedFile[] {
-  const { caFile: cas, caKeyFile, nextKey } = commonFiles(directory);
-  if (step === 2 && isNextTrusted(directory)) moveFile(nextKey, caKeyFile);
+  const { caFile: cas, caKeyFile, nextCaKeyFile } = commonFiles(directory);
+  if (step === 2 && isNextCaTrusted(directory)) moveFile(nextCaKeyFile, caKeyFile);
   const signer = new Signer(directory, nowMs);
   switch (step) {
     case 1:
@@ -44,8 +44,8 @@ export function runRotationStep(directory: string, step: RotationStep, nowMs: nu
     case 2:
       return leavesOfOldCa(directory, signer).map(([leaf, subject]) => reissue(signer, leaf, subject, nowMs));
     case 3: {
-      const isOld = (one: X509Certificate): boolean => one !== signer.ca.certificate && signer.own.includes(one);
-      const rest = signer.trusted.filter((one) => !isOld(one));
+      const isOld = (one: X509Certificate): boolean => one !== signer.ca.certificate && signer.clusterCas.includes(one);
+      const rest = signer.trustedCas.filter((one) => !isOld(one));
       replaceFile(cas, rest.map(String).join(''), 'open');
       return [];
     }
@@ -54,39 +54,39 @@ export function runRotationStep(directory: string, step: RotationStep, nowMs: nu
   }
 }
 
-function isNextTrusted(directory: string): boolean {
-  const { nextKey } = commonFiles(directory);
-  if (!existsSync(nextKey)) return false;
-  const key = readKeyFile(nextKey);
+function isNextCaTrusted(directory: string): boolean {
+  const { nextCaKeyFile } = commonFiles(directory);
+  if (!existsSync(nextCaKeyFile)) return false;
+  const key = readKeyFile(nextCaKeyFile);
   return readTrustedCas(directory).some((one) => one.checkPrivateKey(key));
 }
 
 /** Checks that the signing CA is the newest. Otherwise step 3 would keep the old CA and drop the new one. */
-function expectNewest(directory: string, { own, ca }: Signer): void {
+function checkSigningCaIsNewest(directory: string, { clusterCas, ca }: Signer): void {
   const sinceMs = Date.parse(ca.certificate.validFrom);
-  const newer = own.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
+  const newer = clusterCas.find(({ validFrom }) => Date.parse(validFrom) > sinceMs);
   if (newer === undefined) return;
-  const { caFile: cas, caKeyFile, nextKey } = commonFiles(directory);
+  const { caFile: cas, caKeyFile, nextCaKeyFile } = commonFiles(directory);
   throw new UsageError(
-    `${caKeyFile} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextKey}; if it is lost and has signed nothing, remove ${fingerprintOf(newer)} from ${cas}`,
+    `${caKeyFile} is the key of the old CA, and the key of the new CA is missing: restore it as ${nextCaKeyFile}; if it is lost and has signed nothing, remove ${certificateFingerprint(newer)} from ${cas}`,
   );
 }
 
 function addCa(directory: string, { cluster, ca }: Signer, nowMs: number): void {
-  const { caFile: cas, nextKey } = commonFiles(directory);
+  const { caFile: cas, nextCaKeyFile } = commonFiles(directory);
   if (cluster === undefined) {
     throw new UsageError(
       `the CA in ${cas} was not created by kvorum cert init: rotate it with the tool that created it`,
     );
   }
   // An interrupted attempt may have created the key already.
-  if (!existsSync(nextKey)) createFile(nextKey, encodePrivateKey(generateKey()), 'secret');
-  const pem = createCa(cluster, readKeyFile(nextKey), renewedValidity(ca.certificate, nowMs));
+  if (!existsSync(nextCaKeyFile)) createFile(nextCaKeyFile, encodePrivateKey(generateKey()), 'secret');
+  const pem = createCa(cluster, readKeyFile(nextCaKeyFile), renewedValidity(ca.certificate, nowMs));
   replaceFile(cas, `${readText(cas).text.trimEnd()}\n${pem}`, 'open');
 }
 
 /** The renewable certificates that the current CA did not sign. */
-function leavesOfOldCa(directory: string, signer: Signer): (readonly [Leaf, Subject])[] {
+function leavesOfOldCa(directory: string, signer: Signer): (readonly [LeafFile, Subject])[] {
   return readLeaves(directory).flatMap((leaf) => {
     if (isSignedBy(leaf.certificate, signer.ca.certificate)) return [];
     const subject = subjectToSign(signer, leaf);

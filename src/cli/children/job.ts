@@ -54,19 +54,19 @@ function killTargets(
   if (!job.sharesGroup) {
     if (table === undefined) return job.pid === undefined ? [] : [-job.pid];
     // Without the pid, the job's session cannot be distinguished from that of a daemon which it has started.
-    const others = table.filter(({ session }) => session !== job.session);
-    const sessions = job.pid === undefined ? others.filter(isMarked).map(({ session }) => session) : [job.pid];
+    const others = table.filter(({ sessionId }) => sessionId !== job.session);
+    const sessions = job.pid === undefined ? others.filter(isMarked).map(({ sessionId }) => sessionId) : [job.pid];
     // Programs such as `timeout` start further groups within the session.
-    const groups = table.filter(({ session }) => sessions.includes(session)).map(({ group }) => group);
+    const groups = table.filter(({ sessionId }) => sessions.includes(sessionId)).map(({ groupId }) => groupId);
     // To kill(2), 0 means the caller's group and -1 means every process.
     return [...new Set(groups)].filter((group) => group > 1).map((group) => -group);
   }
   const first = job.hasExited || job.pid === undefined ? [] : [job.pid];
-  const inSession = (table ?? []).filter(({ session }) => session === job.session);
+  const inSession = (table ?? []).filter(({ sessionId }) => sessionId === job.session);
   const pids = new Set([...first, ...inSession.filter(isMarked).map(({ pid }) => pid)]);
   // Descendants belong to the job even if they have cleared their environment. The loop also visits the pids
   // that it adds, so it finds descendants at any depth.
-  for (const ancestor of pids) for (const { pid, parent } of inSession) if (parent === ancestor) pids.add(pid);
+  for (const ancestor of pids) for (const { pid, parentPid } of inSession) if (parentPid === ancestor) pids.add(pid);
   return [...pids];
 }
 

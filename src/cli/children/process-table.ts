@@ -5,9 +5,9 @@ import { hasProcFiles } from '../../base/platform.js';
 
 export interface ProcessInfo {
   readonly pid: number;
-  readonly parent: number;
-  readonly group: number;
-  readonly session: number;
+  readonly parentPid: number;
+  readonly groupId: number;
+  readonly sessionId: number;
   /**
    * Whether the process is in its terminal's foreground group, and so receives keyboard signals such as
    * Ctrl-C.
@@ -35,9 +35,9 @@ export function processInfo(pid: number): ProcessInfo | undefined {
   const isLoading = codeStart === '0' && memoryBytes !== '0';
   return {
     pid,
-    parent: Number(parent),
-    group: Number(group),
-    session: Number(session),
+    parentPid: Number(parent),
+    groupId: Number(group),
+    sessionId: Number(session),
     isForeground: group === foregroundGroup,
     environmentBytes: isLoading ? undefined : environmentEnd - environmentStart,
   };

@@ -22,7 +22,7 @@ const pruneMs = 1_000;
 
 /** A terminal sends these signals to every process in its foreground group. */
 const keyboardSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT'];
-const endingSignals: readonly NodeJS.Signals[] = [...keyboardSignals, 'SIGHUP'];
+const terminatingSignals: readonly NodeJS.Signals[] = [...keyboardSignals, 'SIGHUP'];
 
 export class Supervisor implements AsyncDisposable {
   /**
@@ -31,9 +31,9 @@ export class Supervisor implements AsyncDisposable {
    */
   readonly #sharesGroup = process.platform === 'win32' || [0, 1, 2].some((descriptor) => isatty(descriptor));
   readonly #watchdog = new Watchdog();
-  readonly #pruning = setInterval(() => this.#prune(), pruneMs).unref();
+  readonly #pruneTimer = setInterval(() => this.#prune(), pruneMs).unref();
   /** The signals that the jobs have received. */
-  readonly #received = new Set<NodeJS.Signals>();
+  readonly #receivedSignals = new Set<NodeJS.Signals>();
   #jobs: readonly Job[] = [];
   /**
    * The job that `spawn` starts next. The watchdog receives it in advance, because a command runs before its
@@ -68,7 +68,7 @@ export class Supervisor implements AsyncDisposable {
   /** Passes on a signal that kvorum has received. */
   forward(signal: NodeJS.Signals): void {
     const isFromKeyboard = keyboardSignals.includes(signal) && processInfo(process.pid)?.isForeground !== false;
-    if (this.#sharesGroup && isFromKeyboard) this.#received.add(signal);
+    if (this.#sharesGroup && isFromKeyboard) this.#receivedSignals.add(signal);
     else this.#send(signal);
   }
 
@@ -82,12 +82,12 @@ export class Supervisor implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     // If the jobs have already received a signal, give them time to clean up. Another signal would interrupt
     // that cleanup.
-    if (!this.#received.has('SIGTERM')) {
-      if (endingSignals.some((signal) => this.#received.has(signal))) await this.#waitForExit(cleanupMs);
+    if (!this.#receivedSignals.has('SIGTERM')) {
+      if (terminatingSignals.some((signal) => this.#receivedSignals.has(signal))) await this.#waitForExit(cleanupMs);
       this.#send('SIGTERM');
     }
     await this.#killAfter(cleanupMs);
-    clearInterval(this.#pruning);
+    clearInterval(this.#pruneTimer);
     this.#watchdog.close();
   }
 
@@ -106,7 +106,7 @@ export class Supervisor implements AsyncDisposable {
   }
 
   #send(signal: NodeJS.Signals): void {
-    this.#received.add(signal);
+    this.#receivedSignals.add(signal);
     for (const job of this.#jobs) {
       signalJob(job, signal);
       // A stopped process handles SIGTERM only after it continues.
@@ -122,14 +122,14 @@ export class Supervisor implements AsyncDisposable {
 
   #setJobs(jobs: readonly Job[]): void {
     this.#jobs = jobs;
-    this.#watchdog.guard([...jobs, this.#nextJob]);
+    this.#watchdog.setJobs([...jobs, this.#nextJob]);
   }
 
   #createJob(): Job {
     return {
       marker: `KVORUM_JOB_${randomBytes(8).toString('hex')}`,
       sharesGroup: this.#sharesGroup,
-      session: processInfo(process.pid)?.session,
+      session: processInfo(process.pid)?.sessionId,
       hasExited: false,
     };
   }

@@ -10,16 +10,16 @@ import { runningJobs, signalJob, type Job } from './job.js';
  * The maximum number of SIGKILL rounds. Several may be needed because a job can fork while it is being
  * killed. The limit exists because another user's process cannot be killed at all.
  */
-const roundsMax = 100;
-const roundMs = 20;
+const killAttemptsMax = 100;
+const killIntervalMs = 20;
 
 let jobs: readonly Job[] = [];
 for await (const line of createInterface({ input: process.stdin })) {
   // The parent may have died in the middle of a line.
   if (line.endsWith(']')) jobs = JSON.parse(line) as Job[];
 }
-for (let round = 0; round < roundsMax && jobs.length > 0; round++) {
+for (let round = 0; round < killAttemptsMax && jobs.length > 0; round++) {
   for (const job of jobs) signalJob(job, 'SIGKILL');
-  await sleep(roundMs);
+  await sleep(killIntervalMs);
   jobs = runningJobs(jobs);
 }

@@ -10,14 +10,14 @@ import type { Job } from './job.js';
  * The path of the watchdog's script. It goes through the package root to dist, so that it also resolves when
  * this file runs from src.
  */
-const program = fileURLToPath(new URL('../../../dist/cli/children/watchdog-process.js', import.meta.url));
+const watchdogScriptPath = fileURLToPath(new URL('../../../dist/cli/children/watchdog-process.js', import.meta.url));
 
 export class Watchdog {
   readonly #input: Socket;
   #lastWrite = Promise.resolve();
 
   constructor() {
-    const child = spawn(process.execPath, [program], {
+    const child = spawn(process.execPath, [watchdogScriptPath], {
       stdio: ['pipe', 'ignore', 'ignore'],
       // In a session of its own, the watchdog survives a SIGKILL that is sent to kvorum's process group.
       detached: true,
@@ -35,7 +35,7 @@ export class Watchdog {
    * Replaces the list of jobs that the watchdog would kill. The pipe buffers the list if the watchdog has not
    * started yet.
    */
-  guard(jobs: readonly Job[]): void {
+  setJobs(jobs: readonly Job[]): void {
     this.#lastWrite = new Promise((resolve) => this.#input.write(`${JSON.stringify(jobs)}\n`, () => resolve()));
   }
 

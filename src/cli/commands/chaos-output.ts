@@ -45,9 +45,9 @@ const colors = {
 export class ChaosOutput {
   readonly path: string;
   readonly plan: ChaosPlan;
-  private readonly history: WriteStream;
-  private readonly orders: WriteStream;
-  private readonly faults: WriteStream;
+  private readonly historyStream: WriteStream;
+  private readonly ordersStream: WriteStream;
+  private readonly faultsStream: WriteStream;
   /** The nodes' data directory, if this run started the nodes. */
   private readonly dataPath: string;
   private incompleteReason: string | undefined;
@@ -67,14 +67,14 @@ export class ChaosOutput {
       throw new UsageError(`--out ${this.path} is not empty: give a new directory, or empty this one`);
     }
     writeFileSync(join(this.path, 'plan.json'), `${JSON.stringify(plan, undefined, 2)}\n`);
-    this.history = createWriteStream(join(this.path, 'history.jsonl'));
-    this.orders = createWriteStream(join(this.path, 'orders.jsonl'));
-    this.faults = createWriteStream(join(this.path, 'faults.jsonl'));
-    for (const stream of this.streams) stream.on('error', (error) => this.cannotWrite(error));
+    this.historyStream = createWriteStream(join(this.path, 'history.jsonl'));
+    this.ordersStream = createWriteStream(join(this.path, 'orders.jsonl'));
+    this.faultsStream = createWriteStream(join(this.path, 'faults.jsonl'));
+    for (const stream of this.streams) stream.on('error', (error) => this.recordWriteError(error));
   }
 
   private get streams(): WriteStream[] {
-    return [this.history, this.orders, this.faults];
+    return [this.historyStream, this.ordersStream, this.faultsStream];
   }
 
   /** Why the output files are incomplete, or `undefined` if they are complete. */
@@ -83,22 +83,23 @@ export class ChaosOutput {
   }
 
   /** Records a failure to write an output file. */
-  cannotWrite(error: Error): void {
+  recordWriteError(error: Error): void {
     if (this.incompleteReason !== undefined) return;
     this.incompleteReason = error.message;
     this.onIncomplete();
   }
 
   addOperations(operations: readonly HistoryOperation[]): void {
-    if (!this.history.destroyed) this.history.write(formatHistory(operations));
+    if (!this.historyStream.destroyed) this.historyStream.write(formatHistory(operations));
   }
 
   addOrders(orders: readonly OrderRecord[]): void {
-    if (!this.orders.destroyed) this.orders.write(orders.map((order) => `${JSON.stringify(order)}\n`).join(''));
+    if (!this.ordersStream.destroyed)
+      this.ordersStream.write(orders.map((order) => `${JSON.stringify(order)}\n`).join(''));
   }
 
   addFault(record: FaultRecord): void {
-    if (!this.faults.destroyed) this.faults.write(`${JSON.stringify(record)}\n`);
+    if (!this.faultsStream.destroyed) this.faultsStream.write(`${JSON.stringify(record)}\n`);
   }
 
   /**
@@ -129,7 +130,7 @@ export class ChaosOutput {
     try {
       writeFileSync(path, text);
     } catch (error) {
-      this.cannotWrite(error as Error);
+      this.recordWriteError(error as Error);
     }
   }
 
@@ -158,7 +159,7 @@ export class ChaosOutput {
 }
 
 /** The summary lists at most this many unexplained leader changes. The report lists more. */
-const unexplainedMax = 10;
+const unexplainedChangesShownMax = 10;
 
 /** Summarizes the run's coverage and its unexplained events. */
 function coverageLines(evidence: ChaosEvidence, tested: Coverage): string[] {
@@ -174,7 +175,7 @@ function coverageLines(evidence: ChaosEvidence, tested: Coverage): string[] {
     `the cluster had a leader ${formatPercent(ledShare)} of the time; longest time without an acknowledged write: ${formatDuration(stats.longestGapMs)}`,
     `leader changes: ${leaderChanges.length}, not explained by a fault: ${unexplained.length}`,
     ...unexplained
-      .slice(0, unexplainedMax)
+      .slice(0, unexplainedChangesShownMax)
       .map(({ atNs, from, to, reason }) => `  at ${at(atNs)} from ${from} to ${to}: ${reason}`),
     ...nodes.filter(({ words: message }) => message !== '').map(({ id, words: message }) => `${id}: ${message}`),
   ];

@@ -56,7 +56,7 @@ const defaultSeconds = 60;
 /** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
 const minutesMax = 180;
 const durationLimitReason = 'all operations are kept in memory and checked at once';
-const loadProcesses = 3;
+const loadProcessCount = 3;
 
 const certificateTools: CertificateTools = {
   create: localCertificates,
@@ -274,7 +274,7 @@ class ChaosSession {
     const { flags, output, nodes } = this;
     const { plan } = output;
     const own = flags.endpoints === undefined;
-    const loadIds = Array.from({ length: Math.min(loadProcesses, flags.clients) }, (_, index) => `c${index + 1}`);
+    const loadIds = Array.from({ length: Math.min(loadProcessCount, flags.clients) }, (_, index) => `c${index + 1}`);
     const links = new Links(nodes, [...(own ? [...nodes.map(({ id }) => id), anyDialer] : []), ...loadIds], plan.seed);
     await links.listen();
     if (own) {
@@ -284,7 +284,7 @@ class ChaosSession {
         ports: nodes.map(({ address }) => Number(address.slice(address.lastIndexOf(':') + 1))),
         links,
         certificates: flags.tls === true ? certificateTools : undefined,
-        onLogError: (error) => output.cannotWrite(error),
+        onLogError: (error) => output.recordWriteError(error),
         onCorruptionDetected: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
         onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
         onUnexpectedExit: (exit) => {

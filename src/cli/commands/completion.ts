@@ -8,15 +8,15 @@ import { fishScript } from '../completion/fish.js';
 import { flattenCommands } from '../completion/tree.js';
 import { zshScript } from '../completion/zsh.js';
 
-const generators = { bash: bashScript, zsh: zshScript, fish: fishScript };
+const scriptGeneratorByShell = { bash: bashScript, zsh: zshScript, fish: fishScript };
 
 /** `loadProgram` builds the program with all its commands, which `program` may lack. */
 export function addCompletionCommand(program: Command, loadProgram: () => Promise<Command>): void {
   program
     .command('completion')
     .description('print the completion script for a shell')
-    .addArgument(new Argument('<shell>', 'bash, zsh or fish').choices(Object.keys(generators)))
-    .action(async (shell: keyof typeof generators) => {
-      await writeData(`${generators[shell](flattenCommands(await loadProgram()))}\n`);
+    .addArgument(new Argument('<shell>', 'bash, zsh or fish').choices(Object.keys(scriptGeneratorByShell)))
+    .action(async (shell: keyof typeof scriptGeneratorByShell) => {
+      await writeData(`${scriptGeneratorByShell[shell](flattenCommands(await loadProgram()))}\n`);
     });
 }

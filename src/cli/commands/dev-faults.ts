@@ -10,7 +10,7 @@ import type { LocalCluster } from '../../local/local-cluster.js';
 type Role = 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';
 
 /** A node's state from `atMs` until its next sample. */
-interface Sample {
+interface NodeStateSample {
   readonly atMs: number;
   readonly node: string;
   readonly role: Role;
@@ -25,8 +25,8 @@ export class DevFaults implements FaultControls {
   private readonly cluster: LocalCluster;
   private readonly restart: (nodeId: string) => void;
   private readonly report: (line: string) => void;
-  private readonly latest = new Map<string, Sample>();
-  private samples: Sample[] = [];
+  private readonly latestSampleByNode = new Map<string, NodeStateSample>();
+  private samples: NodeStateSample[] = [];
 
   /** `restart` starts a stopped node, and `report` prints a line for the user. */
   constructor(cluster: LocalCluster, restart: (nodeId: string) => void, report: (line: string) => void) {
@@ -39,7 +39,7 @@ export class DevFaults implements FaultControls {
   /** The addresses of the nodes that are best placed to serve requests. */
   get addresses(): string[] {
     const rankOf = (id: string): number => {
-      const { role = 'stopped', isPartitioned = false } = this.latest.get(id) ?? {};
+      const { role = 'stopped', isPartitioned = false } = this.latestSampleByNode.get(id) ?? {};
       if (role === 'stopped' || role === 'starting') return 0;
       return isPartitioned ? 1 : 2;
     };
@@ -48,7 +48,7 @@ export class DevFaults implements FaultControls {
   }
 
   state(): object {
-    const nodes = this.nodeIds.flatMap((id) => this.latest.get(id) ?? []);
+    const nodes = this.nodeIds.flatMap((id) => this.latestSampleByNode.get(id) ?? []);
     return { nowMs: Date.now(), nodes, timeline: this.samples };
   }
 
@@ -76,7 +76,7 @@ export class DevFaults implements FaultControls {
   }
 
   reported(nodeId: string, { term, leaderId }: DevReport): void {
-    const before = this.latest.get(nodeId);
+    const before = this.latestSampleByNode.get(nodeId);
     // Send the partition state again, because a node that was still starting may have missed it.
     if (before?.role === 'starting') this.send(nodeId, before.isPartitioned);
     const role = leaderId === undefined ? 'waiting' : leaderId === nodeId ? 'leader' : 'follower';
@@ -84,7 +84,7 @@ export class DevFaults implements FaultControls {
   }
 
   private setPartitioned(nodeId: string, isPartitioned: boolean): void {
-    if (!this.cluster.isRunning(nodeId) || this.latest.get(nodeId)?.isPartitioned === isPartitioned) return;
+    if (!this.cluster.isRunning(nodeId) || this.latestSampleByNode.get(nodeId)?.isPartitioned === isPartitioned) return;
     this.send(nodeId, isPartitioned);
     this.record(nodeId, { isPartitioned });
     this.report(isPartitioned ? `${nodeId} is cut off from the other nodes` : `${nodeId} is reconnected`);
@@ -94,14 +94,14 @@ export class DevFaults implements FaultControls {
     this.cluster.send(nodeId, { isIsolated } satisfies DevCommand);
   }
 
-  private record(node: string, change: Partial<Sample>): void {
-    const before = this.latest.get(node) ?? { node, role: 'stopped', term: 0, isPartitioned: false };
+  private record(node: string, change: Partial<NodeStateSample>): void {
+    const before = this.latestSampleByNode.get(node) ?? { node, role: 'stopped', term: 0, isPartitioned: false };
     const sample = { ...before, ...change, atMs: Date.now() };
-    this.latest.set(node, sample);
+    this.latestSampleByNode.set(node, sample);
     this.samples.push(sample);
     if (this.samples.length <= samplesMax) return;
     // A node's latest sample stays, however old it is.
-    const oldest = this.samples.find((one) => this.latest.get(one.node) !== one);
+    const oldest = this.samples.find((one) => this.latestSampleByNode.get(one.node) !== one);
     this.samples = this.samples.filter((one) => one !== oldest);
   }
 }

@@ -31,7 +31,7 @@ export class DevMonitor {
    * Waits for a leader that serves requests. Returns `undefined` if the majority is down or the monitor has
    * stopped.
    */
-  async untilLeader(): Promise<string | undefined> {
+  async waitForLeader(): Promise<string | undefined> {
     while (!this.isStopped && this.hasMajority) {
       const leader = await this.poll(async () => {
         // A linearizable read proves that the leader has a quorum and has applied all committed entries.
@@ -52,9 +52,9 @@ export class DevMonitor {
     this.isPolling = true;
     const [before, startedAt] = [this.leader, performance.now()];
     try {
-      const leader = await this.untilLeader();
+      const leader = await this.waitForLeader();
       if (this.isStopped) return;
-      if (leader === undefined) this.report(this.lostMajority());
+      if (leader === undefined) this.report(this.describeLostQuorum());
       else if (leader === before) this.report(`${leader} is still the leader`);
       else this.report(`${leader} is the leader after ${secondsSince(startedAt)}`);
     } finally {
@@ -89,7 +89,7 @@ export class DevMonitor {
     return this.cluster.nodes.filter(({ id }) => this.cluster.isRunning(id)).length;
   }
 
-  private lostMajority(): string {
+  private describeLostQuorum(): string {
     return `${this.runningCount} of ${this.cluster.nodes.length} nodes are running, which is not a majority: reads and writes wait until more are restarted`;
   }
 

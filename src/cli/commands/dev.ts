@@ -111,12 +111,12 @@ class DevSession {
   private readonly cluster: LocalCluster;
   private readonly faults: DevFaults;
   private localConsole: LocalConsole | undefined;
-  private readonly startedAt = performance.now();
+  private readonly startedAtMs = performance.now();
   private progress: Progress | undefined;
   private client: KvorumClient | undefined;
   private monitor: DevMonitor | undefined;
-  private ready = false;
-  private stopCode: number | undefined;
+  private isReady = false;
+  private exitCode: number | undefined;
   /** Resolves `stopRequested`. Assigned in the constructor. */
   private requestStop: (code: number) => void = () => undefined;
   private readonly stopRequested: Promise<void>;
@@ -124,7 +124,7 @@ class DevSession {
   constructor(directory: string, ports: readonly number[], tls: boolean) {
     this.stopRequested = new Promise((resolve) => {
       this.requestStop = (code) => {
-        this.stopCode ??= code;
+        this.exitCode ??= code;
         resolve();
       };
     });
@@ -152,7 +152,7 @@ class DevSession {
     this.cluster.startAll();
     this.progress = new Progress(
       `starting ${this.cluster.nodes.length} nodes`,
-      () => `(${secondsSince(this.startedAt)}, waiting for a leader)`,
+      () => `(${secondsSince(this.startedAtMs)}, waiting for a leader)`,
     );
     await Promise.race([this.becomeReady(), this.stopRequested]);
     const stopListening = this.listenToKeys();
@@ -161,11 +161,11 @@ class DevSession {
     this.progress.end();
     stopListening();
     this.localConsole.close();
-    if (this.ready) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
+    if (this.isReady) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
     await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
-    if (this.ready) printMessage(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
-    else if (this.stopCode === exitCodes.ok) printMessage('stopped before the cluster was ready');
-    return this.stopCode ?? exitCodes.ok;
+    if (this.isReady) printMessage(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);
+    else if (this.exitCode === exitCodes.ok) printMessage('stopped before the cluster was ready');
+    return this.exitCode ?? exitCodes.ok;
   }
 
   /**
@@ -190,14 +190,14 @@ class DevSession {
     const { endpoints, tls } = this.cluster;
     this.client = await connect({ endpoints, tls, lazy: true, timeoutMs: 1_000 });
     // Shutdown began during the connect, so this client must be closed here.
-    if (this.stopCode !== undefined) return this.client.close();
+    if (this.exitCode !== undefined) return this.client.close();
     this.monitor = new DevMonitor(this.cluster, this.client, printMessage);
-    const leader = await this.monitor.untilLeader();
-    if (this.stopCode !== undefined || leader === undefined) return;
-    this.ready = true;
+    const leader = await this.monitor.waitForLeader();
+    if (this.exitCode !== undefined || leader === undefined) return;
+    this.isReady = true;
     const { length } = this.cluster.nodes;
     this.progress?.end();
-    const message = `ready after ${secondsSince(this.startedAt)}: ${length} nodes, leader ${leader}`;
+    const message = `ready after ${secondsSince(this.startedAtMs)}: ${length} nodes, leader ${leader}`;
     await writeLine(colorize('green', message));
     await writeLine(describeFaultTolerance(length));
     for (const line of this.usageLines()) await writeLine(line);
@@ -215,7 +215,7 @@ class DevSession {
       `console ${this.cluster.tls === undefined ? `http://${this.cluster.endpoints[0]}/console/` : this.localConsole?.url()}`,
       '',
       'try in another terminal:',
-      ...this.variables(),
+      ...this.tlsVariableLines(),
       `  ${command} put greeting hello${flags}`,
       `  ${command} get greeting${flags}`,
       `  ${command} status${flags}`,
@@ -225,7 +225,7 @@ class DevSession {
   }
 
   /** The shell commands that export the client's TLS files; on Windows, for PowerShell. */
-  private variables(): string[] {
+  private tlsVariableLines(): string[] {
     const { tls } = this.cluster;
     if (tls === undefined) return [];
     const files = { KVORUM_CA: tls.ca, KVORUM_CERT: tls.cert, KVORUM_CERT_KEY: tls.key };
@@ -237,7 +237,7 @@ class DevSession {
   }
 
   private onSignal(): void {
-    if (this.stopCode === undefined) {
+    if (this.exitCode === undefined) {
       this.requestStop(exitCodes.ok);
       return;
     }
@@ -246,17 +246,17 @@ class DevSession {
   }
 
   private onLine(nodeId: string, line: string): void {
-    if (this.stopCode !== undefined) return;
+    if (this.exitCode !== undefined) return;
     const text = `${nodeId}: ${readableLogLine(line)}`;
-    if (this.progress === undefined || this.ready) printMessage(text);
+    if (this.progress === undefined || this.isReady) printMessage(text);
     else this.progress.interrupt(text);
   }
 
   private onExit(nodeId: string, exit: NodeExit): void {
     this.faults.exited(nodeId);
-    if (this.stopCode !== undefined) return;
+    if (this.exitCode !== undefined) return;
     const how = exit.signal === null ? `with code ${exit.code}` : `by ${exit.signal}`;
-    if (!this.ready) {
+    if (!this.isReady) {
       this.progress?.end();
       printMessage(colorize('red', `${nodeId} ended ${how} before the cluster was ready`));
       this.requestStop(exit.code ?? exitCodes.failure);
@@ -269,7 +269,7 @@ class DevSession {
   /** Handles single key presses if stdin is a terminal. Returns a function that restores the terminal. */
   private listenToKeys(): () => void {
     const { stdin } = process;
-    if (!stdin.isTTY || this.stopCode !== undefined) return () => undefined;
+    if (!stdin.isTTY || this.exitCode !== undefined) return () => undefined;
     const onData = (data: Buffer): void => {
       for (const key of data.toString('latin1')) this.onKey(key);
     };

@@ -15,7 +15,7 @@ import {
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
-import { absentToJson, entryToJson, writeData, writeJson, writeLine } from '../terminal/output.js';
+import { missingKeyToJson, entryToJson, writeData, writeJson, writeLine } from '../terminal/output.js';
 import { parseLeaseId } from './leases.js';
 
 export interface RangeFlags {
@@ -84,7 +84,7 @@ function addGetCommand(program: Command): void {
     .argument('<key>', keyHelp, parseKey)
     .action(async (key: Uint8Array, flags: ReadFlags) => {
       const entry = await withClient(flags, (client) => client.get(key, readOptions(flags)));
-      if (flags.json) await writeJson(entry === undefined ? absentToJson(key) : entryToJson(entry));
+      if (flags.json) await writeJson(entry === undefined ? missingKeyToJson(key) : entryToJson(entry));
       if (entry === undefined) throw new ResultError('keyNotFound', `key not found: ${escapeKey(key)}`);
       if (flags.json) return;
       if (process.stdout.isTTY) await writeLine(readableValue(entry.value));

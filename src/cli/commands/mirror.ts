@@ -7,7 +7,7 @@ import { KvorumError, type Kvorum } from '../../client/index.js';
 import { accessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
-import { clusterNamed } from '../terminal/clusters.js';
+import { loadNamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { interruptible } from '../terminal/interruption.js';
 import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
@@ -27,7 +27,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags {
 }
 
 /** Interval between progress lines with `--json`. */
-const reportMs = 1_000;
+const progressIntervalMs = 1_000;
 
 export function addMirrorCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('mirror')))
@@ -106,7 +106,7 @@ async function takeOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> 
 
 /** The connection settings of the target. Flags override those of a named cluster. */
 function targetClientFlags({ to, toCa, toCert, toKey, timeout }: MirrorFlags): ClientFlags {
-  const named = typeof to === 'string' ? clusterNamed(to, toCert === undefined) : { endpoints: to };
+  const named = typeof to === 'string' ? loadNamedCluster(to, toCert === undefined) : { endpoints: to };
   const { endpoints, ca, cert, key } = { ca: undefined, cert: undefined, key: undefined, ...named };
   const tls = { ca: toCa ?? ca, cert: toCert ?? cert, key: toKey ?? key };
   return { endpoints: [...endpoints], ...tls, tokenVariable: 'KVORUM_TO_TOKEN', timeout };
@@ -121,7 +121,7 @@ async function follow(
     const progress = mirror.progress();
     if (progress !== undefined) void writeJson(progress);
   };
-  const reportTimer = json ? setInterval(report, reportMs) : undefined;
+  const reportTimer = json ? setInterval(report, progressIntervalMs) : undefined;
   const shown = json ? undefined : new Progress('mirroring', () => describeProgress(mirror.progress()));
   try {
     await mirror.run();

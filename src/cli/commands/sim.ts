@@ -26,7 +26,7 @@ import { SimPool } from '../sim/pool.js';
 import { type Failure, SimReport } from '../sim/report.js';
 
 /** One seed in this many runs twice to check determinism, even if it passes. */
-const verifyEvery = 50;
+const seedsPerDeterminismCheck = 50;
 /** Time limit for shrinking the first failure. */
 const shrinkSecondsMax = 60;
 
@@ -119,7 +119,7 @@ async function runSim(flags: SimFlags): Promise<void> {
 
 async function runSeeds(flags: SimFlags, pool: SimPool): Promise<void> {
   const report = new SimReport(flags.seed);
-  report.hasFloors = flags.floors === true;
+  report.enforcesMinCoverage = flags.floors === true;
   const firstPlans: Plan[] = [];
   await searchSeeds(flags, pool, report, firstPlans);
   report.end();
@@ -147,7 +147,7 @@ async function searchSeeds(flags: SimFlags, pool: SimPool, report: SimReport, fi
     while (next < seedsMax && performance.now() - startedMs < durationMs) {
       const position = next++;
       const seed = (flags.seed + position) >>> 0;
-      const verify = position % verifyEvery === 0;
+      const verify = position % seedsPerDeterminismCheck === 0;
       const result = await pool.run({ kind: 'seed', seed, options, verify });
       if (result === undefined) return;
       if (result.kind === 'ran') {

@@ -9,7 +9,7 @@ import type { AuditConfig } from '../../server/config/audit.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
-import { steadyHeapGrowth } from '../../server/resources/heap-growth.js';
+import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, describeLowFileLimit } from '../../server/resources/open-files.js';
 import { limitYoungGeneration } from '../../server/resources/young-generation.js';
 import { escapeControls } from '../../base/escapes.js';
@@ -41,7 +41,7 @@ interface StartFlags extends BackupFlags, StartConfigFlags {
 /**
  * Time limit for a graceful stop. After it the process exits anyway, which the write-ahead log makes safe.
  */
-const stopTimeMs = 7_000;
+const stopTimeoutMs = 7_000;
 
 export function addStartCommand(program: Command): void {
   const command = program
@@ -164,7 +164,7 @@ async function openRestore(
 async function runStart(flags: StartFlags): Promise<void> {
   // LevelDB creates its files with the process's umask. Keep the data private to this account.
   process.umask(0o077);
-  steadyHeapGrowth(process.execArgv);
+  limitHeapGrowth(process.execArgv);
   limitYoungGeneration([...process.execArgv, process.env['NODE_OPTIONS'] ?? '']);
   limitBufferPool();
   const stopRequested = listenForStop();
@@ -173,9 +173,9 @@ async function runStart(flags: StartFlags): Promise<void> {
   void stopRequested.then(() => {
     stopping.abort();
     setTimeout(() => {
-      printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeMs} ms; exiting immediately`);
+      printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeoutMs} ms; exiting immediately`);
       void endProcess(exitCodes.failure);
-    }, stopTimeMs).unref();
+    }, stopTimeoutMs).unref();
   });
   const tooFew = describeLowFileLimit(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);

@@ -78,9 +78,9 @@ export function levelLines({ nodes }: ClusterStatus): string[] {
   return fitColumns([head, ...rows], [2, 3, 4], outputWidth());
 }
 
-type RaisePlan = Extract<UpgradePlan, { kind: 'raise' }>;
+type FormatUpgradePlan = Extract<UpgradePlan, { kind: 'raise' }>;
 
-async function isConfirmed({ from, to }: RaisePlan, json = false): Promise<boolean> {
+async function isConfirmed({ from, to }: FormatUpgradePlan, json = false): Promise<boolean> {
   if (json || !process.stdin.isTTY) {
     const why = json
       ? 'cannot ask for confirmation with --json'

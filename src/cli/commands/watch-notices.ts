@@ -3,7 +3,7 @@
 
 import type { WatchBatch, WatchEvent } from '../../client/index.js';
 import { escapeBytes, escapeKey } from '../../base/escapes.js';
-import { absentToJson, entryToJson } from '../terminal/output.js';
+import { missingKeyToJson, entryToJson } from '../terminal/output.js';
 import { formatValue } from './history.js';
 
 /** Marks the start or end of a resync, which sends the current entries in place of unavailable changes. */
@@ -36,7 +36,7 @@ export function noticeToJson(notice: Notice): Record<string, unknown> {
     kind,
     revision,
     more,
-    ...(entry === undefined ? absentToJson(key) : entryToJson(entry)),
+    ...(entry === undefined ? missingKeyToJson(key) : entryToJson(entry)),
     ...(previous === undefined ? {} : { previous: entryToJson(previous) }),
   };
 }

@@ -114,17 +114,17 @@ async function deliver(notice: Notice, flags: WatchFlags, supervisor: Supervisor
 
 const pollMs = 1_000;
 /** Consecutive polls before a stall is reported. A watch stalls briefly whenever it moves to another node. */
-const stalledPolls = 3;
+const stalledPollsMin = 3;
 
 /** Returns a function to call periodically, which reports when the watch stalls and when it resumes. */
 function stallReporter(watch: Watch): () => void {
   let polls = 0;
   return () => {
     if (watch.status.state === 'stalled') {
-      if (++polls === stalledPolls) printMessage('the watch is stalled: waiting for an up-to-date node');
+      if (++polls === stalledPollsMin) printMessage('the watch is stalled: waiting for an up-to-date node');
       return;
     }
-    if (polls >= stalledPolls) printMessage('the watch has resumed');
+    if (polls >= stalledPollsMin) printMessage('the watch has resumed');
     polls = 0;
   };
 }

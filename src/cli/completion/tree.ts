@@ -3,32 +3,32 @@
 import type { Command, Option } from 'commander';
 
 /** What can be offered for a value. `text` is free text, for which nothing is offered. */
-export type Values = 'text' | 'file' | 'directory' | readonly string[];
+export type ValueCompletion = 'text' | 'file' | 'directory' | readonly string[];
 
-export interface CompletedOption {
+export interface OptionSpec {
   /** Such as `-h` and `--help`. */
   readonly flags: readonly string[];
   readonly description: string;
   /** `undefined` if the option takes no value. */
-  readonly values: Values | undefined;
+  readonly values: ValueCompletion | undefined;
 }
 
-export interface CompletedCommand {
+export interface CommandSpec {
   /** The full name, such as `kvorum lease grant`. An alias has an entry of its own. */
   readonly path: string;
   readonly subcommands: readonly { readonly name: string; readonly description: string }[];
-  readonly options: readonly CompletedOption[];
+  readonly options: readonly OptionSpec[];
   /** What is offered for its arguments. */
-  readonly values: Values;
+  readonly values: ValueCompletion;
 }
 
 /** Lists `command` and all visible commands below it. */
-export function flattenCommands(command: Command, path: string = command.name()): CompletedCommand[] {
+export function flattenCommands(command: Command, path: string = command.name()): CommandSpec[] {
   const help = command.createHelp();
   // This leaves out Commander's implicit `help` command, which has no parent.
   const children = help.visibleCommands(command).filter((child) => child.parent === command);
   const positional = command.registeredArguments.map((each) => each.argChoices ?? valuesForPlaceholder(each.name()));
-  const own: CompletedCommand = {
+  const own: CommandSpec = {
     path,
     subcommands: children.map((child) => ({
       name: child.name(),
@@ -43,7 +43,7 @@ export function flattenCommands(command: Command, path: string = command.name())
   return [own, ...below];
 }
 
-function describeOption({ short, long, flags, description, argChoices }: Option): CompletedOption {
+function describeOption({ short, long, flags, description, argChoices }: Option): OptionSpec {
   const placeholder = /[<[]([^>\].]+)/.exec(flags)?.[1];
   return {
     flags: [short, long].filter((flag) => flag !== undefined),
@@ -53,7 +53,7 @@ function describeOption({ short, long, flags, description, argChoices }: Option)
 }
 
 /** Derives the kind of a value from its placeholder in the help, such as `<file>`. */
-function valuesForPlaceholder(placeholder: string): Values {
+function valuesForPlaceholder(placeholder: string): ValueCompletion {
   if (['file', 'files', 'path', 'plan', 'requests'].includes(placeholder)) return 'file';
   return ['directory', 'dir'].includes(placeholder) ? 'directory' : 'text';
 }

@@ -13,7 +13,7 @@ function isAvailable({ status, nodes }: Observation, id: string): boolean {
 export function checkMembers(observation: Observation): CheckResult {
   if (observation.nodes.some(({ isBootstrapping }) => isBootstrapping)) return checkBootstrap(observation);
   const { summary, problems } = checkEach(observation.nodes, (node) => ({
-    measured: node.reachable ? (node.role ?? 'member') : 'unreachable',
+    measurement: node.reachable ? (node.role ?? 'member') : 'unreachable',
     problems: memberProblems(observation, node),
   }));
   const notJoined = (observation.status.notJoined ?? []).map((node) => ({
@@ -26,7 +26,7 @@ export function checkMembers(observation: Observation): CheckResult {
 /** The member list is not available before the bootstrap, so only the given endpoints can be named. */
 function checkBootstrap({ nodes }: Observation): CheckResult {
   const { summary } = checkEach(nodes, ({ isBootstrapping }) => ({
-    measured: isBootstrapping ? 'bootstrapping' : 'unreachable',
+    measurement: isBootstrapping ? 'bootstrapping' : 'unreachable',
     problems: [],
   }));
   const missing = nodes.filter(({ isBootstrapping }) => !isBootstrapping).map(({ address }) => address);
@@ -108,7 +108,7 @@ export function checkFailureTolerance(observation: Observation): CheckResult {
 export function checkVersions({ nodes }: Observation): CheckResult {
   const describe = ({ version, formatLevelMax }: NodeObservation): string => `${version} (format ${formatLevelMax})`;
   const { summary } = checkEach(nodes, (node) =>
-    node.reachable ? { measured: describe(node), problems: [] } : undefined,
+    node.reachable ? { measurement: describe(node), problems: [] } : undefined,
   );
   const reached = nodes.filter(({ reachable }) => reachable);
   const builds = new Set(reached.map(describe));
@@ -140,6 +140,6 @@ export function checkWarnings({ nodes }: Observation): CheckResult {
     }
     if (trouble !== '')
       problems.push(warning(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."));
-    return { measured: problems.length === 0 ? 'none' : 'some', problems };
+    return { measurement: problems.length === 0 ? 'none' : 'some', problems };
   });
 }

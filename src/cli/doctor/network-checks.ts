@@ -18,13 +18,13 @@ export function checkRoundTrips({ nodes, status }: Observation): CheckResult {
   const { summary, problems } = checkEach(followers, ({ id }) => {
     const seconds = leader?.metrics?.value('kvorum_raft_follower_round_trip_seconds', id);
     if (seconds === undefined) return undefined;
-    const measured = formatDuration(1_000 * seconds);
-    const message = `a round trip from the leader takes ${measured}, more than a third of the election timeout (${timeoutMs} ms)`;
+    const measurement = formatDuration(1_000 * seconds);
+    const message = `a round trip from the leader takes ${measurement}, more than a third of the election timeout (${timeoutMs} ms)`;
     const advice = `Check the network and the CPU of both nodes. If the latency is normal for this link, set raft.electionTimeoutMsMin to ${Math.round(10_000 * seconds)} and raft.electionTimeoutMsMax to twice that on all nodes.`;
-    return { measured, problems: 1_000 * seconds > timeoutMs / 3 ? [warning(message, advice)] : [] };
+    return { measurement, problems: 1_000 * seconds > timeoutMs / 3 ? [warning(message, advice)] : [] };
   });
   const local = checkEach(nodes, ({ roundTripMs }) =>
-    roundTripMs === undefined ? undefined : { measured: formatDuration(roundTripMs), problems: [] },
+    roundTripMs === undefined ? undefined : { measurement: formatDuration(roundTripMs), problems: [] },
   );
   const parts = [
     ...(summary === undefined ? [] : [`from the leader: ${summary}`]),
@@ -53,7 +53,7 @@ export function checkClocks({ nodes }: Observation): CheckResult {
     if (clock === undefined) return undefined;
     const tenths = Math.round(midpointMs(clock) / 100);
     return {
-      measured: `${tenths < 0 ? '-' : '+'}${Math.abs(tenths / 10).toFixed(1)} s`,
+      measurement: `${tenths < 0 ? '-' : '+'}${Math.abs(tenths / 10).toFixed(1)} s`,
       problems: problemsOf('its clock', clock),
     };
   });
@@ -77,8 +77,8 @@ export function checkCertificates({ nodes }: Observation): CheckResult {
       problems.push(warning(message, 'Set up TLS with kvorum cert init, or run kvorum access enable.'));
     }
     const seconds = metrics.value('kvorum_certificate_left_seconds', 'node');
-    if (seconds === undefined) return { measured: 'no TLS', problems };
-    return { measured: seconds < 0 ? 'expired' : `${formatDuration(1_000 * seconds)} left`, problems };
+    if (seconds === undefined) return { measurement: 'no TLS', problems };
+    return { measurement: seconds < 0 ? 'expired' : `${formatDuration(1_000 * seconds)} left`, problems };
   });
 }
 

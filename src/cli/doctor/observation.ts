@@ -7,12 +7,12 @@ import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } f
 import { readWholeStatus } from '../whole-status.js';
 import { estimateClockOffset, type ClockOffset, type DateSample } from './clock-offset.js';
 import { NodeHttp, type HttpOptions } from './node-http.js';
-import { Samples } from './samples.js';
+import { MetricSamples } from './samples.js';
 
 export interface NodeObservation extends NodeReport {
   /** The metrics at the start and at the end of the measurement. */
-  readonly earlierMetrics?: Samples;
-  readonly metrics?: Samples;
+  readonly earlierMetrics?: MetricSamples;
+  readonly metrics?: MetricSamples;
   readonly clock?: ClockOffset | undefined;
   /** The shortest round trip from this machine. */
   readonly roundTripMs?: number;
@@ -22,7 +22,7 @@ export interface NodeObservation extends NodeReport {
   readonly isBootstrapping?: boolean;
 }
 
-export interface Probe {
+export interface WriteProbeResult {
   /** How many probe writes were committed. */
   readonly writes: number;
   readonly error?: KvorumError;
@@ -32,7 +32,7 @@ export interface Observation {
   readonly status: ClusterStatus;
   readonly nodes: readonly NodeObservation[];
   readonly voters: readonly string[];
-  readonly probe: Probe;
+  readonly probe: WriteProbeResult;
 }
 
 /** The duration of the measurement. It is longer than the one second for which a node caches its metrics. */
@@ -83,7 +83,7 @@ async function observeUnreachable(node: NodeReport, options: HttpOptions): Promi
 }
 
 /** A member that is still opening its store reports format level 0 too, but no size of the store. */
-export function isBootstrapping(metrics: Samples): boolean {
+export function isBootstrapping(metrics: MetricSamples): boolean {
   return metrics.value('kvorum_format_level') === 0 && (metrics.value('kvorum_db_bytes') ?? 0) > 0;
 }
 
@@ -114,8 +114,8 @@ async function measure(node: NodeObservation, http: NodeHttp, probing: Promise<u
   }
 }
 
-async function scrape(http: NodeHttp): Promise<Samples> {
-  const samples = new Samples((await http.get('/metrics')).body);
+async function scrape(http: NodeHttp): Promise<MetricSamples> {
+  const samples = new MetricSamples((await http.get('/metrics')).body);
   if (samples.value('kvorum_raft_term') === undefined) throw new Error('the response has no kvorum metrics');
   return samples;
 }
@@ -125,7 +125,7 @@ async function scrape(http: NodeHttp): Promise<Samples> {
  * that does not exist makes every node sync its log, but changes no key and no revision, and needs no
  * permission.
  */
-async function probeLog(client: KvorumClient): Promise<Probe> {
+async function probeLog(client: KvorumClient): Promise<WriteProbeResult> {
   let writes = 0;
   try {
     await repeat(async () => {

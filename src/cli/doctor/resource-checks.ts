@@ -3,7 +3,7 @@
 import { formatBytes } from '../terminal/output.js';
 import type { NodeObservation, Observation } from './observation.js';
 import { checkEach, critical, formatDuration, warning, type CheckResult, type Problem } from './results.js';
-import type { Samples } from './samples.js';
+import type { MetricSamples } from './samples.js';
 
 const syncMetric = 'kvorum_log_sync_duration_seconds';
 const meanSyncMsMax = 50;
@@ -20,14 +20,14 @@ const slowDiskAdvice =
 const starvationAdvice =
   'Check CPU usage with top, and look for CPU limits, steal time, swapping and expensive requests. If fsync stays slow once the delay is low, check the disk with iostat -x 1.';
 
-interface Syncs {
+interface FsyncStats {
   readonly count: number;
   readonly slowCount: number;
   readonly totalMs: number;
 }
 
 /** The syncs between two scrapes, or since the log was opened. */
-function syncsBetween(metrics: Samples, earlier?: Samples): Syncs {
+function syncsBetween(metrics: MetricSamples, earlier?: MetricSamples): FsyncStats {
   const increase = (suffix: string, label?: string): number =>
     (metrics.value(syncMetric + suffix, label) ?? 0) - (earlier?.value(syncMetric + suffix, label) ?? 0);
   const count = increase('_count');
@@ -41,7 +41,7 @@ function syncsBetween(metrics: Samples, earlier?: Samples): Syncs {
  * The measured time of a sync includes the wait for the event loop, whereas the sync itself runs on another thread
  * and does not delay the loop. Blames the CPU if the recent delay accounts for at least half of `syncMs`.
  */
-function describeCpuStarvation(metrics: Samples, syncMs: number): string | undefined {
+function describeCpuStarvation(metrics: MetricSamples, syncMs: number): string | undefined {
   const delayMs = 1_000 * (metrics.value('nodejs_eventloop_lag_p99_seconds') ?? 0);
   if (delayMs < syncMs / 2) return undefined;
   return `CPU starvation is the likely cause, because the p99 event-loop delay is ${formatDuration(delayMs)}`;
@@ -60,22 +60,22 @@ export function checkFsync({ nodes, probe }: Observation): CheckResult {
         starvation === undefined
           ? `${slowDiskAdvice} If the disk is idle, check the network to the leader.`
           : starvationAdvice;
-      return { measured: 'stalled', problems: [critical(message, advice)] };
+      return { measurement: 'stalled', problems: [critical(message, advice)] };
     }
     const isRecent = recent.count >= (probe.writes > 0 ? 1 : syncsMinWithoutProbe);
     const { count, slowCount, totalMs } = isRecent ? recent : syncsBetween(metrics);
     if (count === 0) return undefined;
     const meanMs = totalMs / count;
-    const measured = `${formatDuration(meanMs)}${isRecent ? '' : ' since its start'}`;
+    const measurement = `${formatDuration(meanMs)}${isRecent ? '' : ' since its start'}`;
     const hasSlowTail = slowCount > Math.max(1, count / 100);
-    if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measured, problems: [] };
-    const syncs = `the mean fsync takes ${measured}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
+    if (meanMs <= meanSyncMsMax && !hasSlowTail) return { measurement, problems: [] };
+    const syncs = `the mean fsync takes ${measurement}, and ${slowCount} of ${count} took more than ${slowSyncMs} ms`;
     // The event-loop delay is recent, so it cannot explain the fsyncs since the start.
     const starvation = isRecent ? describeCpuStarvation(metrics, Math.max(meanMs, slowSyncMs)) : undefined;
     const problem = meanMs > meanSyncMsCritical ? critical : warning;
     if (starvation === undefined)
-      return { measured, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };
-    return { measured, problems: [problem(`${syncs}: ${starvation}`, starvationAdvice)] };
+      return { measurement, problems: [problem(`the disk is slow: ${syncs}`, slowDiskAdvice)] };
+    return { measurement, problems: [problem(`${syncs}: ${starvation}`, starvationAdvice)] };
   });
 }
 
@@ -89,17 +89,17 @@ export function checkDiskSpace({ nodes }: Observation): CheckResult {
   return checkEach(nodes, (node) => {
     const { diskFreeBytes, dbBytes = 0, spaceShortage } = node;
     if (diskFreeBytes === undefined) return undefined;
-    const measured = `${formatBytes(diskFreeBytes)} free`;
+    const measurement = `${formatBytes(diskFreeBytes)} free`;
     const advice = 'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
     const neededBytes = reserveBytes + dbBytes;
     const isLow = diskFreeBytes < neededBytes;
     if (spaceShortage !== undefined && !isAtQuota(node)) {
-      const message = `${spaceShortage} (${measured}): the node rejects puts while it leads`;
+      const message = `${spaceShortage} (${measurement}): the node rejects puts while it leads`;
       const logAdvice = 'Compare the size of the log in kvorum status with wal.quotaBytes, and raise the quota.';
-      return { measured, problems: [critical(message, isLow ? advice : logAdvice)] };
+      return { measurement, problems: [critical(message, isLow ? advice : logAdvice)] };
     }
-    const message = `the disk is nearly full: ${measured}, but the log and a snapshot may need ${formatBytes(neededBytes)}`;
-    return { measured, problems: isLow ? [warning(message, advice)] : [] };
+    const message = `the disk is nearly full: ${measurement}, but the log and a snapshot may need ${formatBytes(neededBytes)}`;
+    return { measurement, problems: isLow ? [warning(message, advice)] : [] };
   });
 }
 
@@ -119,7 +119,7 @@ export function checkFileLimits({ nodes }: Observation): CheckResult {
       ...(open > openFilesShareMax * limit ? [`${open} of ${limit} file descriptors are in use`] : []),
       ...(shortages > 0 ? [`opening a file had to wait for a free descriptor ${shortages} times`] : []),
     ];
-    return { measured: `${open} of ${limit}`, problems: messages.map((message) => warning(message, advice)) };
+    return { measurement: `${open} of ${limit}`, problems: messages.map((message) => warning(message, advice)) };
   });
 }
 
@@ -130,17 +130,17 @@ function isAtQuota({ quota }: NodeObservation): boolean {
 export function checkQuota({ nodes }: Observation): CheckResult {
   return checkEach(nodes, (node) => {
     const { reachable, quota } = node;
-    if (quota === undefined) return reachable ? { measured: 'off', problems: [] } : undefined;
-    const measured = `${formatBytes(quota.dataBytes)} of ${formatBytes(quota.quotaBytes)}`;
+    if (quota === undefined) return reachable ? { measurement: 'off', problems: [] } : undefined;
+    const measurement = `${formatBytes(quota.dataBytes)} of ${formatBytes(quota.quotaBytes)}`;
     const advice = 'Delete keys, or raise store.quotaBytes on every node.';
     if (isAtQuota(node)) {
-      const message = `the store is at its quota (${measured}): the node rejects puts while it leads`;
-      return { measured, problems: [critical(message, advice)] };
+      const message = `the store is at its quota (${measurement}): the node rejects puts while it leads`;
+      return { measurement, problems: [critical(message, advice)] };
     }
     const isNear = quota.dataBytes >= quota.warningBytes;
     return {
-      measured,
-      problems: isNear ? [warning(`the store is near its quota (${measured})`, advice)] : [],
+      measurement,
+      problems: isNear ? [warning(`the store is near its quota (${measurement})`, advice)] : [],
     };
   });
 }
@@ -149,7 +149,7 @@ export function checkBackups({ nodes }: Observation): CheckResult {
   return checkEach(nodes, ({ metrics }) => {
     if (metrics === undefined) return undefined;
     const intervalMs = 1_000 * (metrics.value('kvorum_backup_interval_seconds') ?? 0);
-    if (intervalMs === 0) return { measured: 'not scheduled', problems: [] };
+    if (intervalMs === 0) return { measurement: 'not scheduled', problems: [] };
     const ageMs = 1_000 * (metrics.value('kvorum_backup_age_seconds') ?? 0);
     const hasBackup = metrics.value('kvorum_backup_last_success_timestamp_seconds') !== 0;
     const advice =
@@ -161,6 +161,6 @@ export function checkBackups({ nodes }: Observation): CheckResult {
       const message = `no backup has succeeded for ${formatDuration(ageMs)}, although one is due every ${formatDuration(intervalMs)}`;
       problems.push(critical(message, advice));
     }
-    return { measured: hasBackup ? `${formatDuration(ageMs)} old` : 'none yet', problems };
+    return { measurement: hasBackup ? `${formatDuration(ageMs)} old` : 'none yet', problems };
   });
 }

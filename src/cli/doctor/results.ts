@@ -19,7 +19,7 @@ export interface CheckResult {
 
 /** The result of a check on one node. */
 export interface NodeResult {
-  readonly measured: string;
+  readonly measurement: string;
   readonly problems: readonly Omit<Problem, 'node'>[];
 }
 
@@ -32,7 +32,7 @@ export function checkEach(
   check: (node: NodeObservation) => NodeResult | undefined,
 ): CheckResult {
   const results = nodes.map((node) => ({ id: node.id, result: check(node) }));
-  const parts = results.map(({ id, result }) => `${id} ${result?.measured ?? 'unknown'}`);
+  const parts = results.map(({ id, result }) => `${id} ${result?.measurement ?? 'unknown'}`);
   return {
     summary: results.some(({ result }) => result !== undefined) ? parts.join(', ') : undefined,
     problems: results.flatMap(({ id, result }) => (result?.problems ?? []).map((one) => ({ ...one, node: id }))),

@@ -1,7 +1,7 @@
 // Parses a node's response to `/metrics`.
 
 /** The series of one scrape. A metric that the node's version lacks has no series. */
-export class Samples {
+export class MetricSamples {
   /** By metric name, then by the value of the first label, which is empty if there is none. */
   private readonly metrics = new Map<string, Map<string, number>>();
 

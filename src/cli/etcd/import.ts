@@ -2,11 +2,17 @@
 // revision is raised past etcd's first, so revisions and fencing tokens keep rising for the clients that move.
 
 import { checkKey, checkValue } from '../../client/arguments.js';
-import { copiedValue } from '../../client/copied-value.js';
+import { allowLargeValue } from '../../client/copied-value.js';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import type { Message } from '../../gateway/etcd/proto/schema.js';
-import { splitIntoBatches, writeBatch, type Counts, type ImportOptions, type NumberedLine } from '../backups/import.js';
-import { raiseOrWarn } from '../../mirror/raise-revision.js';
+import {
+  splitIntoBatches,
+  writeBatch,
+  type ImportCounts,
+  type ImportOptions,
+  type NumberedLine,
+} from '../backups/import.js';
+import { bumpRevisionOrWarn } from '../../mirror/raise-revision.js';
 import { escapeKey } from '../../base/escapes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
@@ -35,11 +41,11 @@ export async function importFromEtcd(
   const { header, count: total } = await source.range({ ...allKeys, count_only: true });
   const revision = header?.revision ?? 0;
   const raisePast = async (newest: number): Promise<void> => {
-    const warning = keepRevision ? undefined : await raiseOrWarn(client, newest + 1, { timeoutMs, signal });
+    const warning = keepRevision ? undefined : await bumpRevisionOrWarn(client, newest + 1, { timeoutMs, signal });
     if (warning !== undefined) printMessage(warning);
   };
   await raisePast(revision);
-  const counts: Counts & { leased: number } = { written: 0, same: 0, left: 0, leased: 0 };
+  const counts: ImportCounts & { leased: number } = { written: 0, same: 0, left: 0, leased: 0 };
   let read = 0;
   const entries = async function* (): AsyncGenerator<NumberedLine> {
     for await (const page of readPages(source, revision)) {
@@ -94,18 +100,18 @@ function checkUnchanged(revision: number, { header }: Message<'RangeResponse'>):
   );
 }
 
-function toNumberedLine(kv: Message<'KeyValue'>, number: number): NumberedLine {
+function toNumberedLine(kv: Message<'KeyValue'>, lineNumber: number): NumberedLine {
   const key = Buffer.from(kv.key, 'latin1');
   try {
     checkKey(key);
-    return { key, value: checkValue(copiedValue(kv.value)), modRevision: kv.mod_revision, number };
+    return { key, value: checkValue(allowLargeValue(kv.value)), modRevision: kv.mod_revision, lineNumber };
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
     throw new KvorumError(error.code, `cannot import the key ${escapeKey(key.subarray(0, 100))}: ${error.message}`);
   }
 }
 
-function summarizeImport({ written, same, left, leased }: Counts & { leased: number }, revision: number): string {
+function summarizeImport({ written, same, left, leased }: ImportCounts & { leased: number }, revision: number): string {
   const existing = left === 0 ? '' : `, ${left} skipped (a different value exists)`;
   return `copied revision ${revision} of etcd: wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value, ${leased} skipped (attached to a lease)${existing}`;
 }

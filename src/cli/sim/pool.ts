@@ -18,10 +18,10 @@ const heapMegabytesMax = 512;
 export type JobResult = Exclude<WorkerResponse, { kind: 'shrinking' }> | undefined;
 
 export class SimPool {
-  private readonly idle: Worker[] = [];
+  private readonly idleWorkers: Worker[] = [];
   private readonly workers = new Set<Worker>();
   private stopped = false;
-  private readonly onStop = new Set<() => void>();
+  private readonly stopCallbacks = new Set<() => void>();
 
   get isStopped(): boolean {
     return this.stopped;
@@ -30,13 +30,13 @@ export class SimPool {
   /** Runs a job on an idle or new worker. Never rejects. */
   run(job: Job, onProgress?: (response: Extract<WorkerResponse, { kind: 'shrinking' }>) => void): Promise<JobResult> {
     if (this.stopped) return Promise.resolve(undefined);
-    const worker = this.idle.pop() ?? this.start();
+    const worker = this.idleWorkers.pop() ?? this.start();
     return new Promise((resolve) => {
       const finish = (result: JobResult, isUsable: boolean): void => {
         clearTimeout(timeout);
-        this.onStop.delete(cancel);
+        this.stopCallbacks.delete(cancel);
         worker.off('message', onMessage).off('error', onError).off('exit', onExit);
-        if (isUsable && !this.stopped) this.idle.push(worker);
+        if (isUsable && !this.stopped) this.idleWorkers.push(worker);
         else this.end(worker);
         resolve(result);
       };
@@ -52,7 +52,7 @@ export class SimPool {
       };
       const onError = (error: unknown): void => fail(error instanceof Error ? error.message : String(error));
       const onExit = (code: number): void => fail(`the worker exited unexpectedly with code ${code}`);
-      this.onStop.add(cancel);
+      this.stopCallbacks.add(cancel);
       worker.on('message', onMessage).on('error', onError).on('exit', onExit);
       worker.postMessage(job);
     });
@@ -61,7 +61,7 @@ export class SimPool {
   /** Terminates all workers. Running jobs resolve with `undefined`. */
   stop(): void {
     this.stopped = true;
-    for (const cancel of [...this.onStop]) cancel();
+    for (const cancel of [...this.stopCallbacks]) cancel();
     for (const worker of [...this.workers]) this.end(worker);
   }
 

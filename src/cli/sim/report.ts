@@ -23,37 +23,37 @@ export interface Failure {
 }
 
 /** Failures beyond this number are only counted. */
-export const failuresKept = 20;
+export const keptFailuresMax = 20;
 
 export class SimReport {
   private readonly startedMs = performance.now();
   private readonly firstSeed: number;
   private endedMs: number | undefined;
   seeds = 0;
-  failed = 0;
+  failedSeeds = 0;
   private events = 0;
   private virtualMs = 0;
-  private verified = 0;
+  private verifiedSeeds = 0;
   interrupted = false;
   /** Requested output could not be written. */
   isIncomplete = false;
   /** Whether insufficient coverage is a failure. Checked only with at least `seedsForAllFloors` seeds. */
-  hasFloors = false;
+  enforcesMinCoverage = false;
   readonly failures: Failure[] = [];
   /** For each coverage point, its total count and the number of seeds in which it occurred. */
   private readonly coverage = new Map<string, { sum: number; seeds: number }>();
-  private readonly kinds = new Map<FailureKind, number>();
+  private readonly failureCountByKind = new Map<FailureKind, number>();
 
   constructor(firstSeed: number) {
     this.firstSeed = firstSeed;
   }
 
-  /** Adds a run. Returns its failure, unless it passed or `failuresKept` is reached. */
+  /** Adds a run. Returns its failure, unless it passed or `keptFailuresMax` is reached. */
   add(report: RunReport, isVerified: boolean): Failure | undefined {
     this.seeds++;
     this.events += report.events;
     this.virtualMs += report.virtualMs;
-    if (isVerified) this.verified++;
+    if (isVerified) this.verifiedSeeds++;
     for (const [mark, count] of Object.entries(report.coverage)) {
       const seen = this.coverage.get(mark) ?? { sum: 0, seeds: 0 };
       seen.sum += count;
@@ -79,23 +79,23 @@ export class SimReport {
   /** One line for a progress display. */
   get progress(): string {
     const { seedsPerSecond, eventsPerSecond, virtualSecondsPerSecond } = this.rates;
-    const failed = this.failed === 0 ? '' : `, ${this.failed} failed`;
+    const failed = this.failedSeeds === 0 ? '' : `, ${this.failedSeeds} failed`;
     const speed = `${seedsPerSecond} seeds/s, ${eventsPerSecond} events/s`;
     const seeds = this.seeds === 1 ? '1 seed' : `${this.seeds} seeds`;
     return `${seeds}${failed}, ${speed}, ${virtualSecondsPerSecond} virtual s/s`;
   }
 
   get exitCode(): number {
-    const worst = failureKinds.find((kind) => this.kinds.has(kind));
+    const worst = failureKinds.find((kind) => this.failureCountByKind.has(kind));
     if (worst !== undefined) return exitCodes[worst];
-    if (this.missed !== undefined && this.missed.length > 0) return exitCodes.failure;
+    if (this.missedCoveragePoints !== undefined && this.missedCoveragePoints.length > 0) return exitCodes.failure;
     if (this.interrupted) return exitCodes.interrupted;
     return this.isIncomplete ? exitCodes.failure : exitCodes.ok;
   }
 
   /** The coverage points that occurred in too few seeds, or `undefined` if coverage was not checked. */
-  private get missed(): ReturnType<typeof missedCoverage> | undefined {
-    if (!this.hasFloors || this.seeds < seedsForAllFloors) return undefined;
+  private get missedCoveragePoints(): ReturnType<typeof missedCoverage> | undefined {
+    if (!this.enforcesMinCoverage || this.seeds < seedsForAllFloors) return undefined;
     return missedCoverage(this.seeds, (mark) => this.seedsReaching(mark));
   }
 
@@ -104,21 +104,21 @@ export class SimReport {
   }
 
   toJson(): Record<string, unknown> {
-    const { firstSeed, seeds, failed, verified, interrupted, events, failures, kinds } = this;
+    const { firstSeed, seeds, failedSeeds, verifiedSeeds, interrupted, events, failures, failureCountByKind } = this;
     return {
       firstSeed,
       seeds,
-      passed: seeds - failed,
-      failed,
-      verified,
+      passed: seeds - failedSeeds,
+      failed: failedSeeds,
+      verified: verifiedSeeds,
       interrupted,
-      kinds: Object.fromEntries(kinds),
+      kinds: Object.fromEntries(failureCountByKind),
       events,
       virtualSeconds: this.virtualMs / 1000,
       ...this.rates,
       failures,
       coverage: Object.fromEntries(this.coverage),
-      tooRare: this.missed?.map(({ name }) => name) ?? null,
+      tooRare: this.missedCoveragePoints?.map(({ name }) => name) ?? null,
     };
   }
 
@@ -127,16 +127,17 @@ export class SimReport {
     const lines: string[] = [];
     if (this.coverage.size > 0) lines.push(...coverageLines(this.coverage, this.seeds, width), '');
     for (const failure of this.failures) lines.push(...failureLines(failure));
-    if (this.failed > this.failures.length) lines.push(`… ${this.failed - this.failures.length} more failures`);
-    if (this.hasFloors && this.missed === undefined)
+    if (this.failedSeeds > this.failures.length)
+      lines.push(`… ${this.failedSeeds - this.failures.length} more failures`);
+    if (this.enforcesMinCoverage && this.missedCoveragePoints === undefined)
       lines.push(`minimum coverage was not checked: only ${this.seeds} of ${seedsForAllFloors} seeds ran`);
-    for (const { name, seedsMin } of this.missed ?? []) {
+    for (const { name, seedsMin } of this.missedCoveragePoints ?? []) {
       lines.push(
         `${colorize('red', 'too rare')}: ${name}: occurred in ${this.seedsReaching(name)} of ${this.seeds} seeds, expected at least ${seedsMin}`,
       );
     }
     lines.push(`${this.outcome}${this.interrupted ? ', interrupted' : ''}`);
-    lines.push(`${this.progress}, ${this.verified} run twice`);
+    lines.push(`${this.progress}, ${this.verifiedSeeds} run twice`);
     return lines;
   }
 
@@ -144,7 +145,7 @@ export class SimReport {
     if (this.seeds === 0) return 'no seed finished';
     const last = (this.firstSeed + this.seeds - 1) >>> 0;
     const which = this.seeds === 1 ? `seed ${this.firstSeed}` : `seeds ${this.firstSeed} to ${last}`;
-    return `${which}: ${this.seeds - this.failed} passed, ${this.failed} failed`;
+    return `${which}: ${this.seeds - this.failedSeeds} passed, ${this.failedSeeds} failed`;
   }
 
   private get rates(): Record<'seedsPerSecond' | 'eventsPerSecond' | 'virtualSecondsPerSecond', number> {
@@ -157,9 +158,9 @@ export class SimReport {
   }
 
   private fail(kind: FailureKind, failure: Failure): Failure | undefined {
-    this.failed++;
-    this.kinds.set(kind, (this.kinds.get(kind) ?? 0) + 1);
-    if (this.failures.length >= failuresKept) return undefined;
+    this.failedSeeds++;
+    this.failureCountByKind.set(kind, (this.failureCountByKind.get(kind) ?? 0) + 1);
+    if (this.failures.length >= keptFailuresMax) return undefined;
     this.failures.push(failure);
     return failure;
   }

@@ -13,7 +13,7 @@ import { runSimulation, type SimulationResult } from '../../sim/run/simulator.js
 import type { WorkerResponse, Job, RunReport } from './jobs.js';
 
 /** The trace is written in chunks of about this size. */
-const pieceLength = 1_048_576;
+const traceChunkLength = 1_048_576;
 /** Interval between progress reports while shrinking. */
 const progressMs = 100;
 
@@ -74,7 +74,7 @@ function recordTrace(plan: Plan, path: string): SimulationResult {
     };
     const observer = new TraceRecorder((event) => {
       piece += `${JSON.stringify(event)}\n`;
-      if (piece.length >= pieceLength) flush();
+      if (piece.length >= traceChunkLength) flush();
     });
     const result = runSimulation(plan, { observer });
     flush();

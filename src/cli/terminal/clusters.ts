@@ -25,11 +25,12 @@ export interface NamedCluster {
 }
 
 /** Throws an error that has the file and field, followed by `message`. */
-type Reject = (field: keyof NamedCluster | '', message: string) => never;
+type ThrowFieldError = (field: keyof NamedCluster | '', message: string) => never;
 
 const fieldNames = ['endpoints', 'ca', 'cert', 'key', 'user'] as const;
-const options = ['endpoints', 'ca', 'cert', 'key'] as const;
-const example = '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
+const clusterOptionNames = ['endpoints', 'ca', 'cert', 'key'] as const;
+const exampleClustersJson =
+  '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
 
 /**
  * Fills in a command's connection options from the named cluster. Explicit flags always win. If the name
@@ -40,17 +41,17 @@ export function applyNamedCluster(command: Command): void {
   const name = command.getOptionValue('clusterName') as string | undefined;
   if (name === undefined) return;
   const stronger = command.getOptionValueSource('clusterName') === 'cli' ? ['cli'] : ['cli', 'env'];
-  const missing = options.filter((option) => !stronger.includes(command.getOptionValueSource(option) ?? ''));
-  const cluster = clusterNamed(name, missing.includes('cert'));
+  const missing = clusterOptionNames.filter((option) => !stronger.includes(command.getOptionValueSource(option) ?? ''));
+  const cluster = loadNamedCluster(name, missing.includes('cert'));
   for (const option of missing) command.setOptionValueWithSource(option, cluster[option], 'config');
 }
 
 /**
  * Looks up a cluster. With `usesCert`, also checks its certificate against its `user`. Throws `UsageError`.
  */
-export function clusterNamed(name: string, usesCert: boolean): NamedCluster {
+export function loadNamedCluster(name: string, usesCert: boolean): NamedCluster {
   const path = clustersPath();
-  const reject: Reject = (field, message) => {
+  const reject: ThrowFieldError = (field, message) => {
     throw new UsageError(`${path}: ${field === '' ? name : `${name}.${field}`} ${message}`);
   };
   const cluster = parseCluster(readClusterEntry(path, name), dirname(path), reject);
@@ -74,10 +75,12 @@ function readClusterEntry(path: string, name: string): unknown {
     const { code, message } = error as NodeJS.ErrnoException;
     if (error instanceof SyntaxError) throw new UsageError(`${path} cannot be read: invalid JSON at ${message}`);
     if (code === 'ENOENT')
-      throw new UsageError(`${path} does not exist: create it and define the cluster ${name}, for example ${example}`);
+      throw new UsageError(
+        `${path} does not exist: create it and define the cluster ${name}, for example ${exampleClustersJson}`,
+      );
     throw new UsageError(`${path} cannot be read: ${message}`);
   }
-  if (!isObject(clusters)) throw new UsageError(`${path} must be an object, such as ${example}`);
+  if (!isObject(clusters)) throw new UsageError(`${path} must be an object, such as ${exampleClustersJson}`);
   if (Object.hasOwn(clusters, name)) return clusters[name];
   const names = Object.keys(clusters).join(', ');
   throw new UsageError(`${path} has no cluster ${name}; it has ${names === '' ? 'none' : names}`);
@@ -108,7 +111,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function parseCluster(fields: unknown, directory: string, reject: Reject): NamedCluster {
+function parseCluster(fields: unknown, directory: string, reject: ThrowFieldError): NamedCluster {
   if (!isObject(fields)) return reject('', `must be an object; its fields are ${fieldNames.join(', ')}`);
   const unknownField = Object.keys(fields).find((name) => !fieldNames.some((known) => known === name));
   if (unknownField !== undefined) reject('', `has no field ${unknownField}; the fields are ${fieldNames.join(', ')}`);
@@ -131,7 +134,7 @@ function parseCluster(fields: unknown, directory: string, reject: Reject): Named
   };
 }
 
-function checkEndpoints(value: unknown, reject: Reject): string[] {
+function checkEndpoints(value: unknown, reject: ThrowFieldError): string[] {
   if (!Array.isArray(value) || !value.every((each) => typeof each === 'string')) {
     return reject('endpoints', 'must be an array of host:port');
   }
@@ -143,7 +146,7 @@ function checkEndpoints(value: unknown, reject: Reject): string[] {
 }
 
 /** Checks that the certificate identifies the expected user, to catch mixed-up files. */
-function checkUser({ user, cert }: NamedCluster, reject: Reject): void {
+function checkUser({ user, cert }: NamedCluster, reject: ThrowFieldError): void {
   if (user === undefined) return;
   if (cert === undefined) return reject('user', 'requires the field cert');
   let found: string[];

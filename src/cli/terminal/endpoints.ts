@@ -4,9 +4,9 @@ import { InvalidArgumentError } from 'commander';
 
 export const defaultDevPort = 7401;
 
-const address = String.raw`(?:\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+):(\d{1,5})`;
-const addressPattern = new RegExp(`^${address}$`);
-const endpointPattern = new RegExp(`^(?:wss?://)?${address}$`);
+const addressSyntax = String.raw`(?:\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+):(\d{1,5})`;
+const addressPattern = new RegExp(`^${addressSyntax}$`);
+const endpointPattern = new RegExp(`^(?:wss?://)?${addressSyntax}$`);
 
 /** Parses a list such as `a:1,b:2`. Ports are 1 to 65535, and IPv6 addresses are in brackets. */
 export function parseAddresses(text: string): string[] {

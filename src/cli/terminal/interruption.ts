@@ -13,13 +13,13 @@ export function exitCodeOfSignal(signal: NodeJS.Signals): number {
 
 export class Interruption {
   readonly #controller = new AbortController();
-  #receiver: ((signal: NodeJS.Signals) => void) | undefined;
+  #forwardSignal: ((signal: NodeJS.Signals) => void) | undefined;
   #exitCode = 0;
   #hasForwardedTermination = false;
   readonly #onSignal = (signal: NodeJS.Signals): void => {
-    if (this.#receiver !== undefined) {
+    if (this.#forwardSignal !== undefined) {
       this.#hasForwardedTermination ||= signal === 'SIGTERM';
-      this.#receiver(signal);
+      this.#forwardSignal(signal);
       return;
     }
     this.close();
@@ -43,7 +43,7 @@ export class Interruption {
 
   /** Forwards later signals to `receiver`. `undefined` stops forwarding. */
   forwardTo(receiver: ((signal: NodeJS.Signals) => void) | undefined): void {
-    this.#receiver = receiver;
+    this.#forwardSignal = receiver;
   }
 
   /**
@@ -51,7 +51,7 @@ export class Interruption {
    * one still kills the process.
    */
   finish(): void {
-    this.#receiver = () => this.close();
+    this.#forwardSignal = () => this.close();
   }
 
   /**

@@ -31,7 +31,7 @@ export function entryToJson(entry: PrintableEntry, keysOnly = false): Record<str
 }
 
 /** The JSON object for a missing key: the same shape, with a null value and version 0. */
-export function absentToJson(key: Uint8Array): Record<string, unknown> {
+export function missingKeyToJson(key: Uint8Array): Record<string, unknown> {
   const none = { value: null, createRevision: 0, modRevision: 0, version: 0, leaseId: 0 };
   return { ...bytesToJson('key', key), ...none };
 }
@@ -76,13 +76,13 @@ export async function writeJson(value: unknown): Promise<void> {
 }
 
 /** Limit on buffered stderr output. Further messages are dropped. */
-const waitingBytesMax = 1_048_576;
+const stderrBufferBytesMax = 1_048_576;
 let droppedLines = 0;
 
 /** Prints a message on stderr. Never blocks, and uses bounded memory. */
 export function printMessage(text: string): void {
   const { stderr } = process;
-  if (stderr.writableLength > waitingBytesMax) {
+  if (stderr.writableLength > stderrBufferBytesMax) {
     droppedLines += 1;
     return;
   }

@@ -8,7 +8,7 @@ const redrawMs = 100;
 const plainLogIntervalMs = 60_000;
 
 export class Progress {
-  private readonly terminal = process.stderr.isTTY;
+  private readonly isTerminal = process.stderr.isTTY;
   private readonly name: string;
   private readonly detail: () => string;
   private readonly timer: NodeJS.Timeout;
@@ -18,8 +18,8 @@ export class Progress {
   constructor(name: string, detail: () => string) {
     this.name = name;
     this.detail = detail;
-    if (!this.terminal) printMessage(name);
-    this.timer = setInterval(() => this.draw(), this.terminal ? redrawMs : plainLogIntervalMs);
+    if (!this.isTerminal) printMessage(name);
+    this.timer = setInterval(() => this.draw(), this.isTerminal ? redrawMs : plainLogIntervalMs);
     this.timer.unref();
   }
 
@@ -36,7 +36,7 @@ export class Progress {
 
   private draw(): void {
     const line = `${this.name} ${this.detail()}`;
-    if (!this.terminal) {
+    if (!this.isTerminal) {
       printMessage(line);
       return;
     }

@@ -33,13 +33,13 @@ const keyFields = new Set([
   'start',
   'end',
 ]);
-const relations = new Set(['=', '!=', '<', '>']);
+const compareOperators = new Set(['=', '!=', '<', '>']);
 /**
  * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
  * YAML comments rarely start that way.
  */
 export const truncatedValuePattern = /^(?:\d|[0-9a-f]{6}\b)/i;
-const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
+const base64Pattern = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
 export const quotingAdvice = 'if this is text, put it in quotes';
 
@@ -61,7 +61,7 @@ export function checkSyntax(document: Document, reject: Reject): void {
         if (node.anchor !== undefined) unusedAnchors.add(node);
         if (node.tag === '!') reject(offset, `! is a YAML tag; ${quotingAdvice}`);
         const isBinary = node.value instanceof Uint8Array;
-        if (isBinary && !base64.test(node.source?.replace(/\s/g, '') ?? ''))
+        if (isBinary && !base64Pattern.test(node.source?.replace(/\s/g, '') ?? ''))
           reject(offset, '!!binary must be followed by base64');
       }
     },
@@ -100,7 +100,7 @@ export function keepTextAsWritten(document: Document, reject: Reject): void {
 
 function expectsText(pair: Pair, ancestors: readonly unknown[]): boolean {
   const name = pairKey(pair);
-  if (relations.has(name)) return parentField(ancestors) === 'value';
+  if (compareOperators.has(name)) return parentField(ancestors) === 'value';
   if (name !== 'value') return keyFields.has(name);
   const step = ancestors.at(-1);
   return !(isMap(step) && (step.has('min') || step.has('max')));

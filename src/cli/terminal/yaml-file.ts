@@ -14,7 +14,7 @@ export interface YamlFile {
 }
 
 /** The errors that unquoted text causes when it starts with, or contains, YAML punctuation. */
-const misreadTextCodes: readonly ErrorCode[] = [
+const unquotedTextErrorCodes: readonly ErrorCode[] = [
   'TAG_RESOLVE_FAILED',
   'BAD_ALIAS',
   'BAD_SCALAR_START',
@@ -35,7 +35,7 @@ export function parseYamlFile(bytes: Uint8Array, name: string): YamlFile {
   // value.
   const [problem] = [...document.errors, ...document.warnings.filter(({ code }) => code !== 'BAD_DIRECTIVE')];
   if (problem !== undefined) {
-    const advice = misreadTextCodes.includes(problem.code) ? `; ${quotingAdvice}` : '';
+    const advice = unquotedTextErrorCodes.includes(problem.code) ? `; ${quotingAdvice}` : '';
     const message =
       problem.code === 'MULTIPLE_DOCS' ? 'the file must hold one YAML document, not several' : problem.message;
     return reject(problem.pos[0], `${message}${advice}`);

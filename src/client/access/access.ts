@@ -48,24 +48,24 @@ interface Call<Options = AccessChangeOptions> {
   readonly deadlineMs: number;
 }
 
-type Listing = Pick<AccessPage, 'version' | 'isEnabled' | 'users' | 'roles' | 'tokens'>;
+type AccessListing = Pick<AccessPage, 'version' | 'isEnabled' | 'users' | 'roles' | 'tokens'>;
 
 const tokenTtlMsMin = 1_000;
 /** A hundred years. */
 const tokenTtlMsMax = 3_155_760_000_000;
 
 /** A registered symbol, so that the kit also works with a client from another copy of the package. */
-const nodeWallMs = Symbol.for('kvorum.nodeWallMs');
+const nodeWallMsSymbol = Symbol.for('kvorum.nodeWallMs');
 
 /** Reads the wall clock of the node that serves linearizable reads. It needs no rights. */
 export function readNodeWallMs(access: Access): Promise<number> {
-  return (access as AccessClient)[nodeWallMs]();
+  return (access as AccessClient)[nodeWallMsSymbol]();
 }
 
 /** For a client whose wall clock counts from `epochMs` on the nodes' clocks, as in `kvorum/testing`. */
 export function setWallEpoch(access: Access, epochMs: number): void {
-  const read = (access as AccessClient)[nodeWallMs].bind(access);
-  Object.defineProperty(access, nodeWallMs, { value: async () => (await read()) - epochMs });
+  const read = (access as AccessClient)[nodeWallMsSymbol].bind(access);
+  Object.defineProperty(access, nodeWallMsSymbol, { value: async () => (await read()) - epochMs });
 }
 
 export class AccessClient implements Access {
@@ -150,7 +150,7 @@ export class AccessClient implements Access {
     const call = this.#begin('tokens', options, ['user']);
     const { user } = call.options;
     const { tokens } = await this.#list(call, ['tokens'], user === undefined ? user : given.checkName(user, 'user'));
-    return tokens.map((token) => ({ ...token, expiresMs: expiryOf(token) }));
+    return tokens.map((token) => ({ ...token, expiresMs: optionalExpiryMs(token) }));
   }
 
   async login(user: string, password: string, options?: CallOptions): Promise<NewToken> {
@@ -190,10 +190,10 @@ export class AccessClient implements Access {
       ...readAtRevision(0),
     });
     const { isEnabled, principal, user, exists, roles, tokenId } = found;
-    return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: expiryOf(found) };
+    return { isEnabled, principal, user, exists, roles, tokenId, expiresMs: optionalExpiryMs(found) };
   }
 
-  async [nodeWallMs](): Promise<number> {
+  async [nodeWallMsSymbol](): Promise<number> {
     const call = this.#begin('whoami', undefined);
     return (await this.#send<'whoami'>(call, { kind: 'whoami', ...readAtRevision(0) })).wallTimeMs;
   }
@@ -273,7 +273,11 @@ export class AccessClient implements Access {
   }
 
   /** Reads all pages of the sections. Users and roles are read again if the table changes in between. */
-  async #list(call: Call, sections: readonly EngineRead<'listAccess'>['section'][], user?: string): Promise<Listing> {
+  async #list(
+    call: Call,
+    sections: readonly EngineRead<'listAccess'>['section'][],
+    user?: string,
+  ): Promise<AccessListing> {
     for (;;) {
       const pages: AccessPage[] = [];
       for (const section of sections) {
@@ -314,7 +318,7 @@ function toPublicRole({ name, grants, verbs }: Role): AccessRole {
   return { name, grants: grants.map(given.toPublicGrant), verbs };
 }
 
-function expiryOf({ expiresMs }: { readonly expiresMs: number }): number | undefined {
+function optionalExpiryMs({ expiresMs }: { readonly expiresMs: number }): number | undefined {
   return expiresMs === 0 ? undefined : expiresMs;
 }
 

@@ -7,7 +7,7 @@ import { decodeHeader, type BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { backupTopic, encodeBackupRequest } from '../../wire/clients/backups.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
-import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
 import { checkFlag, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
@@ -53,7 +53,7 @@ interface BackupRequest {
   readonly signal: AbortSignal | undefined;
 }
 
-interface Opening {
+interface PendingOpen {
   readonly resolve: (backup: Backup) => void;
   readonly reject: (error: KvorumError) => void;
 }
@@ -62,11 +62,11 @@ class OpenBackup implements Backup {
   readonly #engine: ClientEngine;
   readonly #request: BackupRequest;
   readonly #pendingReads: PendingReads<Uint8Array>;
-  readonly #abort = { cancel: (cause: unknown): void => this.#end(abortedError(cause)) };
+  readonly #abortListener = { cancel: (cause: unknown): void => this.#end(abortedError(cause)) };
   /** Fires when no data has arrived within the timeout. */
-  readonly #idleTimeout: ReturnType<ClientEngine['alarm']>;
+  readonly #idleTimeout: ReturnType<ClientEngine['createTimer']>;
   /** Set until the first bytes arrive. */
-  #opening: Opening | undefined;
+  #pendingOpen: PendingOpen | undefined;
   #header: BackupHeader | undefined;
   readonly #frames = new FrameReader();
   #stream: StreamHandle | undefined;
@@ -79,12 +79,12 @@ class OpenBackup implements Backup {
   readonly #unsupportedNodes = new Set<string>();
   #isEnded = false;
 
-  constructor(engine: ClientEngine, request: BackupRequest, opening: Opening) {
+  constructor(engine: ClientEngine, request: BackupRequest, opening: PendingOpen) {
     this.#engine = engine;
     this.#request = request;
     this.#pendingReads = new PendingReads(engine);
-    this.#opening = opening;
-    this.#idleTimeout = engine.alarm(() => this.#end(this.#timeoutError()));
+    this.#pendingOpen = opening;
+    this.#idleTimeout = engine.createTimer(() => this.#end(this.#timeoutError()));
   }
 
   get header(): BackupHeader {
@@ -93,7 +93,7 @@ class OpenBackup implements Backup {
 
   begin(): void {
     const { signal } = this.#request;
-    if (signal !== undefined) listenTo(signal, this.#abort);
+    if (signal !== undefined) cancelOnAbort(signal, this.#abortListener);
     this.#engine.beginWait();
     this.#resetIdleTimeout();
     if (isAborted(signal)) this.#end(abortedError(abortReason(signal)));
@@ -203,8 +203,8 @@ class OpenBackup implements Backup {
     if (typeof header === 'string') throw new KvorumError('PROTOCOL', `the node sent an invalid backup: ${header}`);
     this.#header = header;
     this.#engine.endWait();
-    this.#opening?.resolve(this);
-    this.#opening = undefined;
+    this.#pendingOpen?.resolve(this);
+    this.#pendingOpen = undefined;
     this.#idleTimeout.clear();
   }
 
@@ -246,11 +246,11 @@ class OpenBackup implements Backup {
     const { signal } = this.#request;
     this.#idleTimeout.clear();
     this.#stream?.close();
-    if (signal !== undefined) stopListening(signal, this.#abort);
-    if (this.#opening !== undefined) {
+    if (signal !== undefined) stopListening(signal, this.#abortListener);
+    if (this.#pendingOpen !== undefined) {
       this.#engine.endWait();
-      this.#opening.reject(error ?? new KvorumError('CLOSED', 'the backup was closed before it began'));
-      this.#opening = undefined;
+      this.#pendingOpen.reject(error ?? new KvorumError('CLOSED', 'the backup was closed before it began'));
+      this.#pendingOpen = undefined;
       return;
     }
     this.#pendingReads.end(error);

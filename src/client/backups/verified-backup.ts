@@ -12,7 +12,7 @@ export class VerifiedBackup implements Backup {
   readonly #source: Backup;
   readonly #verifier = new BackupVerifier();
   /** Settles after all calls so far. Calls of the verifier must not overlap. */
-  #idle: Promise<unknown> = Promise.resolve();
+  #lastCallDone: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   constructor(source: Backup) {
@@ -24,14 +24,14 @@ export class VerifiedBackup implements Backup {
   }
 
   next(): Promise<IteratorResult<Uint8Array, undefined>> {
-    const result = this.#idle.then(() => this.#read());
-    this.#idle = result.catch(() => undefined);
+    const result = this.#lastCallDone.then(() => this.#read());
+    this.#lastCallDone = result.catch(() => undefined);
     return result;
   }
 
   async return(): Promise<IteratorResult<Uint8Array, undefined>> {
     this.close();
-    await this.#idle;
+    await this.#lastCallDone;
     return doneResult;
   }
 
@@ -39,7 +39,7 @@ export class VerifiedBackup implements Backup {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#source.close();
-    this.#idle = this.#idle.then(() => this.#verifier.close());
+    this.#lastCallDone = this.#lastCallDone.then(() => this.#verifier.close());
   }
 
   [Symbol.asyncIterator](): this {

@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 
-type Decoded<Value> = { readonly value: Value } | { readonly error: KvorumError };
+type DecodeResult<Value> = { readonly value: Value } | { readonly error: KvorumError };
 
 /** An entry of a collection: an id and a decoded, validated value. */
 export class CollectionEntry<Value> {
@@ -16,7 +16,7 @@ export class CollectionEntry<Value> {
   /** The underlying entry, with the full key, the raw bytes and the metadata. */
   readonly stored: Entry;
   readonly #decode: (stored: Entry) => Value;
-  #decoded: Decoded<Value> | undefined;
+  #decoded: DecodeResult<Value> | undefined;
 
   /** @internal */
   constructor(id: string, stored: Entry, decode: (stored: Entry) => Value) {
@@ -45,7 +45,7 @@ export class CollectionEntry<Value> {
     return 'error' in decoded ? decoded.error : undefined;
   }
 
-  #decodeOnce(): Decoded<Value> {
+  #decodeOnce(): DecodeResult<Value> {
     if (this.#decoded !== undefined) return this.#decoded;
     try {
       this.#decoded = { value: this.#decode(this.stored) };

@@ -30,16 +30,16 @@ export function hideLockKey(entry: Entry | undefined): Entry | undefined {
 export class RangeWithoutLocks implements EntryRange {
   readonly #client: Client;
   readonly #options: RangeOptions;
-  readonly #first: EntryRange;
+  readonly #firstRange: EntryRange;
 
   constructor(client: Client, options: RangeOptions) {
     this.#client = client;
     this.#options = options;
-    this.#first = client.range(options);
+    this.#firstRange = client.range(options);
   }
 
   get revision(): Revision | undefined {
-    return this.#first.revision;
+    return this.#firstRange.revision;
   }
 
   async all(): Promise<Entry[]> {
@@ -49,7 +49,7 @@ export class RangeWithoutLocks implements EntryRange {
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<Entry, void, void> {
-    let range = this.#first;
+    let range = this.#firstRange;
     let missing = this.#options.limit ?? Infinity;
     for (let limit = missing, skipped = 0; ;) {
       let last: Entry | undefined;

@@ -18,13 +18,13 @@ import type {
 } from './types.js';
 import { showFields } from '../printable.js';
 
-type ToEntry<Value> = (stored: Entry) => CollectionEntry<Value>;
+type EntryConverter<Value> = (stored: Entry) => CollectionEntry<Value>;
 
 export class TypedRange<Value> implements CollectionRange<Value> {
   readonly #range: EntryRange;
-  readonly #toEntry: ToEntry<Value>;
+  readonly #toEntry: EntryConverter<Value>;
 
-  constructor(range: EntryRange, toEntry: ToEntry<Value>) {
+  constructor(range: EntryRange, toEntry: EntryConverter<Value>) {
     this.#range = range;
     this.#toEntry = toEntry;
   }
@@ -56,12 +56,17 @@ class TypedBatches<
 > implements AsyncIterableIterator<WithEvents<Batch, Value>> {
   readonly #batches: AsyncIterableIterator<Batch>;
   readonly #prefix: string;
-  readonly #toEntry: ToEntry<Value>;
+  readonly #toEntry: EntryConverter<Value>;
   readonly #withPrevious: boolean;
   /** The last call of `next`. A call may skip batches, so concurrent calls run one after the other. */
-  #reading: Promise<unknown> = Promise.resolve();
+  #lastRead: Promise<unknown> = Promise.resolve();
 
-  constructor(batches: AsyncIterableIterator<Batch>, prefix: string, toEntry: ToEntry<Value>, withPrevious: boolean) {
+  constructor(
+    batches: AsyncIterableIterator<Batch>,
+    prefix: string,
+    toEntry: EntryConverter<Value>,
+    withPrevious: boolean,
+  ) {
     this.#batches = batches;
     this.#prefix = prefix;
     this.#toEntry = toEntry;
@@ -69,8 +74,8 @@ class TypedBatches<
   }
 
   next(): Promise<IteratorResult<WithEvents<Batch, Value>, undefined>> {
-    const next = this.#reading.then(() => this.#read());
-    this.#reading = next.catch(() => undefined);
+    const next = this.#lastRead.then(() => this.#read());
+    this.#lastRead = next.catch(() => undefined);
     return next;
   }
 
@@ -116,7 +121,7 @@ class TypedBatches<
 export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implements CollectionWatch<Value> {
   readonly #watch: Watch;
 
-  constructor(watch: Watch, prefix: string, toEntry: ToEntry<Value>, withPrevious: boolean) {
+  constructor(watch: Watch, prefix: string, toEntry: EntryConverter<Value>, withPrevious: boolean) {
     super(watch, prefix, toEntry, withPrevious);
     this.#watch = watch;
   }
@@ -150,9 +155,9 @@ export class TypedView<Value> implements CollectionView<Value> {
   readonly #view: LiveView;
   readonly #prefix: string;
   readonly #idToKey: (id: string) => string;
-  readonly #toEntry: ToEntry<Value>;
+  readonly #toEntry: EntryConverter<Value>;
 
-  constructor(view: LiveView, prefix: string, idToKey: (id: string) => string, toEntry: ToEntry<Value>) {
+  constructor(view: LiveView, prefix: string, idToKey: (id: string) => string, toEntry: EntryConverter<Value>) {
     this.#view = view;
     this.#prefix = prefix;
     this.#idToKey = idToKey;

@@ -6,7 +6,7 @@
 import type { Connection } from './connection.js';
 import type { EngineContext } from './context.js';
 import type { Session } from './session.js';
-import { Alarm } from './timer-queue.js';
+import { Timer } from './timer-queue.js';
 
 /**
  * How long to wait for the response before giving up on the session. A node accepts 16 new sessions a minute
@@ -22,44 +22,44 @@ interface AwaitedWrite {
 
 export class AbandonedFirstWrite {
   private readonly context: EngineContext;
-  private readonly decide: (session: Session, isOpen: boolean) => void;
-  private readonly alarm: Alarm;
-  private awaited: AwaitedWrite | undefined;
+  private readonly onOutcome: (session: Session, isOpen: boolean) => void;
+  private readonly timer: Timer;
+  private awaitedWrite: AwaitedWrite | undefined;
 
   /** `decide` is called once for each session that was passed to `await`. */
   constructor(context: EngineContext, decide: (session: Session, isOpen: boolean) => void) {
     this.context = context;
-    this.decide = decide;
-    this.alarm = new Alarm(context.alarms, () => this.end(false));
+    this.onOutcome = decide;
+    this.timer = new Timer(context.timerQueue, () => this.end(false));
   }
 
   await(awaited: AwaitedWrite): void {
     this.end(false);
-    this.awaited = awaited;
-    this.alarm.set(this.context.env.clock.nowMs() + waitMsMax);
+    this.awaitedWrite = awaited;
+    this.timer.set(this.context.env.clock.nowMs() + waitMsMax);
   }
 
   /**
    * Handles a response to a request that no caller waits for. `isExecuted` is true if the state machine ran
    * the command.
    */
-  responded(requestId: number, isExecuted: boolean): void {
-    if (this.awaited?.requestId === requestId) this.end(isExecuted);
+  onResponse(requestId: number, isExecuted: boolean): void {
+    if (this.awaitedWrite?.requestId === requestId) this.end(isExecuted);
   }
 
-  lost(connection: Connection): void {
-    if (this.awaited?.connection === connection) this.end(false);
+  onConnectionLost(connection: Connection): void {
+    if (this.awaitedWrite?.connection === connection) this.end(false);
   }
 
   leaderChanged(leader: Connection): void {
-    if (this.awaited?.connection !== leader) this.end(false);
+    if (this.awaitedWrite?.connection !== leader) this.end(false);
   }
 
   private end(isOpen: boolean): void {
-    const { awaited } = this;
-    if (awaited === undefined) return;
-    this.awaited = undefined;
-    this.alarm.clear();
-    this.decide(awaited.session, isOpen);
+    const { awaitedWrite } = this;
+    if (awaitedWrite === undefined) return;
+    this.awaitedWrite = undefined;
+    this.timer.clear();
+    this.onOutcome(awaitedWrite.session, isOpen);
   }
 }

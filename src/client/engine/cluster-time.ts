@@ -10,11 +10,11 @@ import { KvorumError } from '../../base/errors.js';
 import { encodeClientFrames } from '../../wire/clients/request-codec.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import type { PongResponse } from '../../wire/clients/responses.js';
-import { ownVersions } from '../../wire/versions.js';
+import { localVersions } from '../../wire/versions.js';
 import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
 import type { ClusterTimeSource } from './sessions.js';
-import { Alarm } from './timer-queue.js';
+import { Timer } from './timer-queue.js';
 
 /** Called once: with the time, or with `undefined` when it was not learned. */
 type ProbeDone = (clusterTimeMs: number | undefined) => void;
@@ -23,7 +23,7 @@ class ClockProbe implements LinkOwner {
   private readonly context: EngineContext;
   private readonly nodeId: string;
   private readonly done: ProbeDone;
-  private readonly timeout: Alarm;
+  private readonly timeout: Timer;
   private link: LinkId | undefined;
 
   /** `address` must lead to `nodeId`; another node's time is not used. */
@@ -31,7 +31,7 @@ class ClockProbe implements LinkOwner {
     this.context = context;
     this.nodeId = nodeId;
     this.done = done;
-    this.timeout = new Alarm(context.alarms, () => this.end(undefined));
+    this.timeout = new Timer(context.timerQueue, () => this.end(undefined));
     this.timeout.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
     this.link = context.open(address, this);
   }
@@ -39,7 +39,7 @@ class ClockProbe implements LinkOwner {
   linkOpened(): void {
     if (this.link === undefined) return;
     const { clusterId } = this.context;
-    const hello = encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId }]);
+    const hello = encodeClientFrames([{ kind: 'hello', ...localVersions, clusterId }]);
     if (!this.context.env.network.send(this.link, hello)) this.end(undefined);
   }
 
@@ -77,12 +77,12 @@ class ClockProbe implements LinkOwner {
 class PingProbe {
   readonly requestId: number;
   private readonly done: ProbeDone;
-  private readonly timeout: Alarm;
+  private readonly timeout: Timer;
 
   constructor(context: EngineContext, requestId: number, done: ProbeDone) {
     this.requestId = requestId;
     this.done = done;
-    this.timeout = new Alarm(context.alarms, () => this.end(undefined));
+    this.timeout = new Timer(context.timerQueue, () => this.end(undefined));
     this.timeout.set(context.env.clock.nowMs() + context.limits.dialTimeoutMs);
   }
 
@@ -109,7 +109,7 @@ export class ClusterTime implements ClusterTimeSource {
   private readonly ping: () => number | undefined;
   private probe: ClockProbe | PingProbe | undefined;
   /** Delays the next probe after a failed one. */
-  private readonly pause: Alarm;
+  private readonly backoffTimer: Timer;
 
   /**
    * `onUpdate` is called when a retry is worthwhile: the time has arrived, or another probe is allowed. `ping`
@@ -120,7 +120,7 @@ export class ClusterTime implements ClusterTimeSource {
     this.context = context;
     this.address = address;
     this.onUpdate = onUpdate;
-    this.pause = new Alarm(context.alarms, () => this.onUpdate());
+    this.backoffTimer = new Timer(context.timerQueue, () => this.onUpdate());
   }
 
   /** Records a time that the node reported on its connection. */
@@ -149,7 +149,7 @@ export class ClusterTime implements ClusterTimeSource {
   /** Discards all state after the connection is lost. */
   reset(): void {
     this.receivedAtMs = -Infinity;
-    this.pause.clear();
+    this.backoffTimer.clear();
     this.probe?.stop();
     this.probe = undefined;
   }
@@ -158,11 +158,11 @@ export class ClusterTime implements ClusterTimeSource {
     const { limits } = this.context;
     if (nowMs - this.receivedAtMs <= limits.sessionTimeAgeMs) return this.timeMs;
     const { nodeId } = this;
-    if (this.probe !== undefined || this.pause.isSet || nodeId === undefined) return undefined;
+    if (this.probe !== undefined || this.backoffTimer.isSet || nodeId === undefined) return undefined;
     const done: ProbeDone = (clusterTimeMs) => {
       this.probe = undefined;
       if (clusterTimeMs === undefined) {
-        this.pause.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);
+        this.backoffTimer.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);
         return;
       }
       this.recordTime(nodeId, clusterTimeMs);

@@ -14,7 +14,7 @@ import {
   type ServerFrame,
   type ServerHello,
 } from '../../wire/clients/responses.js';
-import { mismatchInCloseReason, ownVersions } from '../../wire/versions.js';
+import { mismatchInCloseReason, localVersions } from '../../wire/versions.js';
 import { ClusterTime } from './cluster-time.js';
 import type { EngineContext, LinkOwner } from './context.js';
 import type { LinkId } from './env.js';
@@ -24,7 +24,7 @@ import type { PendingRequest, RequestConnection, SentRequest } from './pending-r
 import { ReadStats } from './read-routing.js';
 import type { EngineResult } from './requests.js';
 import { StreamTable, type StreamHandle, type StreamReader, type StreamRequest } from './streams.js';
-import { Alarm } from './timer-queue.js';
+import { Timer } from './timer-queue.js';
 
 /**
  * `down`: waiting to redial. `parked`: a duplicate of another connection to the same node, idle until that
@@ -79,7 +79,7 @@ export class Connection implements LinkOwner, RequestConnection {
   /** The node does not advertise this address, which may therefore be a load balancer's. */
   mayBeProxy = false;
   /** The node can relay requests to the leader. */
-  canRelay = false;
+  canForward = false;
   /** The leader according to this node, while the connection is ready. */
   leaderId: string | undefined = undefined;
   leaderTerm = 0;
@@ -99,7 +99,7 @@ export class Connection implements LinkOwner, RequestConnection {
   private readonly events: ConnectionEvents;
   private link: LinkId | undefined;
   /** Requests awaiting a response, by request id. */
-  private readonly outstanding = new AscendingMap<SentRequest>();
+  private readonly requestsInFlight = new AscendingMap<SentRequest>();
   private readonly streams: StreamTable;
   private readonly outbox: Outbox;
   private readonly liveness: Liveness;
@@ -111,11 +111,11 @@ export class Connection implements LinkOwner, RequestConnection {
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
   private isSendBlocked = false;
-  private isRelaying = false;
+  private isForwarding = false;
   private openedAtMs = 0;
   private readyAtMs = 0;
-  private failures = 0;
-  private readonly dialAlarm: Alarm;
+  private failureCount = 0;
+  private readonly dialTimer: Timer;
 
   constructor(context: EngineContext, address: string, events: ConnectionEvents) {
     this.context = context;
@@ -142,11 +142,12 @@ export class Connection implements LinkOwner, RequestConnection {
       },
     });
     this.liveness = this.createLiveness();
-    this.dialAlarm = new Alarm(context.alarms, () => this.onDialAlarm());
+    this.dialTimer = new Timer(context.timerQueue, () => this.onDialTimer());
   }
 
   private createLiveness(): Liveness {
-    const awaitsResponse = (): boolean => this.outstanding.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
+    const awaitsResponse = (): boolean =>
+      this.requestsInFlight.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
     const expectsPushes = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
     return new Liveness(this.context, {
       get awaitsResponse() {
@@ -178,7 +179,7 @@ export class Connection implements LinkOwner, RequestConnection {
     if (this.state !== 'down' && this.state !== 'parked') return;
     this.state = 'dialing';
     this.openedAtMs = this.context.env.clock.nowMs();
-    this.dialAlarm.set(this.openedAtMs + this.context.limits.dialTimeoutMs);
+    this.dialTimer.set(this.openedAtMs + this.context.limits.dialTimeoutMs);
     this.link = this.context.open(this.address, this);
   }
 
@@ -198,7 +199,7 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   /** The machine was suspended while the connection was up: it is closed, and dialed again at once. */
-  suspended(suspendedMs: number): void {
+  onSuspended(suspendedMs: number): void {
     this.reconnect(`this machine was suspended for about ${Math.round(suspendedMs / 1_000)} s`);
   }
 
@@ -207,7 +208,7 @@ export class Connection implements LinkOwner, RequestConnection {
   /** Whether another request may be added now. */
   hasCapacity(nowMs: number): boolean {
     if (this.state !== 'ready' || this.isCongested(nowMs)) return false;
-    return this.outstanding.size + this.outbox.count < this.context.limits.connectionRequestsMax;
+    return this.requestsInFlight.size + this.outbox.count < this.context.limits.connectionRequestsMax;
   }
 
   /** Whether the send buffers are full. No event signals that they have drained, so callers poll. */
@@ -231,7 +232,7 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   forget(request: SentRequest, isSilent: boolean): void {
-    const isOutstanding = this.outstanding.delete(request.requestId);
+    const isOutstanding = this.requestsInFlight.delete(request.requestId);
     if (!request.isWrite) this.readsOutstanding--;
     if (!isOutstanding || isSilent) return;
     this.outbox.add({ kind: 'cancel', requestId: request.requestId }, undefined, 0);
@@ -241,15 +242,15 @@ export class Connection implements LinkOwner, RequestConnection {
    * Removes and returns the outstanding requests that `choose` selects, so that they can be sent elsewhere.
    */
   withdraw(choose: (request: SentRequest) => boolean): SentRequest[] {
-    const taken = this.outstanding.values().filter(choose);
+    const taken = this.requestsInFlight.values().filter(choose);
     for (const request of taken) this.forget(request, true);
     return taken;
   }
 
   /** Asks the node, before any further request, to forward those that need the leader. */
-  startRelaying(): void {
-    if (this.isRelaying) return;
-    this.isRelaying = true;
+  startForwarding(): void {
+    if (this.isForwarding) return;
+    this.isForwarding = true;
     this.clusterTime.invalidate();
     this.outbox.add({ kind: 'relay', requestId: this.context.nextRequestId() }, undefined, 0);
   }
@@ -259,11 +260,11 @@ export class Connection implements LinkOwner, RequestConnection {
    * connection afterwards.
    */
   private requestClusterTime(): number | undefined {
-    if (!this.canRelay) return undefined;
+    if (!this.canForward) return undefined;
     const requestId = this.context.nextRequestId();
     this.outbox.add({ kind: 'ping', requestId, wantsClusterTime: true }, undefined, 0);
     // Without an outstanding request, nothing else would detect that the connection is dead.
-    if (this.outstanding.size === 0) this.liveness.startWaiting(this.context.env.clock.nowMs());
+    if (this.requestsInFlight.size === 0) this.liveness.startWaiting(this.context.env.clock.nowMs());
     return requestId;
   }
 
@@ -284,15 +285,16 @@ export class Connection implements LinkOwner, RequestConnection {
     const isTaken = this.link !== undefined && env.network.send(this.link, message);
     // A socket can stay in the closing state for long without an event, so a failed send starts the liveness
     // timer as an outstanding request does.
-    if (!isTaken && !this.isSendBlocked && this.outstanding.size === 0) this.liveness.startWaiting(env.clock.nowMs());
+    if (!isTaken && !this.isSendBlocked && this.requestsInFlight.size === 0)
+      this.liveness.startWaiting(env.clock.nowMs());
     this.isSendBlocked = !isTaken;
     return isTaken;
   }
 
   private markTransmitted(request: SentRequest, nowMs: number): void {
     request.markTransmitted(nowMs);
-    if (this.outstanding.size === 0) this.liveness.startWaiting(nowMs);
-    this.outstanding.set(request.requestId, request);
+    if (this.requestsInFlight.size === 0) this.liveness.startWaiting(nowMs);
+    this.requestsInFlight.set(request.requestId, request);
   }
 
   private returnUnsent(): void {
@@ -310,7 +312,7 @@ export class Connection implements LinkOwner, RequestConnection {
 
   /** Opens a stream. The connection must be ready and below its stream limit. */
   openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
-    const isFirst = this.outstanding.size === 0 && this.streams.size === 0;
+    const isFirst = this.requestsInFlight.size === 0 && this.streams.size === 0;
     if (isFirst) this.liveness.startWaiting(this.context.env.clock.nowMs());
     return this.streams.add(request, reader, this.nodeId);
   }
@@ -325,7 +327,7 @@ export class Connection implements LinkOwner, RequestConnection {
     // A restored cluster may be replaced by another restore of the same original, whose nodes would reject
     // this cluster id as unknown. So omit the id, and verify the node's hello in the client instead.
     const clusterId = this.context.lineage.isRestored ? undefined : this.context.clusterId;
-    this.outbox.add({ kind: 'hello', ...ownVersions, clusterId }, undefined, 0);
+    this.outbox.add({ kind: 'hello', ...localVersions, clusterId }, undefined, 0);
     this.flush(this.context.env.clock.nowMs());
   }
 
@@ -337,7 +339,7 @@ export class Connection implements LinkOwner, RequestConnection {
       for (const frame of decodeServerFrames(message)) {
         // An earlier frame may have closed the connection.
         if (this.link !== link) return;
-        if (this.state === 'dialing') this.receiveFirst(frame, nowMs);
+        if (this.state === 'dialing') this.receiveFirstFrame(frame, nowMs);
         else this.receive(frame, nowMs);
       }
     } catch (error) {
@@ -355,7 +357,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.lost(mismatchInCloseReason(reason) ?? new KvorumError(isDenied ? 'DENIED' : 'UNAVAILABLE', reason));
   }
 
-  private receiveFirst(frame: ServerFrame, nowMs: number): void {
+  private receiveFirstFrame(frame: ServerFrame, nowMs: number): void {
     if (frame.kind === 'hello') return this.handleHello(frame, nowMs);
     if (frame.kind !== 'error') throw new KvorumError('PROTOCOL', `the node sent ${frame.kind} before its hello`);
     // A node that rejects the token, or one more connection of its user, says so before it closes the connection.
@@ -393,7 +395,7 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   private handleResponse(frame: EngineResult | ErrorResponse, nowMs: number): void {
-    const request = this.outstanding.get(frame.requestId);
+    const request = this.requestsInFlight.get(frame.requestId);
     // The request was abandoned or moved to another node.
     if (request === undefined) {
       this.events.onLateResponse(frame);
@@ -405,7 +407,7 @@ export class Connection implements LinkOwner, RequestConnection {
         `the node sent an unexpected ${frame.kind} response to a ${request.request.kind} request`,
       );
     }
-    this.outstanding.delete(frame.requestId);
+    this.requestsInFlight.delete(frame.requestId);
     if (!request.isWrite) this.readsOutstanding--;
     if (frame.kind === 'getResponse') this.reads.measure(request, nowMs);
     this.events.onResponse(this, request, frame);
@@ -419,7 +421,7 @@ export class Connection implements LinkOwner, RequestConnection {
     }
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
-    this.canRelay = hello.relays === true;
+    this.canForward = hello.relays === true;
     this.mayBeProxy = !hello.members.some(({ address }) => address === this.address);
     this.recordLatency(nowMs - this.openedAtMs);
     if (rejection === 'duplicate') {
@@ -431,7 +433,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.state = 'ready';
     this.readyAtMs = nowMs;
     this.lastError = undefined;
-    this.dialAlarm.clear();
+    this.dialTimer.clear();
     this.liveness.begin(nowMs);
     this.leaderId = hello.leaderId;
     this.leaderTerm = hello.term;
@@ -479,33 +481,33 @@ export class Connection implements LinkOwner, RequestConnection {
   private lost(error: KvorumError): void {
     const nowMs = this.context.env.clock.nowMs();
     const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableAfterMs;
-    const requests = this.outstanding.values();
+    const requests = this.requestsInFlight.values();
     this.returnUnsent();
     this.reset();
     this.state = 'down';
     this.lastError = error;
     this.failedAtMs = nowMs;
-    this.failures = wasStable ? 0 : this.failures + 1;
+    this.failureCount = wasStable ? 0 : this.failureCount + 1;
     const { reconnectMsMin, reconnectMsMax } = this.context.limits;
-    this.dialAlarm.set(nowMs + this.context.backOffMs(this.failures, reconnectMsMin, reconnectMsMax));
+    this.dialTimer.set(nowMs + this.context.backOffMs(this.failureCount, reconnectMsMin, reconnectMsMax));
     this.events.onLost(this, requests);
     const message = `the stream's connection to ${this.address} is lost: ${error.message}`;
     this.streams.endAll(new KvorumError('UNAVAILABLE', message, { cause: error }));
   }
 
   private reset(): void {
-    this.dialAlarm.clear();
+    this.dialTimer.clear();
     this.liveness.reset();
     this.clusterTime.reset();
-    this.outstanding.clear();
+    this.requestsInFlight.clear();
     this.outbox.clear();
     this.readsOutstanding = 0;
     this.blockedUntilMs = -Infinity;
     this.isSendBlocked = false;
-    this.isRelaying = false;
+    this.isForwarding = false;
   }
 
-  private onDialAlarm(): void {
+  private onDialTimer(): void {
     if (this.state === 'down') this.dial();
     else this.fail(new KvorumError('UNAVAILABLE', `no response within ${this.context.limits.dialTimeoutMs} ms`));
   }

@@ -5,18 +5,18 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Member, ServerHello } from '../../wire/clients/responses.js';
-import { agreedProtocol, ownVersions } from '../../wire/versions.js';
+import { agreedProtocol, localVersions } from '../../wire/versions.js';
 import { isFinalRejection } from './failures.js';
 import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
 import { isSlower, ReadRoute } from './read-routing.js';
-import { RelayRoute } from './relay-route.js';
+import { ForwardingRoute } from './relay-route.js';
 import type { StreamRequest } from './streams.js';
-import { Alarm } from './timer-queue.js';
+import { Timer } from './timer-queue.js';
 
-export interface Addresses {
+export interface DialOptions {
   /** host:port of one node or more. */
   readonly endpoints: readonly string[];
   /** Ignore the member addresses that nodes advertise. Default false. */
@@ -40,29 +40,29 @@ export class Connections {
   private readonly dialsMembers: boolean;
   /** At most `addressesMax`, one per address. */
   private readonly byAddress = new Map<string, Connection>();
-  private readonly route = new ReadRoute<Connection>(this.byAddress);
+  private readonly readRoute = new ReadRoute<Connection>(this.byAddress);
   /** The members from the latest hello. The list stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader, or to a node that relays to it. */
   private leaderConnection: Connection | undefined;
   /** The leader that `leaderConnection` reaches. */
   leaderId: string | undefined = undefined;
-  private readonly relayRoute = new RelayRoute();
+  private readonly forwardingRoute = new ForwardingRoute();
   /** The highest term seen. */
-  private termMax = 0;
-  /** Since when no leader has been known in `termMax`; `undefined` while one is known. */
+  private highestTerm = 0;
+  /** Since when no leader has been known in `highestTerm`; `undefined` while one is known. */
   private leaderlessSinceMs: number | undefined;
   /**
    * Re-evaluates the leader when a node's NOT_LEADER response expires, or when it is time to try a leader of
    * a lower term.
    */
-  private readonly leaderRecheckTimer: Alarm;
-  private readonly rebalanceAlarm: Alarm;
+  private readonly leaderRecheckTimer: Timer;
+  private readonly rebalanceTimer: Timer;
 
   /** `onLeaderChange` is called whenever `leader` changes, including to `undefined`. */
   constructor(
     context: EngineContext,
-    { endpoints, endpointsOnly = false, dialsMembers = true }: Addresses,
+    { endpoints, endpointsOnly = false, dialsMembers = true }: DialOptions,
     events: ConnectionEvents,
     onLeaderChange: (leader: Connection | undefined) => void,
   ) {
@@ -72,8 +72,8 @@ export class Connections {
     this.dialsMembers = dialsMembers;
     this.events = events;
     this.onLeaderChange = onLeaderChange;
-    this.leaderRecheckTimer = new Alarm(context.alarms, () => this.updateLeader());
-    this.rebalanceAlarm = new Alarm(context.alarms, () => this.rebalance());
+    this.leaderRecheckTimer = new Timer(context.timerQueue, () => this.updateLeader());
+    this.rebalanceTimer = new Timer(context.timerQueue, () => this.rebalance());
     for (const endpoint of endpoints) this.add(endpoint);
   }
 
@@ -82,13 +82,13 @@ export class Connections {
   }
 
   /** Whether the leader is reached through another node. */
-  get isRelayed(): boolean {
+  get isLeaderViaProxy(): boolean {
     return this.leaderConnection !== undefined && this.leaderConnection.nodeId !== this.leaderId;
   }
 
   /** Whether writes wait because the relaying node could not get the cluster time from the leader. */
-  get isRelayBroken(): boolean {
-    return this.isRelayed && this.leaderConnection?.clusterTime.isUnavailable === true;
+  get isForwardingStalled(): boolean {
+    return this.isLeaderViaProxy && this.leaderConnection?.clusterTime.isUnavailable === true;
   }
 
   /** Whether no responsive leader is connected. */
@@ -106,7 +106,7 @@ export class Connections {
 
   stop(reason: string): void {
     this.leaderRecheckTimer.clear();
-    this.rebalanceAlarm.clear();
+    this.rebalanceTimer.clear();
     for (const connection of this.byAddress.values()) connection.stop(reason);
     this.leaderConnection = undefined;
   }
@@ -127,18 +127,18 @@ export class Connections {
 
   /** Like `forAddress`, for a request that names its node. A format upgrade may also be relayed. */
   forEndpoint({ request }: PendingRequest, address: string): Connection | undefined {
-    return request.kind === 'raiseFormat' && this.isRelayed ? this.leaderConnection : this.forAddress(address);
+    return request.kind === 'raiseFormat' && this.isLeaderViaProxy ? this.leaderConnection : this.forAddress(address);
   }
 
   /**
    * Returns the address of a node that can fetch the status of an unconnected member on this client's behalf.
    * Returns `undefined` if this client seems able to reach the members at their own addresses.
    */
-  statusRelayFor(nodeId: string): string | undefined {
+  statusProxyFor(nodeId: string): string | undefined {
     if (this.readyConnectionTo(nodeId) !== undefined) return undefined;
     const ready = [...this.all].filter(({ state }) => state === 'ready');
     const isDirect = ready.some(({ address }) => this.members.some((member) => member.address === address));
-    return isDirect && !this.isRelayed ? undefined : ready.find(({ canRelay }) => canRelay)?.address;
+    return isDirect && !this.isLeaderViaProxy ? undefined : ready.find(({ canForward }) => canForward)?.address;
   }
 
   /** Chooses the connection for a read; `undefined` if none has capacity. */
@@ -148,14 +148,14 @@ export class Connections {
     const nearest = request.readFrom === 'nearest';
     if (!nearest && leader !== undefined) {
       const isFree = request.readFrom === 'leaderOrFaster' && request.needsLatestState;
-      const first = isFree ? this.route.first(request, leader, nowMs) : leader;
+      const first = isFree ? this.readRoute.first(request, leader, nowMs) : leader;
       if (this.isFirstChoice(first, request, nowMs)) return first;
       if (first !== leader && this.isFirstChoice(leader, request, nowMs)) return leader;
     }
     let best: Connection | undefined;
     for (const connection of this.byAddress.values()) {
       if (!connection.hasCapacity(nowMs)) continue;
-      if (best === undefined || isBetter(connection, best, request, nearest, nowMs)) best = connection;
+      if (best === undefined || isBetterForRead(connection, best, request, nearest, nowMs)) best = connection;
     }
     if (nearest && best !== undefined && ++best.reads.recentReads > recentReadsMax) {
       for (const { reads } of this.byAddress.values()) reads.recentReads >>>= 1;
@@ -223,13 +223,13 @@ export class Connections {
 
   /** The state of every address, for error messages. */
   describe(): string {
-    return Object.entries(this.reasons())
+    return Object.entries(this.stateByAddress())
       .map(([address, reason]) => `${address}: ${reason}`)
       .join('; ');
   }
 
   /** The state of every address, keyed by address, for an error's `details`. */
-  reasons(): Record<string, string> {
+  stateByAddress(): Record<string, string> {
     const reasons: Record<string, string> = {};
     for (const connection of this.byAddress.values()) {
       const { address, state, lastError } = connection;
@@ -247,9 +247,9 @@ export class Connections {
     }
     if (leaderId === nodeId) return `connected to ${nodeId}, which is the leader`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
-    if (this.isRelayBroken && nodeId === this.leaderConnection?.nodeId)
+    if (this.isForwardingStalled && nodeId === this.leaderConnection?.nodeId)
       return `${follows} but cannot relay to it: they are not connected, or ${leaderId} runs an older version`;
-    if (!this.endpointsOnly || this.isRelayed || this.readyConnectionTo(leaderId) !== undefined) return follows;
+    if (!this.endpointsOnly || this.isLeaderViaProxy || this.readyConnectionTo(leaderId) !== undefined) return follows;
     return `${follows}; ${leaderId} is not among the endpoints that responded, and this client is restricted to its endpoints`;
   }
 
@@ -262,14 +262,14 @@ export class Connections {
   verifyHello(connection: Connection, hello: ServerHello, seen: Revision): KvorumError | 'duplicate' | undefined {
     const { context } = this;
     try {
-      agreedProtocol(ownVersions, hello, 'this client', 'the node');
+      agreedProtocol(localVersions, hello, 'this client', 'the node');
     } catch (error) {
       if (KvorumError.is(error)) return error;
       throw error;
     }
     if (hello.clusterId === '') return new KvorumError('UNAVAILABLE', 'the node has not bootstrapped its cluster yet');
     context.clusterId ??= hello.clusterId;
-    if (this.isSuccessor(hello, context.clusterId, seen)) {
+    if (this.isSuccessorCluster(hello, context.clusterId, seen)) {
       context.lineage.markSuperseded(context.clusterId);
       this.switchToRestored(connection, hello);
     }
@@ -279,14 +279,14 @@ export class Connections {
         `give endpoints of one cluster only`;
       return new KvorumError('IDENTITY', message);
     }
-    context.lineage.accepted(hello);
+    context.lineage.recordHello(hello);
     if (!this.endpointsOnly) this.members = hello.members;
     const other = this.readyConnectionTo(hello.nodeId);
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
   }
 
   /** Whether the node belongs to a cluster that has replaced this client's cluster, `ownId`. */
-  private isSuccessor(hello: ServerHello, ownId: string, seen: Revision): boolean {
+  private isSuccessorCluster(hello: ServerHello, ownId: string, seen: Revision): boolean {
     if (hello.earlierIds?.includes(ownId)) return true;
     if (hello.clusterId === ownId || !this.context.lineage.isLaterRestore(hello, seen)) return false;
     // The two clusters are siblings, restored from the same original. Both may be running on purpose, so
@@ -297,7 +297,7 @@ export class Connections {
   /** Switches to a cluster that was restored from a backup of the previous one. */
   private switchToRestored(first: Connection, { clusterId }: ServerHello): void {
     this.context.clusterId = clusterId;
-    this.termMax = 0;
+    this.highestTerm = 0;
     this.members = [];
     this.events.onRestored();
     const reason = 'the node belongs to the old cluster, which was replaced by a restore from backup';
@@ -314,12 +314,12 @@ export class Connections {
     this.dialMembers();
   }
 
-  ready(): void {
+  onReady(): void {
     this.dialMembers();
     this.updateLeader();
   }
 
-  lost(connection: Connection): void {
+  onLost(connection: Connection): void {
     // Dial this node's other addresses, which were unused (parked) while this connection was up.
     for (const other of this.byAddress.values()) {
       if (other.state === 'parked' && other.nodeId === connection.nodeId) other.dial();
@@ -333,12 +333,12 @@ export class Connections {
    * Reconnects after this machine was suspended. The node may have closed its side meanwhile, and a write
    * sent on such a connection would have an unknown outcome and could not be retried safely.
    */
-  suspended(suspendedMs: number): void {
-    for (const connection of this.byAddress.values()) connection.suspended(suspendedMs);
+  onSuspended(suspendedMs: number): void {
+    for (const connection of this.byAddress.values()) connection.onSuspended(suspendedMs);
   }
 
   /** Handles a node that has stopped responding. */
-  suspected(connection: Connection): void {
+  onSuspect(connection: Connection): void {
     if (connection === this.leaderConnection) this.probeAll(this.context.env.clock.nowMs());
   }
 
@@ -350,7 +350,7 @@ export class Connections {
   /** Handles a leader notice. A leader that is not connected is dialed immediately. */
   onLeaderNotice(leaderId: string | undefined): void {
     this.updateLeader();
-    if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isRelayed)) return;
+    if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isLeaderViaProxy)) return;
     for (const connection of this.byAddress.values()) {
       if (connection.state === 'down' && this.reachesNode(connection, leaderId)) connection.dial();
     }
@@ -372,13 +372,13 @@ export class Connections {
     let recheckAtMs = Infinity;
     for (const connection of this.byAddress.values()) {
       if (connection.state !== 'ready') continue;
-      this.termMax = Math.max(this.termMax, connection.leaderTerm);
+      this.highestTerm = Math.max(this.highestTerm, connection.leaderTerm);
       if (connection.notLeaderUntilMs > nowMs) recheckAtMs = Math.min(recheckAtMs, connection.notLeaderUntilMs);
     }
     for (const connection of this.byAddress.values()) {
       const { state, leaderId: named, leaderTerm } = connection;
       if (state !== 'ready' || named === undefined || this.deniesLeadership(named, leaderTerm, nowMs)) continue;
-      if (leaderTerm === this.termMax) leaderId = named;
+      if (leaderTerm === this.highestTerm) leaderId = named;
       if (leaderTerm > fallbackTerm) {
         fallbackTerm = leaderTerm;
         fallbackId = named;
@@ -393,15 +393,15 @@ export class Connections {
       else if (fallbackId !== undefined) recheckAtMs = Math.min(recheckAtMs, fallbackAtMs);
     }
     const direct = leaderId === undefined ? undefined : this.readyConnectionTo(leaderId);
-    const relay = this.relayRoute.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
-    relay.connection?.startRelaying();
+    const relay = this.forwardingRoute.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
+    relay.connection?.startForwarding();
     recheckAtMs = Math.min(recheckAtMs, relay.recheckAtMs);
     this.leaderRecheckTimer.clear();
     if (recheckAtMs !== Infinity) this.leaderRecheckTimer.set(recheckAtMs);
     const connection = direct ?? relay.connection;
     this.setLeader(connection, connection === undefined ? undefined : leaderId, nowMs);
-    if (this.connectionToRebalance === undefined) this.rebalanceAlarm.clear();
-    else if (!this.rebalanceAlarm.isSet) this.rebalanceAlarm.set(nowMs + rebalanceMs);
+    if (this.connectionToRebalance === undefined) this.rebalanceTimer.clear();
+    else if (!this.rebalanceTimer.isSet) this.rebalanceTimer.set(nowMs + rebalanceMs);
   }
 
   /** The only ready connection, if it does not reach a leader and may pass through a load balancer. */
@@ -422,7 +422,7 @@ export class Connections {
     if (connection === this.leaderConnection && leaderId === this.leaderId) return;
     this.leaderConnection = connection;
     this.leaderId = leaderId;
-    this.route.reset();
+    this.readRoute.reset();
     if (this.leaderConnection === undefined) this.probeAll(nowMs);
     this.onLeaderChange(this.leaderConnection);
   }
@@ -493,7 +493,13 @@ function hasSimilarLoad({ readsOutstanding: a }: Connection, { readsOutstanding:
  * `nearest`, clearly closer and then, if both are busy, the smaller share; finally the fewest outstanding
  * reads.
  */
-function isBetter(a: Connection, b: Connection, request: PendingRequest, nearest: boolean, nowMs: number): boolean {
+function isBetterForRead(
+  a: Connection,
+  b: Connection,
+  request: PendingRequest,
+  nearest: boolean,
+  nowMs: number,
+): boolean {
   if ((a === request.avoidedNode) !== (b === request.avoidedNode)) return b === request.avoidedNode;
   if (a.isSuspect !== b.isSuspect) return b.isSuspect;
   const aCanServe = a.reads.canServe(request, nowMs);

@@ -19,7 +19,7 @@ export interface LinkOwner {
 export class EngineContext {
   readonly env: ClientEnv;
   readonly limits: ClientLimits;
-  readonly alarms: TimerQueue;
+  readonly timerQueue: TimerQueue;
   /** Links that were opened and have not been closed, by either side. */
   readonly links = new Map<LinkId, LinkOwner>();
   /** Set by the first node that responds; changes only when the cluster is restored from a backup. */
@@ -31,7 +31,7 @@ export class EngineContext {
   constructor(env: ClientEnv, limits: ClientLimits) {
     this.env = env;
     this.limits = limits;
-    this.alarms = new TimerQueue(env.clock, env.timers);
+    this.timerQueue = new TimerQueue(env.clock, env.timers);
     const seed = env.entropy.bytes(4);
     this.random = new Prng(new DataView(seed.buffer, seed.byteOffset, 4).getUint32(0));
   }
@@ -83,7 +83,7 @@ export class RestoreLineage {
   }
 
   /** Records the hello of a node of the client's cluster. */
-  accepted({ earlierIds = [], compactedRevision = 0 }: Origin): void {
+  recordHello({ earlierIds = [], compactedRevision = 0 }: Origin): void {
     for (const clusterId of earlierIds) this.markSuperseded(clusterId);
     this.compactedRevision = Math.max(this.compactedRevision, compactedRevision);
   }

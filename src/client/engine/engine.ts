@@ -14,7 +14,7 @@ import type { Revision } from '../../kv/commands.js';
 import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
 import { AbandonedFirstWrite } from './abandoned-first-write.js';
 import type { Connection, ConnectionEvents } from './connection.js';
-import { Connections, type Addresses } from './connections.js';
+import { Connections, type DialOptions } from './connections.js';
 import { EngineContext } from './context.js';
 import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from './env.js';
 import { RequestSender } from './request-sender.js';
@@ -23,9 +23,9 @@ import { resolveLimits, type ClientLimits } from './limits.js';
 import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
 import { isUrgent, RequestQueues } from './request-queues.js';
 import { createRequest, type PendingRequest, type RequestOwner, type SentRequest } from './pending-request.js';
-import type { EngineDone, EngineRequest, EngineResult } from './requests.js';
+import type { EngineCallback, EngineRequest, EngineResult } from './requests.js';
 import { SeenRevision } from './read-routing.js';
-import { Sessions, type WriteFate } from './sessions.js';
+import { Sessions, type WriteOutcome } from './sessions.js';
 import {
   rejectedStream,
   validateStreamRequest,
@@ -33,11 +33,11 @@ import {
   type StreamReader,
   type StreamRequest,
 } from './streams.js';
-import { Alarm, TimerQueue } from './timer-queue.js';
-import { transactionTooLarge } from './transaction-limits.js';
+import { Timer, TimerQueue } from './timer-queue.js';
+import { findTransactionLimitError } from './transaction-limits.js';
 import { errorFromResponse, retryActionFor, isSessionRejection, wasExecuted } from './retry-policy.js';
 
-export interface EngineOptions extends Addresses {
+export interface EngineOptions extends DialOptions {
   readonly limits?: Partial<ClientLimits>;
 }
 
@@ -59,7 +59,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** The most recent leader connection. */
   private lastLeader: Connection | undefined;
   /** The nodes that were reported as connected and still are. */
-  private readonly connected = new Map<Connection, ConnectedNode>();
+  private readonly connectedNodes = new Map<Connection, ConnectedNode>();
   /** Events of this tick, to be reported after it. */
   private readonly pendingEvents: ClientEvent[] = [];
   private phase: 'idle' | 'running' | 'closing' | 'closed' = 'idle';
@@ -111,8 +111,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** The address of a node that should fetch this member's status, if there is one. */
-  statusRelayFor(nodeId: string): string | undefined {
-    return this.connections.statusRelayFor(nodeId);
+  statusProxyFor(nodeId: string): string | undefined {
+    return this.connections.statusProxyFor(nodeId);
   }
 
   /** The state of every address, for error messages. */
@@ -121,8 +121,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** The state of every address, keyed by address. */
-  reasons(): Record<string, string> {
-    return this.connections.reasons();
+  stateByAddress(): Record<string, string> {
+    return this.connections.stateByAddress();
   }
 
   /** The engine's monotonic clock, which all deadlines use. */
@@ -159,8 +159,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** Creates an unset alarm on the engine's clock. Alarms do not fire after the engine is closed. */
-  alarm(callback: () => void): Alarm {
-    return new Alarm(this.context.alarms, callback);
+  createTimer(callback: () => void): Timer {
+    return new Timer(this.context.timerQueue, callback);
   }
 
   /** Calls back after a random time in `msMin` .. `msMax`, or earlier if the engine is closed. */
@@ -170,7 +170,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.sleepCancellers.delete(end);
       done();
     };
-    const alarm = this.alarm(end);
+    const alarm = this.createTimer(end);
     this.sleepCancellers.add(end);
     if (this.closedError() === undefined) alarm.set(this.nowMs() + this.context.randomBetween(msMin, msMax));
     else this.context.env.timers.defer(end);
@@ -180,7 +180,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * Calls `done` at `atMs`, or earlier with `isClosed` set if the engine is closed first. Returns a function
    * that cancels the callback.
    */
-  deadline(atMs: number, done: (isClosed: boolean) => void): () => void {
+  setDeadline(atMs: number, done: (isClosed: boolean) => void): () => void {
     let isPending = true;
     const cancel = (): void => {
       isPending = false;
@@ -192,7 +192,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       cancel();
       done(this.closedError() !== undefined);
     };
-    const alarm = this.alarm(end);
+    const alarm = this.createTimer(end);
     this.sleepCancellers.add(end);
     if (this.closedError() === undefined) alarm.set(atMs);
     else this.context.env.timers.defer(end);
@@ -227,12 +227,12 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * Submits a request. `done` is called exactly once, after this returns and within `timeoutMs` (1 ..
    * 2^31-1). The caller has validated the arguments; any remaining error comes from the node.
    */
-  submit(request: EngineRequest, timeoutMs: number, done: EngineDone): void {
+  submit(request: EngineRequest, timeoutMs: number, done: EngineCallback): void {
     this.submitCancellable(request, timeoutMs, done);
   }
 
   /** Like `submit`, and returns a handle that cancels the request. */
-  submitCancellable(request: EngineRequest, timeoutMs: number, done: EngineDone): Pick<PendingRequest, 'cancel'> {
+  submitCancellable(request: EngineRequest, timeoutMs: number, done: EngineCallback): Pick<PendingRequest, 'cancel'> {
     const callback = this.beginCall(request, done);
     const pending = createRequest(this, this.seenRevision.withMinRevision(request), this.nowMs(), timeoutMs, callback);
     this.accept(pending);
@@ -243,7 +243,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * A hook for subclasses: a caller starts to wait for a response. The returned function is called instead of
    * `done`.
    */
-  protected beginCall(_request: EngineRequest, done: EngineDone): EngineDone {
+  protected beginCall(_request: EngineRequest, done: EngineCallback): EngineCallback {
     return done;
   }
 
@@ -292,7 +292,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       limits.closeTimeoutMs,
       () => this.context.env.timers.defer(() => this.finishClose()),
     );
-    closeRequest.stamp(session, session.take());
+    closeRequest.stamp(session, session.takeSequence());
     this.admit(closeRequest);
   }
 
@@ -301,7 +301,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.phase = 'closed';
     this.sender.stop();
     this.connections.stop('the client was closed');
-    this.context.alarms.close();
+    this.context.timerQueue.close();
     this.deadlines.close();
     for (const callback of this.closeCallbacks.splice(0)) callback();
   }
@@ -390,9 +390,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onReady(connection: Connection): void {
     const node = toConnectedNode(connection);
-    this.connected.set(connection, node);
+    this.connectedNodes.set(connection, node);
     this.emit({ name: 'connected', event: node });
-    this.connections.ready();
+    this.connections.onReady();
     this.sender.schedule();
   }
 
@@ -409,7 +409,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onSuspect(connection: Connection): void {
-    this.connections.suspected(connection);
+    this.connections.onSuspect(connection);
     if (this.connections.isLeaderMissing) return;
     // The caller did not choose this silent node and the leader is responsive, so resend these reads
     // elsewhere without waiting for the timeout.
@@ -431,17 +431,17 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    */
   onLost(connection: Connection, requests: readonly SentRequest[]): void {
     const message = connection.lastError?.message ?? 'connection lost';
-    const node = this.connected.get(connection);
+    const node = this.connectedNodes.get(connection);
     if (node !== undefined) {
-      this.connected.delete(connection);
+      this.connectedNodes.delete(connection);
       this.emit({ name: 'disconnected', event: { ...node, reason: message } });
     }
     for (const request of requests) {
       request.lost({ code: 'UNAVAILABLE', message: `${connection.address}: ${message}` });
       this.queues.add(request);
     }
-    this.abandonedFirstWrite.lost(connection);
-    this.connections.lost(connection);
+    this.abandonedFirstWrite.onConnectionLost(connection);
+    this.connections.onLost(connection);
     if (isFinalRejection(connection.lastError)) this.failIfAccessDenied();
     this.sender.schedule();
   }
@@ -474,7 +474,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onLateResponse(response: EngineResult | ErrorResponse): void {
-    this.abandonedFirstWrite.responded(response.requestId, response.kind !== 'error' || this.opensSession(response));
+    this.abandonedFirstWrite.onResponse(response.requestId, response.kind !== 'error' || this.opensSession(response));
   }
 
   /**
@@ -493,7 +493,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       const isFormer = connection === former;
       this.rerouteRequests(connection.withdraw((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')));
     }
-    for (const request of this.queues.delayed) {
+    for (const request of this.queues.delayedRequests) {
       if (request.cause?.code !== 'OVERLOADED') this.onRetry(request);
     }
     this.sender.schedule();
@@ -520,7 +520,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private handleRejection(connection: Connection, request: SentRequest, response: ErrorResponse): void {
     const { code } = response;
     request.rejected(connection, response);
-    const cannotRelay = code === 'UNAVAILABLE' && this.connections.isRelayed;
+    const cannotRelay = code === 'UNAVAILABLE' && this.connections.isLeaderViaProxy;
     if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.handleNotLeader(connection);
     if (code === 'UNAVAILABLE') connection.reads.onResponse(request, true);
     const isSessionLost = request.isWrite && isSessionRejection(response);
@@ -528,7 +528,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       // The session's first write was rejected, so the session was created with a cluster time that is too
       // old.
       if (request.session?.state === 'opening') connection.clusterTime.invalidate();
-      this.sessions.expired(request);
+      this.sessions.onExpired(request);
     }
     // A member that the relaying node cannot reach is reported as unreachable at once.
     const isRelayedStatus = request.request.kind === 'status' && request.request.nodeId !== undefined;
@@ -565,14 +565,14 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   private delay(request: PendingRequest): void {
-    const { limits, env, alarms } = this.context;
+    const { limits, env, timerQueue } = this.context;
     const backOffMs = this.context.backOffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
-    request.delay(alarms, env.clock.nowMs() + backOffMs);
-    this.queues.delayed.add(request);
+    request.delay(timerQueue, env.clock.nowMs() + backOffMs);
+    this.queues.delayedRequests.add(request);
   }
 
   onRetry(request: PendingRequest): void {
-    this.queues.delayed.delete(request);
+    this.queues.delayedRequests.delete(request);
     request.wake();
     this.enqueue(request);
   }
@@ -581,7 +581,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
-    const hasLeader = connections.leader !== undefined && !connections.isRelayBroken;
+    const hasLeader = connections.leader !== undefined && !connections.isForwardingStalled;
     this.abandon(request, deadlineError(request, hasLeader, connections));
   }
 
@@ -591,7 +591,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   private abandon(request: PendingRequest, error: KvorumError): void {
-    let end: WriteFate = 'dropped';
+    let end: WriteOutcome = 'dropped';
     if (request.state === 'sent') {
       // A session's first write is not cancelled even if its caller gave up, because later writes need the
       // session.
@@ -605,7 +605,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.complete(request, end, error);
   }
 
-  private complete(request: PendingRequest, end: WriteFate, result: EngineResult | KvorumError): void {
+  private complete(request: PendingRequest, end: WriteOutcome, result: EngineResult | KvorumError): void {
     if (request.state === 'done') return;
     this.queues.remove(request);
     if (request.isWrite) this.sessions.end(request, end);
@@ -618,8 +618,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 }
 
 function tooLargeError(request: EngineRequest): KvorumError | undefined {
-  if (request.kind === 'transaction') return transactionTooLarge(request.operation, request.guard);
-  return request.kind === 'readTransaction' ? transactionTooLarge(request.operation) : undefined;
+  if (request.kind === 'transaction') return findTransactionLimitError(request.operation, request.guard);
+  return request.kind === 'readTransaction' ? findTransactionLimitError(request.operation) : undefined;
 }
 
 /** The node at the other end of a connection that is ready. */

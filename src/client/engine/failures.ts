@@ -7,12 +7,12 @@ import type { PendingRequest } from './pending-request.js';
 import { isProtocolMismatch } from '../../wire/versions.js';
 
 /** The state of every address. */
-export interface DescribedConnections {
+export interface ConnectionDiagnostics {
   readonly isOverloaded?: boolean;
   /** For error messages. */
   describe(): string;
   /** The states keyed by address, for an error's `details`. */
-  reasons(): Record<string, string>;
+  stateByAddress(): Record<string, string>;
 }
 
 /** The error for an abandoned call. */
@@ -34,10 +34,10 @@ export function abandonedError(
 export function deadlineError(
   request: PendingRequest,
   leaderKnown: boolean,
-  connections: DescribedConnections,
+  connections: ConnectionDiagnostics,
 ): KvorumError {
   const { cause, outcome, timeoutMs } = request;
-  const endpoints = connections.reasons();
+  const endpoints = connections.stateByAddress();
   const details = { timeoutMs, endpoints, ...(cause === undefined ? {} : { cause: cause.code }) };
   const last = cause === undefined ? '' : `; last cause: ${cause.code}: ${cause.message}`;
   const tail = last + outcomeSuffix(outcome);

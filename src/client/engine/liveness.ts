@@ -4,7 +4,7 @@
 
 import type { Clock, Millis } from '../../base/env.js';
 import type { EngineContext } from './context.js';
-import { Alarm } from './timer-queue.js';
+import { Timer } from './timer-queue.js';
 
 export interface LivenessOwner {
   /** A response is outstanding. */
@@ -25,21 +25,21 @@ export class Liveness {
   /** When the current wait began. */
   private waitingSinceMs = 0;
   private pingedAtMs: number | undefined = undefined;
-  private readonly checkAlarm: Alarm;
+  private readonly checkTimer: Timer;
 
   constructor(context: EngineContext, owner: LivenessOwner) {
     this.context = context;
     this.owner = owner;
-    this.checkAlarm = new Alarm(context.alarms, (nowMs, dueMs) => this.check(nowMs, dueMs));
+    this.checkTimer = new Timer(context.timerQueue, (nowMs, dueMs) => this.check(nowMs, dueMs));
   }
 
   begin(nowMs: number): void {
     const { pingAfterMs, idlePingMs } = this.context.limits;
-    this.checkAlarm.set(nowMs + (this.owner.expectsPushes ? pingAfterMs : idlePingMs));
+    this.checkTimer.set(nowMs + (this.owner.expectsPushes ? pingAfterMs : idlePingMs));
   }
 
   reset(): void {
-    this.checkAlarm.clear();
+    this.checkTimer.clear();
     this.isSuspect = false;
     this.pingedAtMs = undefined;
   }
@@ -64,7 +64,7 @@ export class Liveness {
     // Otherwise short timeouts would delay the detection of a dead node.
     if (this.receivedAtMs >= this.waitingSinceMs) this.waitingSinceMs = nowMs;
     const pingAtMs = Math.max(nowMs, this.waitingSinceMs + this.context.limits.pingAfterMs);
-    if (this.pingedAtMs === undefined) this.checkAlarm.set(pingAtMs);
+    if (this.pingedAtMs === undefined) this.checkTimer.set(pingAtMs);
   }
 
   /** Pings immediately, unless a ping is pending. */
@@ -76,7 +76,7 @@ export class Liveness {
     const { pingAfterMs, pongTimeoutMs, idlePingMs } = this.context.limits;
     if (nowMs - dueMs > pongTimeoutMs / 2) {
       // The timer fired late, so this process was stalled. Allow time to read what arrived meanwhile.
-      this.checkAlarm.set(nowMs + pongTimeoutMs / 4);
+      this.checkTimer.set(nowMs + pongTimeoutMs / 4);
       return;
     }
     if (this.pingedAtMs !== undefined && this.receivedAtMs < this.pingedAtMs) {
@@ -88,7 +88,7 @@ export class Liveness {
     const silentSinceMs = awaitsResponse ? Math.max(this.receivedAtMs, this.waitingSinceMs) : this.receivedAtMs;
     const pingAtMs = silentSinceMs + (awaitsResponse || expectsPushes ? pingAfterMs : idlePingMs);
     if (nowMs < pingAtMs) {
-      this.checkAlarm.set(pingAtMs);
+      this.checkTimer.set(pingAtMs);
       return;
     }
     this.isSuspect = awaitsResponse;
@@ -97,7 +97,7 @@ export class Liveness {
 
   private ping(nowMs: number): void {
     this.pingedAtMs = nowMs;
-    this.checkAlarm.set(nowMs + this.context.limits.pongTimeoutMs);
+    this.checkTimer.set(nowMs + this.context.limits.pongTimeoutMs);
     this.owner.ping(nowMs);
   }
 }
@@ -117,22 +117,22 @@ const suspendedMsMin = 5_000;
 export class SuspendDetector {
   private readonly clock: Clock;
   private readonly onSuspended: (suspendedMs: number) => void;
-  private seenAtMs: number;
-  private seenAtWallMs: number;
+  private checkedAtMs: number;
+  private checkedAtWallMs: number;
 
   constructor(clock: Clock, onSuspended: (suspendedMs: number) => void) {
     this.clock = clock;
     this.onSuspended = onSuspended;
-    this.seenAtMs = clock.nowMs();
-    this.seenAtWallMs = clock.wallMs();
+    this.checkedAtMs = clock.nowMs();
+    this.checkedAtWallMs = clock.wallMs();
   }
 
   /** Compares the two clocks, and calls `onSuspended` synchronously if the wall clock has jumped ahead. */
   check(nowMs: number): void {
     const wallMs = this.clock.wallMs();
-    const suspendedMs = wallMs - this.seenAtWallMs - (nowMs - this.seenAtMs);
-    this.seenAtMs = nowMs;
-    this.seenAtWallMs = wallMs;
+    const suspendedMs = wallMs - this.checkedAtWallMs - (nowMs - this.checkedAtMs);
+    this.checkedAtMs = nowMs;
+    this.checkedAtWallMs = wallMs;
     if (suspendedMs >= suspendedMsMin) this.onSuspended(suspendedMs);
   }
 }

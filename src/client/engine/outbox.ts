@@ -27,7 +27,7 @@ export class Outbox {
   // Parallel arrays, with one element per frame.
   private frames: OutgoingFrame[] = [];
   private requests: (PendingRequest | undefined)[] = [];
-  private sizes: number[] = [];
+  private frameSizes: number[] = [];
   private totalBytes = 0;
 
   constructor(callbacks: OutboxCallbacks) {
@@ -47,7 +47,7 @@ export class Outbox {
     const size = bytes + frameOverheadBytes;
     this.frames.push(frame);
     this.requests.push(request);
-    this.sizes.push(size);
+    this.frameSizes.push(size);
     this.totalBytes += size;
   }
 
@@ -55,11 +55,11 @@ export class Outbox {
   flush(nowMs: number): boolean {
     if (this.frames.length === 0) return true;
     this.retain(isWanted);
-    const { frames, requests, sizes } = this;
+    const { frames, requests, frameSizes } = this;
     let first = 0;
     let bytes = 0;
     for (let i = 0; i <= frames.length; i++) {
-      const next = sizes[i] ?? Infinity;
+      const next = frameSizes[i] ?? Infinity;
       const full = bytes + next > wireLimits.messageBytesTarget || i - first >= framesPerMessageMax;
       if (full && i > first) {
         const batch = first === 0 && i === frames.length ? frames : frames.slice(first, i);
@@ -91,26 +91,26 @@ export class Outbox {
   clear(): void {
     this.frames = [];
     this.requests = [];
-    this.sizes = [];
+    this.frameSizes = [];
     this.totalBytes = 0;
   }
 
   private dropFirst(count: number): void {
     this.frames.splice(0, count);
     this.requests.splice(0, count);
-    for (const size of this.sizes.splice(0, count)) this.totalBytes -= size;
+    for (const size of this.frameSizes.splice(0, count)) this.totalBytes -= size;
   }
 
   private retain(keeps: (request: PendingRequest | undefined) => boolean): void {
     if (this.requests.every(keeps)) return;
-    const { frames, requests, sizes } = this;
+    const { frames, requests, frameSizes } = this;
     this.clear();
     for (const [index, request] of requests.entries()) {
-      const size = sizes[index] ?? 0;
+      const size = frameSizes[index] ?? 0;
       if (!keeps(request)) continue;
       this.frames.push(frames[index] as OutgoingFrame);
       this.requests.push(request);
-      this.sizes.push(size);
+      this.frameSizes.push(size);
       this.totalBytes += size;
     }
   }

@@ -5,7 +5,7 @@
 // `sent` (buffered or transmitted by a connection) or `done` (completed exactly once). Callers see a union of
 // the four. The implementation is one tagged record, and each transition asserts its source state.
 //
-// `copiesInDoubt` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
+// `attemptsInDoubt` decides between the outcomes `none` and `unknown`. It must never be below the number of copies
 // that may still take effect, so only this file updates it.
 
 import { assert } from '../../base/assert.js';
@@ -13,7 +13,7 @@ import type { Outcome } from '../../base/errors.js';
 import type { ErrorResponse } from '../../wire/clients/responses.js';
 import {
   requestRule,
-  type EngineDone,
+  type EngineCallback,
   type EngineRequest,
   type Lane,
   type ReadFrom,
@@ -21,11 +21,11 @@ import {
   type RequestRule,
 } from './requests.js';
 import type { Session } from './session.js';
-import { Alarm, type TimerItem, type TimerQueue } from './timer-queue.js';
+import { Timer, type TimerItem, type TimerQueue } from './timer-queue.js';
 import { isSessionRejection, provesNoEffect } from './retry-policy.js';
 
 /** Why the last attempt failed. */
-export interface Cause {
+export interface FailureCause {
   readonly code: string;
   readonly message: string;
 }
@@ -62,7 +62,7 @@ export interface RequestBase extends TimerItem {
   /** Counted against `requestBytesMax`; an estimate of the frame's size without its fixed part. */
   readonly bytes: number;
   readonly rule: RequestRule<EngineRequest>;
-  readonly done: EngineDone;
+  readonly done: EngineCallback;
   readonly submittedAtMs: number;
   readonly timeoutMs: number;
   /**
@@ -73,7 +73,7 @@ export interface RequestBase extends TimerItem {
   readonly sequence: number;
   /** Consecutive rejections; determines the back-off. */
   readonly rejections: number;
-  readonly cause: Cause | undefined;
+  readonly cause: FailureCause | undefined;
   /** The node that just rejected this read; other nodes are preferred. */
   readonly avoidedNode: RequestConnection | undefined;
   /**
@@ -98,7 +98,7 @@ export interface RequestBase extends TimerItem {
   /** sent -> queued: its message could not be transmitted. */
   unsent(): void;
   /** sent -> queued: its connection is lost. The copy may still take effect. */
-  lost(cause: Cause): void;
+  lost(cause: FailureCause): void;
   /** sent -> queued: it moves to another node. The copy may still take effect. */
   markWithdrawn(): void;
   /** Records the node's rejection. A separate call makes the transition. */
@@ -149,7 +149,7 @@ export function createRequest(
   request: EngineRequest,
   nowMs: number,
   timeoutMs: number,
-  done: EngineDone,
+  done: EngineCallback,
 ): PendingRequest {
   return new RequestRecord(owner, request, nowMs, timeoutMs, done) as PendingRequest;
 }
@@ -172,7 +172,7 @@ class RequestRecord implements RequestBase {
   readonly needsLatestState: boolean;
   readonly needsSeenRevision: boolean;
   readonly bytes: number;
-  readonly done: EngineDone;
+  readonly done: EngineCallback;
   readonly submittedAtMs: number;
   readonly timeoutMs: number;
   /** The caller's deadline. */
@@ -186,15 +186,15 @@ class RequestRecord implements RequestBase {
   session: Session | undefined = undefined;
   sequence = 0;
   rejections = 0;
-  cause: Cause | undefined = undefined;
+  cause: FailureCause | undefined = undefined;
   avoidedNode: RequestConnection | undefined = undefined;
   /** The current attempt was rejected. */
   private isRejected = false;
-  private copiesInDoubt = 0;
-  private retryAlarm: Alarm | undefined = undefined;
+  private attemptsInDoubt = 0;
+  private retryTimer: Timer | undefined = undefined;
   private readonly owner: RequestOwner;
 
-  constructor(owner: RequestOwner, request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineDone) {
+  constructor(owner: RequestOwner, request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineCallback) {
     const rule = requestRule(request);
     this.owner = owner;
     this.request = request;
@@ -219,11 +219,11 @@ class RequestRecord implements RequestBase {
   }
 
   get mayHaveEffect(): boolean {
-    return this.copiesInDoubt > 0;
+    return this.attemptsInDoubt > 0;
   }
 
   get outcome(): Outcome {
-    return this.copiesInDoubt > 0 ? 'unknown' : 'none';
+    return this.attemptsInDoubt > 0 ? 'unknown' : 'none';
   }
 
   /** STALE should be impossible for a write whose caller still waits, so its outcome is `unknown`. */
@@ -250,7 +250,7 @@ class RequestRecord implements RequestBase {
   unstamp(): void {
     this.expect('queued', 'unstamped');
     assert(
-      this.copiesInDoubt === 0,
+      this.attemptsInDoubt === 0,
       'the session stamp of a write was cleared while an earlier attempt may still be applied',
     );
     this.session = undefined;
@@ -272,7 +272,7 @@ class RequestRecord implements RequestBase {
     assert(!this.isTransmitted, 'one attempt of a request was sent twice');
     this.isTransmitted = true;
     this.sentAtMs = nowMs;
-    if (this.rule.isMutation) this.copiesInDoubt++;
+    if (this.rule.isMutation) this.attemptsInDoubt++;
   }
 
   unsent(): void {
@@ -281,7 +281,7 @@ class RequestRecord implements RequestBase {
     this.toQueued();
   }
 
-  lost(cause: Cause): void {
+  lost(cause: FailureCause): void {
     this.expectInFlight('lost');
     this.cause = cause;
     this.toQueued();
@@ -295,8 +295,8 @@ class RequestRecord implements RequestBase {
   rejected(connection: RequestConnection, response: ErrorResponse): void {
     this.expectInFlight('refused');
     this.isRejected = true;
-    if (this.isWrite && provesNoEffect(response)) this.copiesInDoubt = 0;
-    else if (this.rule.isMutation && cannotTakeEffect(response)) this.copiesInDoubt--;
+    if (this.isWrite && provesNoEffect(response)) this.attemptsInDoubt = 0;
+    else if (this.rule.isMutation && cannotTakeEffect(response)) this.attemptsInDoubt--;
     this.cause = { code: response.code, message: `${connection.address}: ${response.message}` };
     this.avoidedNode = connection;
     this.rejections++;
@@ -311,19 +311,19 @@ class RequestRecord implements RequestBase {
     assert(this.state === 'sent' && this.isRejected, 'a request was delayed although it was not rejected');
     this.state = 'delayed';
     this.connection = undefined;
-    this.retryAlarm ??= new Alarm(alarms, () => this.owner.onRetry(this as PendingRequest));
-    this.retryAlarm.set(untilMs);
+    this.retryTimer ??= new Timer(alarms, () => this.owner.onRetry(this as PendingRequest));
+    this.retryTimer.set(untilMs);
   }
 
   wake(): void {
     this.expect('delayed', 'woken');
-    this.retryAlarm?.clear();
+    this.retryTimer?.clear();
     this.toQueued();
   }
 
   finish(): void {
     assert(this.state !== 'done', 'a request was completed twice');
-    this.retryAlarm?.clear();
+    this.retryTimer?.clear();
     this.state = 'done';
     this.connection = undefined;
     this.session = undefined;

@@ -12,12 +12,12 @@ export class ReadStats {
   /** How many `nearest` reads this node received recently. */
   recentReads = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
-  readMs = 0;
+  readLatencyMs = 0;
   /**
-   * The number of samples in `readMs` since the node connected or its last trial (a few test reads, see
+   * The number of samples in `readLatencyMs` since the node connected or its last trial (a few test reads, see
    * `ReadRoute`) began.
    */
-  samples = 0;
+  sampleCount = 0;
   triedAtMs = -Infinity;
   sampledAtMs = -Infinity;
   private readonly context: EngineContext;
@@ -30,14 +30,14 @@ export class ReadStats {
   /** Resets the statistics after a reconnect. */
   reset(): void {
     this.isBehindUntilMs = -Infinity;
-    this.readMs = 0;
-    this.samples = 0;
+    this.readLatencyMs = 0;
+    this.sampleCount = 0;
   }
 
   /** Starts a trial: the next sample replaces the outdated average. */
   beginTrial(nowMs: number): void {
     this.triedAtMs = nowMs;
-    this.samples = 0;
+    this.sampleCount = 0;
   }
 
   /**
@@ -47,7 +47,7 @@ export class ReadStats {
   measure(request: SentRequest, nowMs: number): void {
     if (request.sentAtMs < this.sampledAtMs || !isMeasured(request)) return;
     const tookMs = nowMs - request.sentAtMs;
-    this.readMs = this.samples++ === 0 ? tookMs : 0.75 * this.readMs + 0.25 * tookMs;
+    this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : 0.75 * this.readLatencyMs + 0.25 * tookMs;
     this.sampledAtMs = nowMs;
   }
 
@@ -92,7 +92,7 @@ const trialMsMin = 5_000;
  * How many consecutive trial reads a follower must serve quickly to become preferred. The first slow one ends
  * the trial.
  */
-const triesMax = 3;
+const trialReadsMax = 3;
 /**
  * A follower becomes preferred when its reads take less than this fraction of the preferred node's time, and
  * are at least `latencyGainMsMin` faster.
@@ -129,7 +129,7 @@ export class ReadRoute<Node extends ReadCandidate> {
   private follower: Node | undefined = undefined;
   private trialNode: Node | undefined = undefined;
   /** Reads that the node on trial was given. */
-  private tries = 0;
+  private trialReadCount = 0;
   private getsSinceTrial = 0;
   private trialAtMs = -Infinity;
 
@@ -146,7 +146,8 @@ export class ReadRoute<Node extends ReadCandidate> {
   first(request: PendingRequest, leader: Node, nowMs: number): Node {
     const { follower } = this;
     if (follower !== undefined) {
-      const isQuicker = follower.reads.samples > 0 && follower.reads.readMs < dropFollowerRatio * leader.reads.readMs;
+      const isQuicker =
+        follower.reads.sampleCount > 0 && follower.reads.readLatencyMs < dropFollowerRatio * leader.reads.readLatencyMs;
       const isSampleRecent = nowMs - follower.reads.sampledAtMs < sampleMsMax;
       if (!isQuicker || !isSampleRecent || !isEligible(follower, request, nowMs)) this.follower = undefined;
     }
@@ -162,8 +163,8 @@ export class ReadRoute<Node extends ReadCandidate> {
   private beginTrial(request: PendingRequest, usual: Node, leader: Node, nowMs: number): void {
     this.getsSinceTrial = 0;
     this.trialAtMs = nowMs;
-    this.tries = 0;
-    const usualMs = usual.reads.readMs;
+    this.trialReadCount = 0;
+    const usualMs = usual.reads.readLatencyMs;
     let next: Node | undefined;
     for (const node of this.nodes.values()) {
       if (node === usual || !isEligible(node, request, nowMs)) continue;
@@ -189,16 +190,19 @@ export class ReadRoute<Node extends ReadCandidate> {
       this.trialNode = undefined;
       return leader;
     }
-    const { readMs, samples } = node.reads;
+    const { readLatencyMs, sampleCount } = node.reads;
     // Wait for the previous trial read, and try a follower only if the leader is clearly further away. A
     // leader that is near but slow is busy, and the follower would have to wait for it too.
-    if (samples < this.tries || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
-    const usualMs = usual.reads.readMs;
-    if (samples > 0 && (readMs >= preferFollowerRatio * usualMs || readMs > usualMs - latencyGainMsMin)) {
+    if (sampleCount < this.trialReadCount || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
+    const usualMs = usual.reads.readLatencyMs;
+    if (
+      sampleCount > 0 &&
+      (readLatencyMs >= preferFollowerRatio * usualMs || readLatencyMs > usualMs - latencyGainMsMin)
+    ) {
       this.trialNode = undefined;
       return undefined;
     }
-    if (this.tries++ === triesMax) {
+    if (this.trialReadCount++ === trialReadsMax) {
       this.follower = node;
       this.trialNode = undefined;
     }
@@ -216,10 +220,10 @@ function isEligible(node: ReadCandidate, request: PendingRequest, nowMs: number)
  * a node has not reached it, the client retries on another.
  */
 export class SeenRevision {
-  private newest: Revision = 0;
+  private highestRevision: Revision = 0;
 
   get revision(): Revision {
-    return this.newest;
+    return this.highestRevision;
   }
 
   onResponse(response: EngineResult): void {
@@ -227,13 +231,13 @@ export class SeenRevision {
   }
 
   observe(revision: Revision): void {
-    if (revision > this.newest) this.newest = revision;
+    if (revision > this.highestRevision) this.highestRevision = revision;
   }
 
   /** Adds `minRevision` to a request. Reads at a fixed revision and linearizable reads do not need it. */
   withMinRevision(request: EngineRequest): EngineRequest {
     if (!('minRevision' in request) || request.consistency.kind === 'linearizable') return request;
-    if (request.revision > 0 || request.minRevision >= this.newest) return request;
-    return { ...request, minRevision: this.newest };
+    if (request.revision > 0 || request.minRevision >= this.highestRevision) return request;
+    return { ...request, minRevision: this.highestRevision };
   }
 }

@@ -5,48 +5,48 @@
 import type { Connection } from './connection.js';
 
 /** How long to wait for addresses that are being dialed for the first time, which may drop packets. */
-const firstDialMs = 500;
+const firstDialWaitMs = 500;
 /**
  * How long to wait before relaying if the client was connected to this leader before. The leader has then
  * usually failed, and an election follows.
  */
-const relayDelayAfterLossMs = 3_000;
+const forwardingDelayAfterLossMs = 3_000;
 
-export interface RelayChoice {
+export interface ProxyChoice {
   readonly connection: Connection | undefined;
   /** When to choose again even if nothing has happened. */
   readonly recheckAtMs: number;
 }
 
-const noRelay: RelayChoice = { connection: undefined, recheckAtMs: Infinity };
+const noProxy: ProxyChoice = { connection: undefined, recheckAtMs: Infinity };
 
-export class RelayRoute {
+export class ForwardingRoute {
   private leaderId: string | undefined;
   private sinceMs = 0;
-  private chosen: Connection | undefined;
+  private proxyConnection: Connection | undefined;
 
   /** `leaderId` is the leader if it is known but not connected, and otherwise `undefined`. */
-  choose(leaderId: string | undefined, connections: Iterable<Connection>, nowMs: number): RelayChoice {
+  choose(leaderId: string | undefined, connections: Iterable<Connection>, nowMs: number): ProxyChoice {
     if (leaderId !== this.leaderId) this.sinceMs = nowMs;
     this.leaderId = leaderId;
-    const previous = this.chosen;
-    this.chosen = undefined;
-    if (leaderId === undefined) return noRelay;
+    const previous = this.proxyConnection;
+    this.proxyConnection = undefined;
+    if (leaderId === undefined) return noProxy;
     const all = [...connections];
-    const candidates = all.filter((each) => each.state === 'ready' && each.canRelay && each.leaderId === leaderId);
-    if (candidates.length === 0) return noRelay;
+    const candidates = all.filter((each) => each.state === 'ready' && each.canForward && each.leaderId === leaderId);
+    if (candidates.length === 0) return noProxy;
     const startAtMs = this.sinceMs + delayMs(leaderId, all);
     if (nowMs < startAtMs) return { connection: undefined, recheckAtMs: startAtMs };
     const eligible = candidates.filter(({ notLeaderUntilMs }) => notLeaderUntilMs <= nowMs);
     const best = eligible.length > 0 ? eligible : candidates;
-    this.chosen = previous !== undefined && best.includes(previous) ? previous : best[0];
-    return { connection: this.chosen, recheckAtMs: Infinity };
+    this.proxyConnection = previous !== undefined && best.includes(previous) ? previous : best[0];
+    return { connection: this.proxyConnection, recheckAtMs: Infinity };
   }
 }
 
 function delayMs(leaderId: string, all: readonly Connection[]): number {
-  if (all.some(({ nodeId }) => nodeId === leaderId)) return relayDelayAfterLossMs;
+  if (all.some(({ nodeId }) => nodeId === leaderId)) return forwardingDelayAfterLossMs;
   const isFirstDial = ({ state, nodeId, lastError }: Connection): boolean =>
     state === 'dialing' && nodeId === undefined && lastError === undefined;
-  return all.some(isFirstDial) ? firstDialMs : 0;
+  return all.some(isFirstDial) ? firstDialWaitMs : 0;
 }

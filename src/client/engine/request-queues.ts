@@ -26,20 +26,20 @@ export function isUrgent({ request }: PendingRequest): boolean {
 
 export class RequestQueues {
   /** Writes to retry, which already have their stamp (session and sequence number). */
-  readonly resends = new RequestQueue();
+  readonly writeRetries = new RequestQueue();
   /** Writes that need a stamp. */
   private readonly writes = new RequestQueue();
   private readonly urgentWrites = new RequestQueue();
   readonly leaderReads = new RequestQueue();
   readonly reads = new RequestQueue();
-  readonly statuses = new RequestQueue();
+  readonly statusRequests = new RequestQueue();
   /** Requests that are backing off. */
-  readonly delayed = new Set<PendingRequest>();
+  readonly delayedRequests = new Set<PendingRequest>();
 
   /** Whether nothing is ready to send. Requests that are backing off do not count. */
   get isEmpty(): boolean {
-    const writeCount = this.resends.size + this.writes.size + this.urgentWrites.size;
-    return writeCount + this.leaderReads.size + this.reads.size + this.statuses.size === 0;
+    const writeCount = this.writeRetries.size + this.writes.size + this.urgentWrites.size;
+    return writeCount + this.leaderReads.size + this.reads.size + this.statusRequests.size === 0;
   }
 
   /** The write that gets the next stamp. */
@@ -62,7 +62,7 @@ export class RequestQueues {
         this.queueFor(request).remove(request);
         return;
       case 'delayed':
-        this.delayed.delete(request);
+        this.delayedRequests.delete(request);
         return;
       case 'sent':
       case 'done':
@@ -75,11 +75,11 @@ export class RequestQueues {
   private queueFor(request: PendingRequest): RequestQueue {
     switch (request.lane) {
       case 'write':
-        return request.session === undefined ? this.unstampedQueueFor(request) : this.resends;
+        return request.session === undefined ? this.unstampedQueueFor(request) : this.writeRetries;
       case 'read':
         return request.needsLeader ? this.leaderReads : this.reads;
       case 'status':
-        return this.statuses;
+        return this.statusRequests;
       default:
         return assertNever(request.lane);
     }

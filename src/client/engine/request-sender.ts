@@ -12,11 +12,11 @@ import type { RequestQueue, RequestQueues } from './request-queues.js';
 import type { PendingRequest } from './pending-request.js';
 import type { Sessions } from './sessions.js';
 import { SuspendDetector } from './liveness.js';
-import { Alarm } from './timer-queue.js';
+import { Timer } from './timer-queue.js';
 import { isFinalRejection } from './failures.js';
 
 /** How often a full buffer is polled. */
-const congestedMs = 5;
+const congestionPollMs = 5;
 
 export class RequestSender {
   private readonly context: EngineContext;
@@ -24,8 +24,8 @@ export class RequestSender {
   private readonly sessions: Sessions;
   private readonly queues: RequestQueues;
   private readonly fail: (request: PendingRequest, error: KvorumError) => void;
-  private readonly congestedAlarm: Alarm;
-  private readonly suspension: SuspendDetector;
+  private readonly congestionTimer: Timer;
+  private readonly suspendDetector: SuspendDetector;
   private readonly deferredPump = (): void => this.pump();
   private isScheduled = false;
   private isStopped = false;
@@ -43,10 +43,10 @@ export class RequestSender {
     this.sessions = sessions;
     this.queues = queues;
     this.fail = fail;
-    this.congestedAlarm = new Alarm(context.alarms, () => this.schedule());
-    this.suspension = new SuspendDetector(context.env.clock, (suspendedMs) => {
-      sessions.suspended(suspendedMs);
-      connections.suspended(suspendedMs);
+    this.congestionTimer = new Timer(context.timerQueue, () => this.schedule());
+    this.suspendDetector = new SuspendDetector(context.env.clock, (suspendedMs) => {
+      sessions.onSuspended(suspendedMs);
+      connections.onSuspended(suspendedMs);
     });
   }
 
@@ -65,7 +65,7 @@ export class RequestSender {
     this.isScheduled = false;
     if (this.isStopped) return;
     const nowMs = this.context.env.clock.nowMs();
-    this.suspension.check(nowMs);
+    this.suspendDetector.check(nowMs);
     const { leader } = this.connections;
     if (leader !== undefined) this.pumpWrites(leader, nowMs);
     this.pumpReads(this.queues.leaderReads, nowMs);
@@ -78,15 +78,15 @@ export class RequestSender {
       congested ||= connection.isCongested(nowMs);
       unsent ||= connection.hasUnsent;
     }
-    if (congested && unsent) this.congestedAlarm.set(nowMs + congestedMs);
+    if (congested && unsent) this.congestionTimer.set(nowMs + congestionPollMs);
   }
 
   private pumpWrites(leader: Connection, nowMs: number): void {
     const { queues } = this;
-    const { resends } = queues;
-    for (let request = resends.first; request !== undefined; request = resends.first) {
+    const { writeRetries } = queues;
+    for (let request = writeRetries.first; request !== undefined; request = writeRetries.first) {
       if (!leader.hasCapacity(nowMs)) return;
-      resends.remove(request);
+      writeRetries.remove(request);
       if (this.failIfUnsupported(request, leader)) continue;
       // If no earlier attempt of the write can take effect and its session may have expired, give it a new
       // stamp. That is safe, and avoids a rejection.
@@ -128,7 +128,7 @@ export class RequestSender {
   }
 
   private pumpStatus(nowMs: number): void {
-    for (const request of this.queues.statuses.values()) {
+    for (const request of this.queues.statusRequests.values()) {
       // The callback of a failed request may have cancelled others.
       if (request.state !== 'queued') continue;
       const endpoint = request.rule.endpoint(request.request);
@@ -137,7 +137,7 @@ export class RequestSender {
           ? this.connections.forRead(request, nowMs)
           : this.connections.forEndpoint(request, endpoint);
       if (connection?.hasCapacity(nowMs) === true) {
-        this.queues.statuses.remove(request);
+        this.queues.statusRequests.remove(request);
         connection.add(request, nowMs);
       } else if (endpoint !== undefined && connection !== undefined) {
         this.failUnreachable(request, connection);

@@ -5,7 +5,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { defined } from '../../base/assert.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, Condition, Guard, SessionHeader, TransactionOperation } from '../../kv/commands.js';
-import { commandLevels, formatLevels, newestFeatureOf } from '../../kv/format-level.js';
+import { commandLevels, formatLevels, findNewestFeature } from '../../kv/format-level.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
@@ -20,23 +20,23 @@ import type { ResponseFrame } from '../../wire/clients/responses.js';
 export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrFaster';
 
 /** A request that has the fields of its frame, except those that each attempt sets. */
-type FromFrame<Kind extends ClientFrame['kind']> = Kind extends unknown
+type RequestFromFrame<Kind extends ClientFrame['kind']> = Kind extends unknown
   ? Omit<Extract<ClientFrame, { kind: Kind }>, 'requestId' | 'timeoutMs'>
   : never;
 
-interface Read extends Pick<ReadFrame, 'consistency' | 'revision' | 'minRevision'> {
+interface ReadRequestBase extends Pick<ReadFrame, 'consistency' | 'revision' | 'minRevision'> {
   readonly readFrom: ReadFrom;
 }
 
 type PlainReadKind = Exclude<ReadFrame['kind'], 'readTransaction'>;
 
 /** A read, as wire/clients/requests.ts declares it. One that returns a list returns one page. */
-export type EngineRead<Kind extends PlainReadKind = PlainReadKind> = FromFrame<Kind> & Read;
+export type EngineRead<Kind extends PlainReadKind = PlainReadKind> = RequestFromFrame<Kind> & ReadRequestBase;
 
 export type EngineGet = EngineRead<'get'>;
 export type EngineRange = EngineRead<'range'>;
-export type EngineChangeMember = FromFrame<'changeMember'>;
-export type EngineJoin = FromFrame<'join'>;
+export type EngineChangeMember = RequestFromFrame<'changeMember'>;
+export type EngineJoin = RequestFromFrame<'join'>;
 
 export interface EngineWrite {
   readonly kind: 'write';
@@ -59,7 +59,7 @@ export interface EngineTransaction {
 }
 
 /** A transaction that writes nothing in either branch. */
-export interface EngineReadTransaction extends Read {
+export interface EngineReadTransaction extends ReadRequestBase {
   readonly kind: 'readTransaction';
   readonly operation: TransactionOperation;
 }
@@ -87,7 +87,7 @@ export type EngineRequest =
   | EngineRead
   | EngineStatus
   | EngineRaiseFormat
-  | FromFrame<'members' | 'changeMember' | 'join' | 'login'>;
+  | RequestFromFrame<'members' | 'changeMember' | 'join' | 'login'>;
 
 export type RequestKind = EngineRequest['kind'];
 
@@ -99,7 +99,7 @@ export type EngineResponses = {
 export type EngineResult = EngineResponses[RequestKind];
 
 /** Called exactly once, never before `submit` has returned. */
-export type EngineDone = (result: EngineResult | KvorumError) => void;
+export type EngineCallback = (result: EngineResult | KvorumError) => void;
 
 /**
  * The class of a request. `write`: carries a stamp (session and sequence number). `read`: any node that is
@@ -137,7 +137,7 @@ const writeRule = {
   readFrom: (): ReadFrom => 'leaderOnly',
   needsLatestState: (): boolean => false,
   needsSeenRevision: (): boolean => false,
-  level: (request: EngineWrite | EngineTransaction): number => commandLevels[newestFeatureOf(request)],
+  level: (request: EngineWrite | EngineTransaction): number => commandLevels[findNewestFeature(request)],
   endpoint: (): undefined => undefined,
   frame: (
     { operation, guard }: EngineWrite | EngineTransaction,
@@ -153,10 +153,10 @@ const writeRule = {
 const readRule = {
   lane: 'read',
   isMutation: false,
-  readFrom: ({ readFrom, consistency }: Read): ReadFrom =>
+  readFrom: ({ readFrom, consistency }: ReadRequestBase): ReadFrom =>
     consistency.kind === 'leaderLease' ? 'leaderOnly' : readFrom,
-  needsLatestState: ({ consistency }: Read): boolean => consistency.kind === 'linearizable',
-  needsSeenRevision: ({ consistency, minRevision }: Read): boolean =>
+  needsLatestState: ({ consistency }: ReadRequestBase): boolean => consistency.kind === 'linearizable',
+  needsSeenRevision: ({ consistency, minRevision }: ReadRequestBase): boolean =>
     consistency.kind === 'linearizable' || minRevision > 0,
   endpoint: (): undefined => undefined,
 } as const;

@@ -22,7 +22,7 @@ export class Session {
   readonly createdClusterTimeMs: number;
   state: SessionState = 'opening';
   /** A retired session is given no new writes. */
-  retired = false;
+  isRetired = false;
   /**
    * The local send time of the latest write that got a response. The cluster saw the session at that time or
    * later.
@@ -38,7 +38,7 @@ export class Session {
   /** All sequences up to this one are settled: their outcome is known, or their caller has given up. */
   private acknowledgedThrough = 0;
   /** Settled sequences above `acknowledgedThrough`; within the window. */
-  private readonly settled = new Set<number>();
+  private readonly settledSequences = new Set<number>();
 
   constructor(id: SessionId, createdClusterTimeMs: number, nowMs: number) {
     this.id = id;
@@ -47,13 +47,13 @@ export class Session {
   }
 
   /** Accounts for time that the monotonic clock missed. */
-  age(suspendedMs: number): void {
+  addSuspendedTime(suspendedMs: number): void {
     this.confirmedAtMs -= suspendedMs;
   }
 
   /** Sequences handed out and not settled. */
-  get waiting(): number {
-    return this.nextSequence - 1 - this.acknowledgedThrough - this.settled.size;
+  get unsettledCount(): number {
+    return this.nextSequence - 1 - this.acknowledgedThrough - this.settledSequences.size;
   }
 
   get hasCapacity(): boolean {
@@ -65,20 +65,20 @@ export class Session {
    * window from advancing.
    */
   get isStuck(): boolean {
-    return !this.hasCapacity && this.waiting < sessionWindow / 2;
+    return !this.hasCapacity && this.unsettledCount < sessionWindow / 2;
   }
 
-  take(): number {
+  takeSequence(): number {
     return this.nextSequence++;
   }
 
   settle(sequence: number): void {
     if (sequence !== this.acknowledgedThrough + 1) {
-      this.settled.add(sequence);
+      this.settledSequences.add(sequence);
       return;
     }
     this.acknowledgedThrough = sequence;
-    while (this.settled.size > 0 && this.settled.delete(this.acknowledgedThrough + 1)) {
+    while (this.settledSequences.size > 0 && this.settledSequences.delete(this.acknowledgedThrough + 1)) {
       this.acknowledgedThrough++;
     }
   }

@@ -21,7 +21,7 @@ export interface ClusterTimeSource {
 }
 
 /** How a stamped write ended. */
-export type WriteFate =
+export type WriteOutcome =
   /** The state machine processed it. */
   | 'executed'
   /** It was abandoned while a copy is in flight on a live connection. */
@@ -35,7 +35,7 @@ export class Sessions {
   /** New writes go here. Never dead, never retired. */
   private current: Session | undefined;
   /** Retired sessions whose writes are not all settled. */
-  private readonly retired = new Set<Session>();
+  private readonly retiredSessions = new Set<Session>();
 
   constructor(entropy: Entropy, idleMsMax: number) {
     this.entropy = entropy;
@@ -49,7 +49,7 @@ export class Sessions {
   assignSequence(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
     const session = this.usableSession(source, nowMs);
     if (session === undefined) return false;
-    request.stamp(session, session.take());
+    request.stamp(session, session.takeSequence());
     return true;
   }
 
@@ -74,14 +74,14 @@ export class Sessions {
   }
 
   /** Drops the request's session, which the cluster does not know. */
-  expired(request: PendingRequest): void {
+  onExpired(request: PendingRequest): void {
     if (request.session !== undefined) this.kill(request.session);
   }
 
   /** Ages all sessions by the time for which the machine was suspended. */
-  suspended(suspendedMs: number): void {
-    this.current?.age(suspendedMs);
-    for (const session of this.retired) session.age(suspendedMs);
+  onSuspended(suspendedMs: number): void {
+    this.current?.addSuspendedTime(suspendedMs);
+    for (const session of this.retiredSessions) session.addSuspendedTime(suspendedMs);
   }
 
   /**
@@ -90,11 +90,11 @@ export class Sessions {
    */
   forget(): void {
     this.current = undefined;
-    this.retired.clear();
+    this.retiredSessions.clear();
   }
 
   /** Settles the sequence of a request that is about to complete. */
-  end(request: PendingRequest, how: WriteFate): void {
+  end(request: PendingRequest, how: WriteOutcome): void {
     const { session } = request;
     if (session === undefined) return;
     switch (how) {
@@ -135,7 +135,7 @@ export class Sessions {
     if (session?.state === 'open') {
       const replace = this.isIdle(session, nowMs) || session.isStuck;
       if (!replace) return session.hasCapacity ? session : undefined;
-      if (session.waiting > 0 && this.retired.size >= retiredSessionsMax) return undefined;
+      if (session.unsettledCount > 0 && this.retiredSessions.size >= retiredSessionsMax) return undefined;
       this.retire(session);
       session = undefined;
     }
@@ -153,19 +153,19 @@ export class Sessions {
   }
 
   private retire(session: Session): void {
-    session.retired = true;
+    session.isRetired = true;
     if (this.current === session) this.current = undefined;
-    if (session.waiting > 0) this.retired.add(session);
+    if (session.unsettledCount > 0) this.retiredSessions.add(session);
   }
 
   private kill(session: Session): void {
     session.state = 'dead';
     if (this.current === session) this.current = undefined;
-    this.retired.delete(session);
+    this.retiredSessions.delete(session);
   }
 
   private settle(session: Session, sequence: number): void {
     session.settle(sequence);
-    if (session.retired && session.waiting === 0) this.retired.delete(session);
+    if (session.isRetired && session.unsettledCount === 0) this.retiredSessions.delete(session);
   }
 }

@@ -133,7 +133,7 @@ export interface StreamTableCallbacks {
 export class StreamTable {
   private readonly callbacks: StreamTableCallbacks;
   /** At most `streamsMax`. */
-  private readonly open = new Map<number, Stream>();
+  private readonly streamsById = new Map<number, Stream>();
   /** The ids of all streams opened on this link lie between `firstId` and `lastId`. */
   private firstId = Infinity;
   private lastId = -Infinity;
@@ -143,11 +143,11 @@ export class StreamTable {
   }
 
   get size(): number {
-    return this.open.size;
+    return this.streamsById.size;
   }
 
   get hasCapacity(): boolean {
-    return this.open.size < streamsMax;
+    return this.streamsById.size < streamsMax;
   }
 
   /** Opens a stream. The caller has checked the capacity and the arguments. */
@@ -156,10 +156,10 @@ export class StreamTable {
     const requestId = this.callbacks.nextRequestId();
     const { topic, argument, creditBytes } = request;
     const send: SendFrame = (frame) => this.callbacks.send(frame);
-    const stream = new Stream(requestId, nodeId, request, reader, send, () => this.open.delete(requestId));
+    const stream = new Stream(requestId, nodeId, request, reader, send, () => this.streamsById.delete(requestId));
     this.firstId = Math.min(this.firstId, requestId);
     this.lastId = requestId;
-    this.open.set(requestId, stream);
+    this.streamsById.set(requestId, stream);
     send({ kind: 'openStream', requestId, topic, argument, creditBytes });
     return stream;
   }
@@ -167,7 +167,7 @@ export class StreamTable {
   /** Throws PROTOCOL for an invalid frame. */
   receive(frame: StreamData | StreamEnd): void {
     const { requestId } = frame;
-    const stream = this.open.get(requestId);
+    const stream = this.streamsById.get(requestId);
     if (stream === undefined) {
       // The frame was in flight when the stream was closed.
       if (requestId >= this.firstId && requestId <= this.lastId) return;
@@ -189,8 +189,8 @@ export class StreamTable {
   endAll(error: KvorumError): void {
     this.firstId = Infinity;
     this.lastId = -Infinity;
-    const streams = [...this.open.values()];
-    this.open.clear();
+    const streams = [...this.streamsById.values()];
+    this.streamsById.clear();
     for (const stream of streams) stream.end(error);
   }
 }

@@ -146,7 +146,7 @@ export class TimerQueue<Item extends TimerItem = TimerItem> {
 }
 
 /** A resettable one-shot timer. */
-export class Alarm implements TimerItem {
+export class Timer implements TimerItem {
   atMs = 0;
   heapIndex = -1;
   private readonly queue: TimerQueue;

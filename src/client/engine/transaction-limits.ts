@@ -15,19 +15,19 @@ interface TransactionCounts {
 }
 
 /** TOO_LARGE naming the first limit that the transaction exceeds, or `undefined`. */
-export function transactionTooLarge(operation: TransactionOperation, guard?: Guard): KvorumError | undefined {
+export function findTransactionLimitError(operation: TransactionOperation, guard?: Guard): KvorumError | undefined {
   const { operations, ranges, transactions, depth } = countTransaction(operation);
   return (
-    overLimit('compares and steps', operations, kvLimits.transactionOperationsMax) ??
-    overLimit('ranges', ranges, kvLimits.transactionRangesMax) ??
-    overLimit('transactions', transactions, kvLimits.transactionsMax) ??
-    depthTooLarge(depth) ??
-    bytesTooLarge(clientCommandBytes({ operation, guard }))
+    findCountLimitError('compares and steps', operations, kvLimits.transactionOperationsMax) ??
+    findCountLimitError('ranges', ranges, kvLimits.transactionRangesMax) ??
+    findCountLimitError('transactions', transactions, kvLimits.transactionsMax) ??
+    findDepthLimitError(depth) ??
+    findSizeLimitError(clientCommandBytes({ operation, guard }))
   );
 }
 
-export function depthTooLarge(depth: number): KvorumError | undefined {
-  return overLimit('levels of nested transactions', depth, kvLimits.transactionDepthMax);
+export function findDepthLimitError(depth: number): KvorumError | undefined {
+  return findCountLimitError('levels of nested transactions', depth, kvLimits.transactionDepthMax);
 }
 
 function countTransaction(
@@ -48,13 +48,13 @@ function countTransaction(
   return counts;
 }
 
-function overLimit(what: string, count: number, max: number): KvorumError | undefined {
+function findCountLimitError(what: string, count: number, max: number): KvorumError | undefined {
   if (count <= max) return undefined;
   const message = `the transaction has ${count} ${what}, over the limit of ${max}; split it into smaller transactions`;
   return new KvorumError('TOO_LARGE', message, { details: { count, max } });
 }
 
-function bytesTooLarge(bytes: number): KvorumError | undefined {
+function findSizeLimitError(bytes: number): KvorumError | undefined {
   if (bytes <= commandBytesMax) return undefined;
   const message = `the transaction has ${bytes} bytes, over the limit of ${commandBytesMax} (2 MiB, and 1 KiB for overhead); split it into smaller transactions`;
   return new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax: commandBytesMax } });

@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { DeleteOperation, PutOperation, Revision, TransactionOperation } from '../../kv/commands.js';
 import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
-import { responseOrThrow, previousError } from '../call-errors.js';
+import { responseOrThrow, previousEntryReadError } from '../call-errors.js';
 import type { EngineResponses, EngineRequest, RequestKind } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { CallOptions, WriteOptions } from '../options.js';
@@ -62,7 +62,7 @@ export async function writeAndReadPrevious(
   if (wasAbsent) return { count, revision, previous: undefined };
   const read = { ...buildReadFields({ consistency: 'serializable' }), revision: before, minRevision: before };
   const response = await requester.call<'get'>({ kind: 'get', key: operation.key, ...read }, within());
-  if (response instanceof KvorumError) throw previousError(response, operation, revision);
+  if (response instanceof KvorumError) throw previousEntryReadError(response, operation, revision);
   return {
     count,
     revision,

@@ -4,7 +4,7 @@ import { unpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ChangeRecord, Compare, KeyRecord, KeySpan, Revision, TransactionOperation } from '../../kv/commands.js';
 import type { ChangesResponse, GetResponse, TransactionResponse } from '../../wire/clients/responses.js';
-import { subMax, wireLimits } from '../../wire/limits.js';
+import { subRevisionMax, wireLimits } from '../../wire/limits.js';
 import { formatKey } from '../call-errors.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
@@ -149,7 +149,7 @@ async function lastChanges(
   to: Revision,
 ): Promise<Map<ByteString, ChangeRecord>> {
   const last = new Map<ByteString, ChangeRecord>();
-  let after: Position = { revision: from, sub: subMax };
+  let after: Position = { revision: from, sub: subRevisionMax };
   let through = to;
   for (;;) {
     const { changes, more, revision } = await calls.changes(span, after, through);

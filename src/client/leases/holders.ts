@@ -11,13 +11,13 @@ export interface HeldLock {
   readonly isHeld: boolean;
 }
 
-const context = new AsyncLocalStorage<readonly HeldLock[]>();
+const heldLocksStorage = new AsyncLocalStorage<readonly HeldLock[]>();
 /** The locks of all clients in this process whose functions have not returned. */
-const running = new Set<HeldLock>();
+const locksInUse = new Set<HeldLock>();
 
 /** Returns the locks whose `withLock` or `lead` functions the calling code runs inside. */
 export function enclosingLocks(): readonly HeldLock[] {
-  return context.getStore()?.filter((lock) => running.has(lock)) ?? [];
+  return heldLocksStorage.getStore()?.filter((lock) => locksInUse.has(lock)) ?? [];
 }
 
 const pendingCleanups = new WeakMap<LeaseState, Promise<unknown>>();
@@ -28,22 +28,22 @@ export function revokeAfter(lease: LeaseState, done: Promise<unknown>): void {
 }
 
 /** Tracks the `withLock` and `lead` functions that are running on one client. */
-export class RunningHolders {
+export class RunningLockCallbacks {
   /** Each promise resolves when the function has returned or thrown. */
-  readonly #completions = new Map<HeldLock, Promise<void>>();
+  readonly #completionByLock = new Map<HeldLock, Promise<void>>();
 
   async run<T>(lock: HeldLock, fn: () => Promise<T> | T): Promise<T> {
     let returned = (): void => undefined;
-    this.#completions.set(lock, new Promise((resolve) => (returned = resolve)));
+    this.#completionByLock.set(lock, new Promise((resolve) => (returned = resolve)));
     const locks = [...enclosingLocks(), lock];
-    running.add(lock);
+    locksInUse.add(lock);
     try {
-      return await context.run(locks, fn);
+      return await heldLocksStorage.run(locks, fn);
     } finally {
-      this.#completions.delete(lock);
-      running.delete(lock);
+      this.#completionByLock.delete(lock);
+      locksInUse.delete(lock);
       // An enabled `AsyncLocalStorage` slows down every promise in the process.
-      if (running.size === 0) context.disable();
+      if (locksInUse.size === 0) heldLocksStorage.disable();
       returned();
     }
   }
@@ -60,7 +60,7 @@ export class RunningHolders {
       const done = pendingCleanups.get(lease);
       if (done !== undefined) returns.set(lease.id, done);
     }
-    for (const [lock, returned] of this.#completions) {
+    for (const [lock, returned] of this.#completionByLock) {
       const { id } = lock.lease;
       if (!own.includes(lock)) returns.set(id, Promise.all([returns.get(id), returned]));
     }

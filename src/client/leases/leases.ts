@@ -6,13 +6,13 @@ import { KvorumError } from '../../base/errors.js';
 import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../kv/commands.js';
 import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
-import { isAborted, listenTo, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
 import { WaitScope, timeLeftMs } from '../wait-scope.js';
 import { endSubscriptions } from '../watch/subscription.js';
-import { RunningHolders } from './holders.js';
+import { RunningLockCallbacks } from './holders.js';
 import { LeaseRenewer } from './renewer.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
@@ -50,23 +50,23 @@ const retryMsMax = 2_000;
 const decoder = new TextDecoder();
 
 /** A lease that may exist in the cluster. `mayExist` resolves when the grant has succeeded or failed. */
-interface Revocable {
+interface InFlightLease {
   readonly id: LeaseId;
   readonly mayExist: Promise<boolean>;
 }
 
 export class Leases {
   /** The functions that run under locks of this client. */
-  readonly holders = new RunningHolders();
+  readonly lockCallbacks = new RunningLockCallbacks();
   readonly #engine: ClientEngine;
   readonly #calls: ClusterCalls;
   readonly #renewer: LeaseRenewer;
-  readonly #open = new Set<OpenLease>();
+  readonly #openLeases = new Set<OpenLease>();
   /** All leases of this client, including ended ones. */
-  readonly #own = new WeakSet<LeaseState>();
+  readonly #ownedLeases = new WeakSet<LeaseState>();
   /** Leases that are not open, but whose grant or revocation is under way. */
-  readonly #inFlight = new Set<Revocable>();
-  #closed: KvorumError | undefined;
+  readonly #inFlightLeases = new Set<InFlightLease>();
+  #closedError: KvorumError | undefined;
   readonly #leaseCalls: LeaseCalls = {
     revoke: (lease, options) =>
       this.#whileInFlight(toRevocable(lease), async ({ id, mayExist }) => {
@@ -75,7 +75,7 @@ export class Leases {
     revokeAndCheck: (lease, guard, options) =>
       this.#whileInFlight(toRevocable(lease), ({ id }) => this.#revokeAndCheck(id, guard, options)),
     keys: (id, options) => this.listKeys(id, options),
-    ended: (lease) => void this.#open.delete(lease),
+    ended: (lease) => void this.#openLeases.delete(lease),
   };
 
   constructor(engine: ClientEngine, calls: ClusterCalls) {
@@ -86,12 +86,12 @@ export class Leases {
 
   /** Whether `close` has anything to revoke. */
   get hasOpen(): boolean {
-    return this.#open.size + this.#inFlight.size > 0;
+    return this.#openLeases.size + this.#inFlightLeases.size > 0;
   }
 
   /** Whether this client created the lease. */
   owns(lease: LeaseState): boolean {
-    return this.#own.has(lease);
+    return this.#ownedLeases.has(lease);
   }
 
   /** Grants a lease that this client renews. `timeoutMs` covers all attempts. */
@@ -113,7 +113,7 @@ export class Leases {
    * The lease's `grantError` reports whether the grant failed.
    */
   begin(ttlMs: number, options: TimedOptions): OpenLease {
-    if (this.#closed !== undefined) throw this.#closed;
+    if (this.#closedError !== undefined) throw this.#closedError;
     const [id, sent] = [this.#engine.randomId(), this.#engine.readClocks()];
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
     return this.#openGranted({ id, ttlMs, sent }, granting);
@@ -170,10 +170,10 @@ export class Leases {
    */
   async close(): Promise<void> {
     const closed = new KvorumError('CLOSED', 'the client was closed');
-    this.#closed = closed;
-    const returns = this.holders.completionsByLease(this.#open);
-    const leases = [...this.#inFlight, ...[...this.#open].map(toRevocable)];
-    for (const lease of [...this.#open]) lease.close(closed);
+    this.#closedError = closed;
+    const returns = this.lockCallbacks.completionsByLease(this.#openLeases);
+    const leases = [...this.#inFlightLeases, ...[...this.#openLeases].map(toRevocable)];
+    for (const lease of [...this.#openLeases]) lease.close(closed);
     // End the watches first, because a `withLock` or `lead` function may be waiting for one.
     endSubscriptions(this.#engine, closed);
     this.#engine.beginWait();
@@ -196,12 +196,12 @@ export class Leases {
     await scope.race(awaited).finally(() => scope.close());
   }
 
-  async #whileInFlight<T>(lease: Revocable, action: (lease: Revocable) => Promise<T>): Promise<T> {
-    this.#inFlight.add(lease);
+  async #whileInFlight<T>(lease: InFlightLease, action: (lease: InFlightLease) => Promise<T>): Promise<T> {
+    this.#inFlightLeases.add(lease);
     try {
       return await action(lease);
     } finally {
-      this.#inFlight.delete(lease);
+      this.#inFlightLeases.delete(lease);
     }
   }
 
@@ -210,8 +210,8 @@ export class Leases {
     granting?: Promise<unknown>,
   ): OpenLease {
     const lease = new OpenLease(this.#engine, this.#renewer, this.#leaseCalls, granted, granting);
-    this.#open.add(lease);
-    this.#own.add(lease);
+    this.#openLeases.add(lease);
+    this.#ownedLeases.add(lease);
     return lease;
   }
 
@@ -220,7 +220,7 @@ export class Leases {
    * grant is still tracked as in flight, so that a concurrent `close` cannot miss the lease.
    */
   async #tryToGrant<T>(ttlMs: number, options: WriteOptions, accept: (id: LeaseId) => T): Promise<T | undefined> {
-    if (this.#closed !== undefined) throw this.#closed;
+    if (this.#closedError !== undefined) throw this.#closedError;
     const id = this.#engine.randomId();
     const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
     const lease = { id, mayExist: granting.then(() => true, mayHaveBeenGranted) };
@@ -235,7 +235,7 @@ export class Leases {
         }
         throw error;
       }
-      if (this.#closed !== undefined) throw this.#closed;
+      if (this.#closedError !== undefined) throw this.#closedError;
       return accept(id);
     });
   }
@@ -261,7 +261,7 @@ export class Leases {
   }
 }
 
-function toRevocable({ id, grantError: rejection }: OpenLease): Revocable {
+function toRevocable({ id, grantError: rejection }: OpenLease): InFlightLease {
   return { id, mayExist: rejection.then((error) => error === undefined || mayHaveBeenGranted(error)) };
 }
 
@@ -274,12 +274,12 @@ class RenewedRegistration implements Registration {
   readonly #engine: ClientEngine;
   readonly #register: RegisterFunction;
   readonly #grant: () => Promise<OpenLease>;
-  readonly #lost = { cancel: (): void => void this.#begin() };
+  readonly #leaseLostListener = { cancel: (): void => void this.#begin() };
   #lease: OpenLease | undefined;
   /** The replacement lease, while the `register` function is writing its keys. */
-  #next: OpenLease | undefined;
+  #nextLease: OpenLease | undefined;
   #isClosed = false;
-  #failures = 0;
+  #failureCount = 0;
 
   constructor(engine: ClientEngine, register: RegisterFunction, lease: OpenLease, grant: () => Promise<OpenLease>) {
     this.#engine = engine;
@@ -294,9 +294,9 @@ class RenewedRegistration implements Registration {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    const lease = this.#lease ?? this.#next;
+    const lease = this.#lease ?? this.#nextLease;
     if (lease === undefined) return;
-    stopListening(lease.signal, this.#lost);
+    stopListening(lease.signal, this.#leaseLostListener);
     this.#lease = undefined;
     await lease[Symbol.asyncDispose]();
   }
@@ -307,10 +307,10 @@ class RenewedRegistration implements Registration {
 
   #hold(lease: OpenLease): void {
     this.#lease = lease;
-    this.#failures = 0;
+    this.#failureCount = 0;
     const { signal } = lease;
-    if (isAborted(signal)) this.#lost.cancel();
-    else listenTo(signal, this.#lost);
+    if (isAborted(signal)) this.#leaseLostListener.cancel();
+    else cancelOnAbort(signal, this.#leaseLostListener);
   }
 
   /** Grants a new lease and registers under it, retrying until both succeed. */
@@ -322,10 +322,10 @@ class RenewedRegistration implements Registration {
     let lease: OpenLease | undefined;
     try {
       lease = await this.#grant();
-      this.#next = lease;
+      this.#nextLease = lease;
       if (!this.#isClosed) await this.#register(lease);
       if (lease.isAlive && !this.#isClosed) {
-        this.#next = undefined;
+        this.#nextLease = undefined;
         this.#hold(lease);
         return;
       }
@@ -336,7 +336,7 @@ class RenewedRegistration implements Registration {
       if (lease === undefined && KvorumError.is(error, 'GUARD_FAILED')) return;
     }
     await lease?.[Symbol.asyncDispose]();
-    const retryMs = Math.min(retryMsMin * 2 ** this.#failures++, retryMsMax);
+    const retryMs = Math.min(retryMsMin * 2 ** this.#failureCount++, retryMsMax);
     this.#engine.pause(retryMs / 2, retryMs, () => void this.#begin());
   }
 

@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type ClockReading } from '../engine/liveness.js';
-import type { Alarm } from '../engine/timer-queue.js';
+import type { Timer } from '../engine/timer-queue.js';
 import type { CallOptions, Guard, WriteOptions } from '../options.js';
 import type { RenewedLease, LeaseRenewer } from './renewer.js';
 import type { Lease } from './types.js';
@@ -39,9 +39,9 @@ export class OpenLease implements Lease, RenewedLease {
   readonly #engine: ClientEngine;
   readonly #renewer: LeaseRenewer;
   readonly #calls: LeaseCalls;
-  readonly #alarm: Alarm;
+  readonly #timer: Timer;
   /** When the last successful grant or renewal was sent. */
-  #confirmed: ClockReading;
+  #lastRenewalSentAt: ClockReading;
   /** Why the lease ended. */
   #end: KvorumError | undefined;
   /** Created on first access to `signal`. */
@@ -61,9 +61,9 @@ export class OpenLease implements Lease, RenewedLease {
     this.#calls = calls;
     this.id = lease.id;
     this.ttlMs = lease.ttlMs;
-    this.#confirmed = lease.sent;
-    this.#alarm = engine.alarm(() => this.#onAlarm());
-    this.#scheduleAlarm(this.ttlMs * renewFraction);
+    this.#lastRenewalSentAt = lease.sent;
+    this.#timer = engine.createTimer(() => this.#onTimer());
+    this.#scheduleTimer(this.ttlMs * renewFraction);
     this.grantError = granting.then(
       () => void (this.#isGranted = true),
       (error: unknown) => {
@@ -98,7 +98,7 @@ export class OpenLease implements Lease, RenewedLease {
 
   remainingAt(now: ClockReading): number {
     if (this.#end !== undefined) return 0;
-    const remainingMs = this.#ttlMs - msBetween(this.#confirmed, now);
+    const remainingMs = this.#ttlMs - msBetween(this.#lastRenewalSentAt, now);
     if (remainingMs > 0) return remainingMs;
     this.#markLost('could not be renewed in time');
     return 0;
@@ -146,19 +146,19 @@ export class OpenLease implements Lease, RenewedLease {
   close(reason: KvorumError): void {
     if (this.#end !== undefined) return;
     this.#end = reason;
-    this.#alarm.clear();
+    this.#timer.clear();
     this.#calls.ended(this);
     this.#controller?.abort(reason);
   }
 
   onRenewed(sent: ClockReading): void {
-    if (this.#end !== undefined || sent.nowMs < this.#confirmed.nowMs) return;
-    this.#confirmed = sent;
-    this.#scheduleAlarm(this.ttlMs * renewFraction);
+    if (this.#end !== undefined || sent.nowMs < this.#lastRenewalSentAt.nowMs) return;
+    this.#lastRenewalSentAt = sent;
+    this.#scheduleTimer(this.ttlMs * renewFraction);
   }
 
   onRenewalFailed(): void {
-    if (this.isAlive) this.#scheduleAlarm(this.#engine.elapsedMs(this.#confirmed) + this.ttlMs * batchFraction);
+    if (this.isAlive) this.#scheduleTimer(this.#engine.elapsedMs(this.#lastRenewalSentAt) + this.ttlMs * batchFraction);
   }
 
   onNotFound(): void {
@@ -171,18 +171,18 @@ export class OpenLease implements Lease, RenewedLease {
   }
 
   /** Sets the alarm for `afterMs` after the last confirmation, or for the expiry if that is earlier. */
-  #scheduleAlarm(afterMs: number): void {
+  #scheduleTimer(afterMs: number): void {
     const stepMs = Math.min(batchMsMax, this.ttlMs * batchFraction);
-    const atMs = this.#confirmed.nowMs + afterMs;
+    const atMs = this.#lastRenewalSentAt.nowMs + afterMs;
     // Rounded down, so that renewals are batched.
-    this.#alarm.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#confirmed.nowMs + this.#ttlMs));
+    this.#timer.set(Math.min(Math.floor(atMs / stepMs) * stepMs, this.#lastRenewalSentAt.nowMs + this.#ttlMs));
   }
 
-  #onAlarm(): void {
+  #onTimer(): void {
     if (!this.isAlive) return;
-    this.#renewer.keep(this);
+    this.#renewer.scheduleRenewal(this);
     // Until the renewal completes, the next event is the expiry.
-    this.#alarm.set(this.#confirmed.nowMs + this.#ttlMs);
+    this.#timer.set(this.#lastRenewalSentAt.nowMs + this.#ttlMs);
   }
 
   #markLost(how: string): void {

@@ -25,13 +25,13 @@ export interface RenewedLease {
 export class LeaseRenewer {
   readonly #engine: ClientEngine;
   readonly #flush;
-  #due: RenewedLease[] = [];
+  #dueLeases: RenewedLease[] = [];
 
   constructor(engine: ClientEngine) {
     this.#engine = engine;
-    this.#flush = engine.alarm(() => {
-      const due = this.#due;
-      this.#due = [];
+    this.#flush = engine.createTimer(() => {
+      const due = this.#dueLeases;
+      this.#dueLeases = [];
       for (let at = 0; at < due.length; at += storeLimits.keptLeasesMax) {
         this.#send(due.slice(at, at + storeLimits.keptLeasesMax));
       }
@@ -39,8 +39,8 @@ export class LeaseRenewer {
   }
 
   /** Schedules a renewal, batched with all others that are due in this tick. */
-  keep(lease: RenewedLease): void {
-    this.#due.push(lease);
+  scheduleRenewal(lease: RenewedLease): void {
+    this.#dueLeases.push(lease);
     if (!this.#flush.isSet) this.#flush.set(this.#engine.nowMs());
   }
 

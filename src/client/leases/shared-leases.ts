@@ -21,7 +21,7 @@ export interface LeaseRequests {
 export interface SharedLease {
   readonly bucket: Bucket;
   readonly ttlMs: number;
-  readonly granted: Promise<LeaseId>;
+  readonly grantedId: Promise<LeaseId>;
   /** The lease id, or `undefined` until the grant has succeeded. */
   id: LeaseId | undefined;
   /** Settles when the latest grant or renewal of the lease completes. */
@@ -34,7 +34,7 @@ export interface SharedLease {
    * The number of keys that writes in flight will attach to the lease. Finished writes are not counted,
    * because they may have overwritten or deleted other keys of the lease.
    */
-  reserved: number;
+  reservedKeyCount: number;
 }
 
 /** A group of keys that expire at about the same time and can therefore share a lease. */
@@ -52,8 +52,8 @@ interface Bucket {
 }
 
 export interface Reservation {
-  readonly byTtl: ReadonlyMap<number, SharedLease>;
-  /** The distinct leases in `byTtl`. */
+  readonly leaseByTtl: ReadonlyMap<number, SharedLease>;
+  /** The distinct leases in `leaseByTtl`. */
   readonly leases: readonly SharedLease[];
   release(): void;
 }
@@ -68,7 +68,7 @@ const renewedForMs = 2 ** 25;
 export class SharedLeases {
   readonly #engine: ClientEngine;
   readonly #requests: LeaseRequests;
-  readonly #byBucket = new Map<string, SharedLease[]>();
+  readonly #leasesByBucket = new Map<string, SharedLease[]>();
 
   constructor(engine: ClientEngine, requests: LeaseRequests) {
     this.#engine = engine;
@@ -88,32 +88,32 @@ export class SharedLeases {
       group.ttlsMs.push(ttlMs);
       groups.set(bucket.name, group);
     }
-    const byTtl = new Map<number, SharedLease>();
+    const leaseByTtl = new Map<number, SharedLease>();
     const keysByLease = new Map<SharedLease, number>();
     for (const group of groups.values()) {
       const keys = group.ttlsMs.length;
       const lease = this.#leaseFor(group.bucket, Math.max(...group.ttlsMs), keys, now, untilMs);
-      lease.reserved += keys;
+      lease.reservedKeyCount += keys;
       keysByLease.set(lease, keys);
-      for (const ttlMs of group.ttlsMs) byTtl.set(ttlMs, lease);
+      for (const ttlMs of group.ttlsMs) leaseByTtl.set(ttlMs, lease);
     }
     const release = (): void => {
-      for (const [lease, keys] of keysByLease) lease.reserved -= keys;
+      for (const [lease, keys] of keysByLease) lease.reservedKeyCount -= keys;
     };
-    return { byTtl, leases: [...keysByLease.keys()], release };
+    return { leaseByTtl, leases: [...keysByLease.keys()], release };
   }
 
   /** Stops assigning keys to a lease, because the lease is full or has ended. */
   discard(lease: SharedLease): void {
     const { name } = lease.bucket;
-    const others = this.#byBucket.get(name)?.filter((other) => other !== lease) ?? [];
-    if (others.length === 0) this.#byBucket.delete(name);
-    else this.#byBucket.set(name, others);
+    const others = this.#leasesByBucket.get(name)?.filter((other) => other !== lease) ?? [];
+    if (others.length === 0) this.#leasesByBucket.delete(name);
+    else this.#leasesByBucket.set(name, others);
   }
 
   #leaseFor(bucket: Bucket, ttlMs: number, keys: number, now: ClockReading, untilMs: number): SharedLease {
-    for (const lease of this.#byBucket.get(bucket.name) ?? []) {
-      if (lease.reserved + keys > storeLimits.leaseKeysMax) continue;
+    for (const lease of this.#leasesByBucket.get(bucket.name) ?? []) {
+      if (lease.reservedKeyCount + keys > storeLimits.leaseKeysMax) continue;
       // Round down to whole milliseconds, so that writes within one millisecond do not each renew the lease.
       const elapsedMs = Math.floor(this.#engine.elapsedMs(lease.validFrom));
       if (lease.ttlMs - elapsedMs >= ttlMs) return lease;
@@ -126,28 +126,28 @@ export class SharedLeases {
   }
 
   #grant(bucket: Bucket, now: ClockReading, untilMs: number): SharedLease {
-    for (const [name, [first]] of this.#byBucket) {
-      if (first === undefined || first.bucket.endMs < now.nowMs) this.#byBucket.delete(name);
+    for (const [name, [first]] of this.#leasesByBucket) {
+      if (first === undefined || first.bucket.endMs < now.nowMs) this.#leasesByBucket.delete(name);
     }
     const ttlMs = bucket.leaseTtlMs;
-    const granted = this.#requests.grant(ttlMs, this.#remainingMs(untilMs)).then((id) => (lease.id = id));
+    const grantedId = this.#requests.grant(ttlMs, this.#remainingMs(untilMs)).then((id) => (lease.id = id));
     const lease: SharedLease = {
       bucket,
       ttlMs,
-      granted,
+      grantedId,
       id: undefined,
-      ready: granted,
+      ready: grantedId,
       validFrom: now,
       pendingUntilMs: untilMs,
-      reserved: 0,
+      reservedKeyCount: 0,
     };
-    this.#byBucket.set(bucket.name, [...(this.#byBucket.get(bucket.name) ?? []), lease]);
+    this.#leasesByBucket.set(bucket.name, [...(this.#leasesByBucket.get(bucket.name) ?? []), lease]);
     this.#discardOnFailure(lease);
     return lease;
   }
 
   #renew(lease: SharedLease, now: ClockReading, untilMs: number): SharedLease {
-    lease.ready = lease.granted.then((id) => this.#requests.renew(id, this.#remainingMs(untilMs)));
+    lease.ready = lease.grantedId.then((id) => this.#requests.renew(id, this.#remainingMs(untilMs)));
     lease.validFrom = now;
     lease.pendingUntilMs = Math.max(lease.pendingUntilMs, untilMs);
     this.#discardOnFailure(lease);

@@ -43,12 +43,12 @@ const guaranteedKeyCapacity = 1_000;
 export class TtlKeys {
   readonly #engine: ClientEngine;
   readonly #requests: TtlKeysRequests;
-  readonly #shared: SharedLeases;
+  readonly #sharedLeases: SharedLeases;
 
   constructor(engine: ClientEngine, requests: TtlKeysRequests) {
     this.#engine = engine;
     this.#requests = requests;
-    this.#shared = new SharedLeases(engine, requests);
+    this.#sharedLeases = new SharedLeases(engine, requests);
   }
 
   /**
@@ -65,14 +65,17 @@ export class TtlKeys {
     try {
       for (;;) {
         if (scope.end !== undefined) throw timed.describe(scope.end);
-        const { byTtl, leases, release } = this.#shared.reserve(timed.ttlsMs, untilMs);
+        const { leaseByTtl, leases, release } = this.#sharedLeases.reserve(timed.ttlsMs, untilMs);
         try {
           if (!(await this.#ready(leases, timed, untilMs, scope))) continue;
-          return await write((ttlMs) => defined(byTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'), remainingMs());
+          return await write(
+            (ttlMs) => defined(leaseByTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
+            remainingMs(),
+          );
         } catch (error) {
           if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
           const unusable = timed.isTransaction ? await this.#findEndedOrFull(leases, timed, remainingMs()) : leases;
-          for (const lease of unusable) this.#shared.discard(lease);
+          for (const lease of unusable) this.#sharedLeases.discard(lease);
           const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
           if (unusable.length === 0 || !mayRetry) throw error;
         } finally {
@@ -142,7 +145,7 @@ export class TtlKeys {
       isWaiting = false;
       alarm.clear();
     };
-    const alarm = this.#engine.alarm(() => {
+    const alarm = this.#engine.createTimer(() => {
       end();
       expire();
     });

@@ -99,12 +99,12 @@ async function readPem(given: PemInput | undefined): Promise<NamedText | undefin
     const { code } = error as NodeJS.ErrnoException;
     fault = `is not PEM text (no -----BEGIN line) and cannot be read as a file: ${code}`;
   }
-  const name = mayBeSecret.test(text) ? `the given value (${text.length} characters)` : text;
+  const name = possibleSecretPattern.test(text) ? `the given value (${text.length} characters)` : text;
   throw new KvorumError('CONFIG', `${option}: ${name} ${fault}`);
 }
 
 /** Matches text that may be a private key without its BEGIN and END lines. A path hardly ever matches. */
-const mayBeSecret = /\n|^[\w+/=-]{40,}$/;
+const possibleSecretPattern = /\n|^[\w+/=-]{40,}$/;
 
 const reloadMs = 60_000;
 /**
@@ -134,7 +134,7 @@ export class CredentialSource {
   /** The credentials were reloaded after a failure, and no connection has succeeded since. */
   #isRetryAfterReload = false;
   /** Resolves when the reload finishes or the wait for it times out. */
-  #waiting: Promise<void> | undefined;
+  #reloadWait: Promise<void> | undefined;
   #warning = '';
 
   /** `load` loads new credentials or rejects with the reason. If it is `undefined`, they never change. */
@@ -157,14 +157,14 @@ export class CredentialSource {
       (this.#hasFailed || this.#wasConnectionLost) && !this.#isLoading && passedMs >= reloadAfterFailureMs;
     if (this.#load !== undefined && (isDoubtful || isDue)) {
       const waitMs = isDue || this.#hasFailed ? reloadWaitMs : shortReloadWaitMs;
-      this.#waiting = this.#renew(this.#load, waitMs);
+      this.#reloadWait = this.#reload(this.#load, waitMs);
     }
-    await this.#waiting;
+    await this.#reloadWait;
     return this.#credentials;
   }
 
   /** An established connection was lost, possibly because the node no longer accepts the credentials. */
-  lost(): void {
+  onConnectionLost(): void {
     this.#wasConnectionLost = true;
     this.#isRetryAfterReload = false;
   }
@@ -178,7 +178,7 @@ export class CredentialSource {
     return this.#load !== undefined && (used !== this.#credentials || !this.#isRetryAfterReload);
   }
 
-  #renew(load: () => Promise<TlsCredentials>, waitMs: number): Promise<void> {
+  #reload(load: () => Promise<TlsCredentials>, waitMs: number): Promise<void> {
     const number = ++this.#loadCount;
     this.#loadedAtMs = this.#nowMs();
     this.#isLoading = true;
@@ -191,7 +191,7 @@ export class CredentialSource {
         platform.clearTimeout(timer);
         if (number === this.#loadCount) {
           this.#isRetryAfterReload = isRetryAfterReload;
-          this.#take(credentials);
+          this.#applyReloadResult(credentials);
         }
         resolve();
       };
@@ -199,7 +199,7 @@ export class CredentialSource {
     });
   }
 
-  #take(result: TlsCredentials | Error): void {
+  #applyReloadResult(result: TlsCredentials | Error): void {
     this.#isLoading = false;
     if (result instanceof Error) {
       this.#warn(result.message);

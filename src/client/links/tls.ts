@@ -27,7 +27,7 @@ export class TlsDial {
   #usedCredentials: TlsCredentials | undefined;
   /** TCP is connected, so a later failure is a failed handshake or a rejection by the node. */
   #isConnected = false;
-  #isOver = false;
+  #hasEnded = false;
   #isPeerKvorumNode = false;
 
   constructor(source: CredentialSource, keepsProcessAlive: boolean) {
@@ -46,7 +46,7 @@ export class TlsDial {
    */
   open(target: Target, callback: SocketCallback): void {
     void this.#source.current().then((credentials) => {
-      if (!this.#isOver) this.#begin(credentials, target, callback);
+      if (!this.#hasEnded) this.#begin(credentials, target, callback);
     });
   }
 
@@ -55,9 +55,9 @@ export class TlsDial {
    * different credentials.
    */
   end(isOpen: boolean): boolean {
-    this.#isOver = true;
+    this.#hasEnded = true;
     this.#socket?.destroy();
-    if (isOpen) this.#source.lost();
+    if (isOpen) this.#source.onConnectionLost();
     if (isOpen || !this.#isConnected || this.#usedCredentials === undefined) return false;
     return this.#source.failed(this.#usedCredentials);
   }
@@ -70,8 +70,8 @@ export class TlsDial {
     // certificate of the chain.
     const certificate = (): X509Certificate | undefined => (peerCertificate ??= socket.getPeerX509Certificate());
     const settle: SocketCallback = (error, socket) => {
-      if (this.#isOver) return;
-      this.#isOver = true;
+      if (this.#hasEnded) return;
+      this.#hasEnded = true;
       callback(error, socket);
     };
     const socket: TLSSocket = connect({
@@ -128,8 +128,8 @@ function verifyNodeIdentity(
       const wanted = cluster ?? parseIdentityUri(uri)?.cluster ?? '';
       const { kind } = verifyCertificate(peerCertificate, {
         cluster: wanted,
-        names: new Map(),
-        denied: new Set(),
+        identityByDnsName: new Map(),
+        denyList: new Set(),
       });
       if (kind !== 'node')
         return certificateRejection(peerCertificate, 'it is a user certificate, not a node certificate');

@@ -6,9 +6,9 @@ import { randomFillSync } from 'node:crypto';
 // A named import, because CommonJS transforms (jest with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
-import { codeHeader } from '../../base/http.js';
+import { errorCodeHeader } from '../../base/http.js';
 import { wireLimits } from '../../wire/limits.js';
-import { connectionHeader, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
+import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
 import { platform } from './platform.js';
 import { TlsDial, describeTlsError } from './tls.js';
@@ -42,11 +42,11 @@ const rejectionTimeoutMs = 1_000;
 export class WebSocketClient implements ClientNetwork {
   private readonly options: WebSocketClientOptions;
   private handler: ClientNetworkHandler | undefined;
-  private lastLink = 0;
+  private lastLinkId = 0;
   private readonly sockets = new Map<LinkId, WebSocket>();
   /** Every socket that has not ended, also those whose link is closed already. */
   private readonly liveSockets = new Set<WebSocket>();
-  private readonly drained: (() => void)[] = [];
+  private readonly drainCallbacks: (() => void)[] = [];
 
   constructor(options: WebSocketClientOptions) {
     this.options = options;
@@ -62,7 +62,7 @@ export class WebSocketClient implements ClientNetwork {
   }
 
   open(address: string): LinkId {
-    const link = ++this.lastLink;
+    const link = ++this.lastLinkId;
     const { credentials, keepsProcessAlive, token } = this.options;
     const dial = credentials === undefined ? undefined : new TlsDial(credentials, keepsProcessAlive);
     const masks = new FrameMasks(randomFillSync);
@@ -82,7 +82,7 @@ export class WebSocketClient implements ClientNetwork {
       return link;
     }
     socket.once('upgrade', (response) => {
-      const isDirect = isDirectLoopback(response.socket, response.headers[connectionHeader]);
+      const isDirect = isDirectLoopback(response.socket, response.headers[loopbackHeaderName]);
       if (isDirect || dial?.isPeerKvorumNode === true) masks.disable();
     });
     this.sockets.set(link, socket);
@@ -118,7 +118,7 @@ export class WebSocketClient implements ClientNetwork {
 
   /** Calls `done` once all sockets have ended: nothing of this network keeps the process alive then. */
   whenDrained(done: () => void): void {
-    this.drained.push(done);
+    this.drainCallbacks.push(done);
     if (this.liveSockets.size === 0) platform.setImmediate(() => this.reportDrained());
   }
 
@@ -142,7 +142,7 @@ export class WebSocketClient implements ClientNetwork {
     });
     socket.on('unexpected-response', (_request, response) => {
       const { statusCode: status = 0, headers } = response;
-      const code = headers[codeHeader];
+      const code = headers[errorCodeHeader];
       isDenied = code === 'DENIED';
       readRejection({ status, isNode: status === 403 || code !== undefined }, response, (description) => {
         fault ??= description;
@@ -164,7 +164,7 @@ export class WebSocketClient implements ClientNetwork {
   }
 
   private reportDrained(): void {
-    for (const done of this.drained.splice(0)) done();
+    for (const done of this.drainCallbacks.splice(0)) done();
   }
 }
 

@@ -57,14 +57,14 @@ export async function contendersBelow(
   prefix: string,
   below: Revision,
 ): Promise<readonly Contender[]> {
-  const entries = await search(kv, prefix, below).catch((error: unknown) => {
+  const entries = await searchContenders(kv, prefix, below).catch((error: unknown) => {
     if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
   });
   const found = entries ? parseContenders(prefix, entries) : (await readWaitQueue(kv, prefix, noTimeout)).contenders;
   return found.filter(({ token }) => token < below);
 }
 
-async function search(kv: WaitQueueCalls, prefix: string, below: Revision): Promise<Entry[] | undefined> {
+async function searchContenders(kv: WaitQueueCalls, prefix: string, below: Revision): Promise<Entry[] | undefined> {
   const found: Entry[] = [];
   const readIfOlder = (part: string): Step => ({
     transaction: {

@@ -3,10 +3,10 @@
 // the current leader.
 
 import { KvorumError } from '../../base/errors.js';
-import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../api.js';
-import type { RunningHolders } from '../leases/holders.js';
+import type { RunningLockCallbacks } from '../leases/holders.js';
 import type { BytesLike, WatchPosition } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
@@ -29,7 +29,7 @@ export interface Candidacy {
  */
 export async function lead<T>(
   locks: Locks,
-  holders: RunningHolders,
+  holders: RunningLockCallbacks,
   candidacy: Candidacy,
   fn: LeadFunction<T>,
 ): Promise<T> {
@@ -51,7 +51,7 @@ export async function lead<T>(
     // An abort only signals `fn` to stop. The candidate's key stays, and its lease is renewed, until `fn` has
     // returned.
     const stop = { cancel: (cause: unknown): void => term.markLost(aborted(cause)) };
-    if (signal !== undefined) listenTo(signal, stop);
+    if (signal !== undefined) cancelOnAbort(signal, stop);
     try {
       // Check again, because other tasks have run since the election, and `stop` is not called for an abort
       // that happened before it was registered.
@@ -76,7 +76,7 @@ function checkLeaderValue(value: BytesLike): string | Uint8Array {
   return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
 }
 
-interface Observer {
+interface ObserveOptions {
   readonly kv: Pick<Kvorum, 'watch' | 'range' | 'changesSince'>;
   readonly engine: ClientEngine;
   readonly name: string;
@@ -84,7 +84,7 @@ interface Observer {
 }
 
 /** Yields the current leader and each later one, or `undefined` while there is none. */
-export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, void, undefined> {
+export function leaders(observer: ObserveOptions): AsyncGenerator<Leader | undefined, void, undefined> {
   const returned = new WaitScope();
   const generator = leaderChanges(observer, returned);
   const finish = generator.return.bind(generator);
@@ -98,7 +98,7 @@ export function leaders(observer: Observer): AsyncGenerator<Leader | undefined, 
 }
 
 async function* leaderChanges(
-  observer: Observer,
+  observer: ObserveOptions,
   scope: WaitScope,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
   /** The token of the last reported leader; 0 for none. */
@@ -116,7 +116,7 @@ async function* leaderChanges(
 }
 
 /** Yields the list of candidates after each change. It uses a watch, and polls while the watch is stalled. */
-async function* watchCandidates(observer: Observer, scope: WaitScope): AsyncGenerator<readonly Contender[]> {
+async function* watchCandidates(observer: ObserveOptions, scope: WaitScope): AsyncGenerator<readonly Contender[]> {
   const { kv, engine, name, signal } = observer;
   const candidates = new Candidates(`${name}/`);
   for (;;) {
@@ -144,7 +144,7 @@ async function* watchCandidates(observer: Observer, scope: WaitScope): AsyncGene
  * compacted.
  */
 async function* poll(
-  { kv, signal }: Observer,
+  { kv, signal }: ObserveOptions,
   candidates: Candidates,
   scope: WaitScope,
 ): AsyncGenerator<readonly Contender[]> {

@@ -4,18 +4,18 @@
 
 import type { Revision } from '../../kv/commands.js';
 import type { WaitScope } from '../wait-scope.js';
-import { checkMode, conflicts, permitsOf, type Mode } from './modes.js';
+import { checkMode, conflicts, permitCount, type ContenderMode } from './modes.js';
 
 export interface LocalWaiter {
   readonly token: Revision;
-  readonly mode: Mode;
+  readonly mode: ContenderMode;
   /** Wakes the waiter. Set only while the waiter sleeps. */
   wake?: (() => void) | undefined;
 }
 
 export class LocalWaiters {
   /** The number of calls in progress, including those whose key is still being written. */
-  calls = 0;
+  activeCallCount = 0;
   /**
    * No holder or waiter of the lock has a fencing token below this revision. Later arrivals always get larger
    * tokens, so this stays true.
@@ -35,7 +35,7 @@ export class LocalWaiters {
     const previous = this.#waiters[at - 1];
     if (previous !== undefined) checkMode(this.#name, waiter.mode, previous.mode);
     this.#waiters.splice(at, 0, waiter);
-    for (const unblocked of this.#unblocked()) if (unblocked === waiter) return false;
+    for (const unblocked of this.#unblockedWaiters()) if (unblocked === waiter) return false;
     return true;
   }
 
@@ -50,18 +50,18 @@ export class LocalWaiters {
   remove(waiter: LocalWaiter): void {
     const at = this.#waiters.indexOf(waiter);
     if (at >= 0) this.#waiters.splice(at, 1);
-    for (const next of this.#unblocked()) {
+    for (const next of this.#unblockedWaiters()) {
       next.wake?.();
       next.wake = undefined;
     }
   }
 
   /** Yields the waiters at the front of the list that are not blocked by earlier waiters of this client. */
-  *#unblocked(): Generator<LocalWaiter> {
+  *#unblockedWaiters(): Generator<LocalWaiter> {
     const [first] = this.#waiters;
     if (first === undefined) return;
     for (const [at, waiter] of this.#waiters.entries()) {
-      if (at >= permitsOf(waiter.mode) && conflicts(waiter.mode, first.mode)) return;
+      if (at >= permitCount(waiter.mode) && conflicts(waiter.mode, first.mode)) return;
       yield waiter;
     }
   }

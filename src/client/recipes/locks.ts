@@ -13,7 +13,7 @@ import type { Guard, LeaseState } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
 import { WaitQueue, type Contender, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
 import { LocalWaiters } from './local-waiters.js';
-import { permitsOf, type LockMode, type Mode } from './modes.js';
+import { permitCount, type LockMode, type ContenderMode } from './modes.js';
 import { OpenLock } from './open-lock.js';
 import { LocalMutex } from './local-mutex.js';
 import type { Lock } from './types.js';
@@ -31,8 +31,8 @@ export interface LockRequest {
 }
 
 /** A request for a lock or for leadership in an election, with the value to store in the contender's key. */
-export interface Contention extends Omit<LockRequest, 'mode'> {
-  readonly mode: Mode;
+export interface ContenderRequest extends Omit<LockRequest, 'mode'> {
+  readonly mode: ContenderMode;
   readonly value: string | Uint8Array;
 }
 
@@ -55,14 +55,14 @@ export class Locks {
   readonly #calls: LocksCalls;
   readonly #mutex = new LocalMutex();
   /** This client's waiters, by lock name. An entry exists while at least one call waits. */
-  readonly #local = new Map<string, LocalWaiters>();
+  readonly #waitersByName = new Map<string, LocalWaiters>();
   /**
    * Attempts that were abandoned while the write that joins the wait queue is still in flight, by contender
    * key.
    */
-  readonly #abandoned = new Map<string, Promise<unknown>>();
+  readonly #abandonedWritesByKey = new Map<string, Promise<unknown>>();
   /** Held locks by key; bounded by the number of keys that this client's leases may have. */
-  readonly #held = new Map<string, OpenLock>();
+  readonly #heldLocksByKey = new Map<string, OpenLock>();
 
   constructor(engine: ClientEngine, calls: LocksCalls) {
     this.#engine = engine;
@@ -86,12 +86,12 @@ export class Locks {
 
   /** Marks a lock of this client as lost after the cluster rejected a write guarded by it. */
   guardFailed({ key, token }: Guard, error: KvorumError): void {
-    const lock = this.#held.get(key);
+    const lock = this.#heldLocksByKey.get(key);
     if (lock?.token === token) lock.markLost(error);
   }
 
   /** `isRetry`: the caller has contended before, so it keeps retrying through an outage. */
-  async acquire(request: Contention, isRetry = false): Promise<OpenLock> {
+  async acquire(request: ContenderRequest, isRetry = false): Promise<OpenLock> {
     const { name, waitMs, signal } = request;
     const scope = new WaitScope();
     try {
@@ -126,9 +126,14 @@ export class Locks {
     }
   }
 
-  async #acquireWith(lease: LeaseState, request: Contention, waiting: WaitScope, own?: OpenLease): Promise<OpenLock> {
+  async #acquireWith(
+    lease: LeaseState,
+    request: ContenderRequest,
+    waiting: WaitScope,
+    ownedLease?: OpenLease,
+  ): Promise<OpenLock> {
     const { name, waitMs } = request;
-    const waitQueue = new WaitQueue(this.#calls.kv, name, lease, own?.grantError);
+    const waitQueue = new WaitQueue(this.#calls.kv, name, lease, ownedLease?.grantError);
     const scope = new WaitScope();
     const lost = (cause: unknown): KvorumError => {
       if (KvorumError.is(cause)) return cause;
@@ -144,16 +149,23 @@ export class Locks {
       // With `waitMs: 0` the call must not hang during an outage. If the lock has its own lease, the grant
       // fails and ends the call. A lease from the caller may outlive the outage, so that case needs a
       // timeout.
-      if (waitMs === 0 && own === undefined) {
+      if (waitMs === 0 && ownedLease === undefined) {
         const { timeoutMs } = this.#calls;
         scope.endAfter(this.#engine, timeoutMs, () => noResponseError(name, timeoutMs));
       }
       const awaited = this.#acquireSerialized(waitQueue, request, scope);
       const token = await waiting.race(awaited, () => scope.stop(waiting.end ?? lost(undefined)));
       const releaseLocalMutex = (): void => this.#mutex.leave(waitQueue.key);
-      const ended = (): void => void this.#held.delete(waitQueue.key);
-      const lock = new OpenLock(this.#engine, waitQueue, { name, token, lease, own, releaseLocalMutex, ended });
-      if (lock.isHeld) this.#held.set(waitQueue.key, lock);
+      const onEnded = (): void => void this.#heldLocksByKey.delete(waitQueue.key);
+      const lock = new OpenLock(this.#engine, waitQueue, {
+        name,
+        token,
+        lease,
+        ownedLease,
+        releaseLocalMutex,
+        onEnded,
+      });
+      if (lock.isHeld) this.#heldLocksByKey.set(waitQueue.key, lock);
       return lock;
     } finally {
       scope.close();
@@ -161,27 +173,28 @@ export class Locks {
   }
 
   /** Tasks that share a lease share one key, so a local mutex serializes them. */
-  async #acquireSerialized(waitQueue: WaitQueue, request: Contention, scope: WaitScope): Promise<Revision> {
+  async #acquireSerialized(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { key } = waitQueue;
     if (this.#mutex.isTaken(key)) warnIfNested(request.name);
     await this.#mutex.take(key, scope);
     try {
       // An abandoned attempt does not hold the mutex, or `tryLock` would mistake it for a task that wants the
       // lock.
-      const abandoned = this.#abandoned.get(key);
+      const abandoned = this.#abandonedWritesByKey.get(key);
       if (abandoned !== undefined) await scope.race(abandoned);
       return await this.#enterAndWait(waitQueue, request, scope);
     } catch (error) {
-      const forget = (): void => void this.#abandoned.delete(key);
-      if (waitQueue.entering !== undefined) this.#abandoned.set(key, waitQueue.entering.then(forget, forget));
+      const forget = (): void => void this.#abandonedWritesByKey.delete(key);
+      if (waitQueue.pendingEnqueue !== undefined)
+        this.#abandonedWritesByKey.set(key, waitQueue.pendingEnqueue.then(forget, forget));
       this.#mutex.leave(key);
       throw error;
     }
   }
 
-  async #enterAndWait(waitQueue: WaitQueue, request: Contention, scope: WaitScope): Promise<Revision> {
+  async #enterAndWait(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { name, mode, value, waitMs } = request;
-    const local = this.#local.get(name) ?? new LocalWaiters(name);
+    const localWaiters = this.#waitersByName.get(name) ?? new LocalWaiters(name);
     const onBlocked = ({ token }: Contender): void => {
       if (waitMs === 0) throw heldError(name, `its holder has fencing token ${token}`, { waitMs, token });
       warnIfNested(name);
@@ -189,33 +202,33 @@ export class Locks {
     const awaitLock = async (position: QueuePosition): Promise<void> => {
       const [{ kv }, { key }] = [this.#calls, waitQueue];
       const waiter = new Waiter(
-        { kv, engine: this.#engine, name, key, mode, local, waitScope: scope, onBlocked },
+        { kv, engine: this.#engine, name, key, mode, localWaiters, waitScope: scope, onBlocked },
         position,
       );
       const isLong = position.sample?.isComplete === false && mode !== 'shared';
       if (waitMs === 0) return waiter.wait(isLong);
       const own = { token: position.token, mode };
       try {
-        const sleeps = local.add(own);
+        const sleeps = localWaiters.add(own);
         if (sleeps) {
           warnIfNested(name);
-          await local.sleep(own, scope);
+          await localWaiters.sleep(own, scope);
         }
         await waiter.wait(sleeps || isLong);
       } finally {
-        local.remove(own);
+        localWaiters.remove(own);
       }
     };
     // If earlier calls of this client already want all permits, this call will sleep first. It reads no keys
     // on entry, because they would be outdated when it wakes.
-    const isBehind = waitMs !== 0 && mode !== 'shared' && local.calls >= permitsOf(mode);
-    const sampleSize = isBehind ? 0 : permitsOf(mode) + extraSampleKeys;
-    this.#local.set(name, local);
-    local.calls++;
+    const isBehind = waitMs !== 0 && mode !== 'shared' && localWaiters.activeCallCount >= permitCount(mode);
+    const sampleSize = isBehind ? 0 : permitCount(mode) + extraSampleKeys;
+    this.#waitersByName.set(name, localWaiters);
+    localWaiters.activeCallCount++;
     try {
       return await waitQueue.wait({ value, sampleSize, awaitLock }, scope);
     } finally {
-      if (--local.calls === 0) this.#local.delete(name);
+      if (--localWaiters.activeCallCount === 0) this.#waitersByName.delete(name);
     }
   }
 }

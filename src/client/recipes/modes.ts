@@ -14,19 +14,23 @@ export type LockMode = 'exclusive' | 'shared' | `places ${number}`;
  * `candidate` is the mode of elections. It behaves like `exclusive`, but the application chooses the value of
  * the key.
  */
-export type Mode = LockMode | 'candidate';
+export type ContenderMode = LockMode | 'candidate';
 
 /** A waiter is blocked while at least this many earlier contenders conflict with it. */
-export function permitsOf(mode: Mode): number {
+export function permitCount(mode: ContenderMode): number {
   return mode.startsWith('places') ? Number(mode.slice('places '.length)) : 1;
 }
 
-export function conflicts(mode: Mode, other: string): boolean {
+export function conflicts(mode: ContenderMode, other: string): boolean {
   return mode !== 'shared' || other !== 'shared';
 }
 
 /** The contenders that conflict with `mode`. Throws as `checkMode` does. */
-export function findConflicting(name: string, mode: Mode, contenders: readonly Contender[]): readonly Contender[] {
+export function findConflicting(
+  name: string,
+  mode: ContenderMode,
+  contenders: readonly Contender[],
+): readonly Contender[] {
   if (mode === 'candidate') return contenders;
   return contenders.filter(({ entry }) => {
     // Keys of etcd's own recipes have no value: their locks are exclusive.
@@ -37,7 +41,7 @@ export function findConflicting(name: string, mode: Mode, contenders: readonly C
 }
 
 /** Throws INVALID_ARGUMENT if `mode` and `other` disagree about the number of permits of a semaphore. */
-export function checkMode(name: string, mode: Mode, other: string): void {
+export function checkMode(name: string, mode: ContenderMode, other: string): void {
   const isSemaphore = mode.startsWith('places') || other.startsWith('places');
   if (!isSemaphore || mode === other || mode === 'candidate') return;
   const describeMode = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);

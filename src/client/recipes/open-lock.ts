@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { listenTo, stopListening } from '../abort-signals.js';
+import { cancelOnAbort, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { CallOptions, LeaseState } from '../options.js';
@@ -12,9 +12,9 @@ import type { WaitQueue } from './wait-queue.js';
 import type { Lock } from './types.js';
 import { showFields } from '../printable.js';
 
-const defaultReleaseMs = 10_000;
+const defaultReleaseTimeoutMs = 10_000;
 /** Stands in for the "released" error, which takes 30 µs to create and is rarely read. */
-const released = Symbol('released');
+const releasedSentinel = Symbol('released');
 
 export class OpenLock implements Lock {
   readonly name: string;
@@ -23,14 +23,14 @@ export class OpenLock implements Lock {
   readonly #engine: ClientEngine;
   readonly #waitQueue: WaitQueue;
   /** The lease that was granted for this lock alone, or `undefined` if the caller supplied the lease. */
-  readonly #own: OpenLease | undefined;
+  readonly #ownedLease: OpenLease | undefined;
   /** Releases the local mutex, so that this client's next call for the same lock and lease can start. */
   readonly #releaseLocalMutex: () => void;
   /** Called when the lock is no longer held. */
-  readonly #ended: () => void;
-  readonly #lost = { cancel: (cause: unknown): void => this.#finish(cause) };
+  readonly #onEnded: () => void;
+  readonly #leaseLossListener = { cancel: (cause: unknown): void => this.#finish(cause) };
   /** The reason why the lock is no longer held, or `undefined` while it is held. */
-  #end: unknown;
+  #endReason: unknown;
   /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
   #release: Promise<void> | undefined;
@@ -44,9 +44,9 @@ export class OpenLock implements Lock {
       readonly name: string;
       readonly token: Revision;
       readonly lease: LeaseState;
-      readonly own: OpenLease | undefined;
+      readonly ownedLease: OpenLease | undefined;
       readonly releaseLocalMutex: () => void;
-      readonly ended: () => void;
+      readonly onEnded: () => void;
     },
   ) {
     this.#engine = engine;
@@ -54,10 +54,10 @@ export class OpenLock implements Lock {
     this.name = held.name;
     this.token = held.token;
     this.lease = held.lease;
-    this.#own = held.own;
+    this.#ownedLease = held.ownedLease;
     this.#releaseLocalMutex = held.releaseLocalMutex;
-    this.#ended = held.ended;
-    listenTo(this.lease.signal, this.#lost);
+    this.#onEnded = held.onEnded;
+    cancelOnAbort(this.lease.signal, this.#leaseLossListener);
     if (this.lease.signal.aborted) this.#finish(this.lease.signal.reason);
   }
 
@@ -66,7 +66,7 @@ export class OpenLock implements Lock {
   }
 
   get isHeld(): boolean {
-    return this.#end === undefined && this.lease.isAlive;
+    return this.#endReason === undefined && this.lease.isAlive;
   }
 
   get signal(): AbortSignal {
@@ -81,12 +81,12 @@ export class OpenLock implements Lock {
     const isFirst = this.#release === undefined;
     // Stop work under the lock first. `isHeld` checks the clock, so an expired lease is reported as the
     // reason.
-    if (this.isHeld) this.#finish(released);
+    if (this.isHeld) this.#finish(releasedSentinel);
     const time = { timeoutMs: options.timeoutMs, signal: options.signal };
     this.#release ??= this.#deleteKey(time);
     if (isFirst) this.#release.then(this.#releaseLocalMutex, this.#releaseLocalMutex);
     const scope = new WaitScope();
-    const { timeoutMs = defaultReleaseMs, signal } = options;
+    const { timeoutMs = defaultReleaseTimeoutMs, signal } = options;
     try {
       const message = `release of lock ${this.name}`;
       scope.endWith(signal, (cause) => releasePendingError('ABORTED', `${message} was aborted`, cause));
@@ -108,10 +108,10 @@ export class OpenLock implements Lock {
    * final once the release has completed.
    */
   get lossReason(): unknown {
-    if (this.#wasDeleted && this.#end === released) {
+    if (this.#wasDeleted && this.#endReason === releasedSentinel) {
       return new KvorumError('GUARD_FAILED', 'its key was deleted, or its lease was revoked');
     }
-    return this.isHeld || this.#end === released ? undefined : this.#end;
+    return this.isHeld || this.#endReason === releasedSentinel ? undefined : this.#endReason;
   }
 
   /**
@@ -126,22 +126,24 @@ export class OpenLock implements Lock {
   async #deleteKey(options: CallOptions): Promise<void> {
     const [began, remainingMs] = [this.#engine.readClocks(), this.lease.remainingMs];
     const guard = { key: this.key, token: this.token };
-    const existed = await (this.#own?.revokeAndCheck(guard, options) ?? this.#waitQueue.leave(this.token));
+    const existed = await (this.#ownedLease?.revokeAndCheck(guard, options) ?? this.#waitQueue.leave(this.token));
     // A missing key counts as deleted only if the lease cannot have expired yet. Otherwise the key may have
     // expired during a slow release, after the holder had finished its work.
     this.#wasDeleted = !existed && this.#engine.elapsedMs(began) < remainingMs;
   }
 
   #finish(cause: unknown): void {
-    if (this.#end !== undefined) return;
-    this.#end = cause;
-    this.#ended();
-    stopListening(this.lease.signal, this.#lost);
+    if (this.#endReason !== undefined) return;
+    this.#endReason = cause;
+    this.#onEnded();
+    stopListening(this.lease.signal, this.#leaseLossListener);
     this.#controller?.abort(this.#reason);
   }
 
   get #reason(): unknown {
-    return this.#end === released ? new KvorumError('ABORTED', `lock ${this.name} was released`) : this.#end;
+    return this.#endReason === releasedSentinel
+      ? new KvorumError('ABORTED', `lock ${this.name} was released`)
+      : this.#endReason;
   }
 
   static {

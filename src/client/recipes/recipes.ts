@@ -73,7 +73,7 @@ export class Recipes {
     let result: T;
     try {
       if (!lock.isHeld) throw lock.lossReason;
-      result = await this.#leases.holders.run(lock, () => fn(lock));
+      result = await this.#leases.lockCallbacks.run(lock, () => fn(lock));
     } finally {
       await lock[Symbol.asyncDispose]();
     }
@@ -87,7 +87,7 @@ export class Recipes {
   async lead<T>(name: string, fn: LeadFunction<T>, options: LeadOptions): Promise<T> {
     const candidacy = parseCandidacy(name, check.checkOptions(options, 'lead'));
     check.checkFunction(fn, 'lead');
-    return lead(this.#locks, this.#leases.holders, candidacy, fn);
+    return lead(this.#locks, this.#leases.lockCallbacks, candidacy, fn);
   }
 
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {

@@ -61,16 +61,16 @@ export class WaitQueue {
   readonly #kv: WaitQueueCalls;
   readonly #prefix: string;
   readonly #lease: LeaseState;
-  readonly #granted: Promise<unknown>;
+  readonly #leaseGrant: Promise<unknown>;
   readonly key: string;
-  #entering: Promise<unknown> | undefined;
+  #pendingEnqueue: Promise<unknown> | undefined;
 
   /** `granted` resolves when the lease's grant completes. If the grant failed, the lease's signal aborts. */
   constructor(kv: WaitQueueCalls, name: string, lease: LeaseState, granted: Promise<unknown> = Promise.resolve()) {
     this.#kv = kv;
     this.#prefix = `${name}/`;
     this.#lease = lease;
-    this.#granted = granted;
+    this.#leaseGrant = granted;
     this.key = `${this.#prefix}${lease.id.toString(16)}`;
   }
 
@@ -79,18 +79,18 @@ export class WaitQueue {
    * that call was abandoned. Until then the abandoned call deletes any key that it finds at `key`, so no
    * other task may use that key.
    */
-  get entering(): Promise<unknown> | undefined {
-    return this.#entering;
+  get pendingEnqueue(): Promise<unknown> | undefined {
+    return this.#pendingEnqueue;
   }
 
   /** Resolves with the token once the lock is acquired. On failure the key is deleted, now or later. */
   async wait(plan: EnqueuePlan, scope: WaitScope): Promise<Revision> {
     const entering = this.#enter(plan);
-    this.#entering = entering;
+    this.#pendingEnqueue = entering;
     try {
       const position = await scope.race(entering);
       // Wait for the grant: until it succeeds, the lease id could belong to another client's lease.
-      await scope.race(this.#granted);
+      await scope.race(this.#leaseGrant);
       await plan.awaitLock(position);
       return position.token;
     } catch (error) {

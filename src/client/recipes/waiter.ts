@@ -18,7 +18,7 @@ import { nextOrStall } from '../watch/stalls.js';
 import { contendersBetween, contendersBelow } from './earlier-contenders.js';
 import type { Contender, WaitQueueCalls, QueuePosition } from './wait-queue.js';
 import type { LocalWaiters } from './local-waiters.js';
-import { findConflicting, permitsOf, type Mode } from './modes.js';
+import { findConflicting, permitCount, type ContenderMode } from './modes.js';
 import { noTimeout } from './retry-txn.js';
 
 export interface WaiterOptions {
@@ -26,8 +26,8 @@ export interface WaiterOptions {
   readonly engine: ClientEngine;
   readonly name: string;
   readonly key: string;
-  readonly mode: Mode;
-  readonly local: LocalWaiters;
+  readonly mode: ContenderMode;
+  readonly localWaiters: LocalWaiters;
   readonly waitScope: WaitScope;
   /** Called before each wait for a blocker. An exception from this callback ends the attempt. */
   onBlocked(blocker: Contender): void;
@@ -48,24 +48,24 @@ export class Waiter {
   readonly #permits: number;
   /** The known blockers, oldest first. Some may have left the wait queue already. */
   #blockers: readonly Contender[] = [];
-  #floor: Revision;
+  #floorRevision: Revision;
   /**
    * A revision at which all blockers and the waiter's own key existed, or `undefined` if they must be checked
    * again.
    */
-  #confirmedAt: Revision | undefined;
+  #confirmedRevision: Revision | undefined;
 
   constructor(options: WaiterOptions, { token, sample }: QueuePosition) {
     this.#options = options;
     this.#prefix = `${options.name}/`;
     this.#token = token;
-    this.#permits = permitsOf(options.mode);
-    this.#floor = token;
+    this.#permits = permitCount(options.mode);
+    this.#floorRevision = token;
     if (sample === undefined) return;
     const earlier = sample.contenders.filter((contender) => contender.token < token);
     const blockers = findConflicting(options.name, options.mode, earlier);
     if (!sample.isComplete) return;
-    [this.#blockers, this.#floor, this.#confirmedAt] = [blockers, 0, token];
+    [this.#blockers, this.#floorRevision, this.#confirmedRevision] = [blockers, 0, token];
   }
 
   /**
@@ -73,52 +73,55 @@ export class Waiter {
    * whether earlier contenders exist, and searches for them at once.
    */
   async wait(expectsBlockers: boolean): Promise<void> {
-    const { waitScope: scope, local, mode, onBlocked } = this.#options;
+    const { waitScope: scope, localWaiters, mode, onBlocked } = this.#options;
     let hasOlder = expectsBlockers;
     let mayUseHistory = true;
     // Force a new check to get a recent revision. The waiter may have slept since it joined, and a watch from
     // an old revision makes the node read history.
-    if (expectsBlockers) this.#confirmedAt = undefined;
+    if (expectsBlockers) this.#confirmedRevision = undefined;
     for (;;) {
       if (hasOlder && !this.#isComplete) {
         await scope.race(this.#lowerFloor(mayUseHistory));
         mayUseHistory = false;
       }
-      hasOlder = this.#confirmedAt === undefined && (await scope.race(this.#confirm()));
+      hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirm()));
       const nearest = this.#blockers.slice(-this.#permits);
       if (nearest[0] !== undefined && nearest.length === this.#permits) {
         onBlocked(nearest[0]);
-        await this.#waitForRelease(nearest, this.#confirmedAt ?? this.#token);
-        [this.#confirmedAt, mayUseHistory] = [undefined, true];
+        await this.#waitForRelease(nearest, this.#confirmedRevision ?? this.#token);
+        [this.#confirmedRevision, mayUseHistory] = [undefined, true];
       } else if (this.#isComplete) {
         break;
       } else {
-        this.#confirmedAt = undefined;
+        this.#confirmedRevision = undefined;
       }
     }
     // Record for this client's other waiters that no older contender is left. A shared waiter cannot, because
     // it has not tracked the shared holders before it.
     if (mode !== 'shared')
-      local.lowestTokenBound = Math.max(local.lowestTokenBound, this.#blockers[0]?.token ?? this.#token);
+      localWaiters.lowestTokenBound = Math.max(localWaiters.lowestTokenBound, this.#blockers[0]?.token ?? this.#token);
   }
 
   get #isComplete(): boolean {
-    return this.#floor <= this.#options.local.lowestTokenBound;
+    return this.#floorRevision <= this.#options.localWaiters.lowestTokenBound;
   }
 
   /** Finds further blockers below the floor. */
   async #lowerFloor(mayUseHistory: boolean): Promise<void> {
-    const { kv, local } = this.#options;
+    const { kv, localWaiters } = this.#options;
     const changesMax = 16 * this.#permits + 32;
-    this.#confirmedAt = undefined;
+    this.#confirmedRevision = undefined;
     for (let size = 2 * this.#permits + 2; mayUseHistory && size <= windowRevisionsMax; size *= 4) {
-      const window = { from: Math.max(this.#floor - size, local.lowestTokenBound, 1), below: this.#floor };
+      const window = {
+        from: Math.max(this.#floorRevision - size, localWaiters.lowestTokenBound, 1),
+        below: this.#floorRevision,
+      };
       const arrived = await contendersBetween(kv, this.#prefix, window, changesMax);
       if (arrived === undefined) break;
       this.#prepend(arrived, window.from === 1 ? 0 : window.from);
       if (this.#isComplete || this.#blockers.length >= this.#permits) return;
     }
-    this.#prepend(await contendersBelow(kv, this.#prefix, this.#floor), 0);
+    this.#prepend(await contendersBelow(kv, this.#prefix, this.#floorRevision), 0);
   }
 
   /**
@@ -129,7 +132,7 @@ export class Waiter {
     const { name, mode } = this.#options;
     const all = [...findConflicting(name, mode, contenders), ...this.#blockers];
     this.#blockers = all.slice(-this.#permits);
-    this.#floor = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
+    this.#floorRevision = all.length > this.#permits ? (this.#blockers[0]?.token ?? floor) : floor;
   }
 
   /**
@@ -140,7 +143,7 @@ export class Waiter {
     const needsRevisionBelow = !this.#isComplete && this.#blockers.length < this.#permits;
     try {
       const below = await this.#read(needsRevisionBelow ? [this.#noKeyBelowFloorStep()] : []);
-      if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floor = 0;
+      if (below?.succeeded === true || below?.results[0]?.transaction?.succeeded === true) this.#floorRevision = 0;
     } catch (error) {
       // There are more keys under the name than a transaction may compare.
       if (!needsRevisionBelow || !KvorumError.is(error, 'TOO_LARGE')) throw error;
@@ -160,7 +163,7 @@ export class Waiter {
       throw new KvorumError('GUARD_FAILED', message);
     }
     this.#blockers = this.#blockers.filter(({ token }, at) => results[at]?.entry?.createRevision === token);
-    this.#confirmedAt = revision;
+    this.#confirmedRevision = revision;
     return results[gets.length]?.transaction;
   }
 
@@ -172,7 +175,7 @@ export class Waiter {
     const prefix = this.#prefix;
     const allShared = { transaction: { compare: [{ prefix, value: 'shared' }] } };
     const failure = this.#options.mode === 'shared' ? [allShared] : [];
-    return { transaction: { compare: [{ prefix, createRevision: { '>': this.#floor - 1 } }], failure } };
+    return { transaction: { compare: [{ prefix, createRevision: { '>': this.#floorRevision - 1 } }], failure } };
   }
 
   /**

@@ -17,7 +17,7 @@ import * as check from '../arguments.js';
 import { formatKey } from '../call-errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
-import { transactionTooLarge } from '../engine/transaction-limits.js';
+import { findTransactionLimitError } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
@@ -48,17 +48,17 @@ export interface TransactCalls {
 type PageQuery = Omit<RangeOperation, 'kind'>;
 
 /** The state shared by all attempts of one `transact` call. */
-interface Call {
+interface TransactContext {
   readonly engine: ClientEngine;
   readonly calls: TransactCalls;
   /** Ends when the signal aborts, the deadline passes or the client is closed. */
   readonly waitScope: WaitScope;
   readonly deadlineMs: number;
-  timedOut(): KvorumError;
+  timeoutError(): KvorumError;
 }
 
 /** A key that changed after it was read. */
-export interface Changed {
+export interface ChangedKey {
   readonly key: string;
   readonly readRevision: Revision;
   /** The key's current `modRevision`, or 0 if the key no longer exists. */
@@ -69,9 +69,9 @@ export interface Changed {
  * The result of a commit: `revision` on success, or on a conflict the `changed` keys that could be
  * identified.
  */
-interface Commit {
+interface CommitResult {
   readonly revision?: Revision;
-  readonly changed?: readonly Changed[];
+  readonly changed?: readonly ChangedKey[];
 }
 
 /**
@@ -79,12 +79,12 @@ interface Commit {
  * the attempt may commit. `failed`: the attempt will never commit. `unawaited`: the attempt failed because
  * the function did not await all work that uses the scope.
  */
-type State = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
+type AttemptState = 'running' | 'returned' | 'finished' | 'failed' | 'unawaited';
 
 const emptyTransaction: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
 
 export class Attempt implements TransactionScope {
-  private readonly call: Call;
+  private readonly call: TransactContext;
   /** The revision of all reads; set by the first response. */
   private pinnedRevision: Revision | undefined;
   /** The modRevision of each key as it was read; 0: it did not exist. */
@@ -92,9 +92,9 @@ export class Attempt implements TransactionScope {
   private readonly spansRead: KeySpan[] = [];
   private readonly buffer = new WriteBuffer();
   private isDetached = false;
-  private readonly conditions: Promise<unknown>[] = [];
-  private state: State = 'running';
-  private pendingReads = 0;
+  private readonly commitPrerequisites: Promise<unknown>[] = [];
+  private state: AttemptState = 'running';
+  private pendingReadCount = 0;
   private isExpired = false;
   /**
    * True if the function threw while a read was pending. The code that awaits that read is allowed to keep
@@ -104,7 +104,7 @@ export class Attempt implements TransactionScope {
   /** The pinned revision was compacted, so it can no longer be read. */
   private isCompacted = false;
 
-  constructor(call: Call) {
+  constructor(call: TransactContext) {
     this.call = call;
   }
 
@@ -113,22 +113,22 @@ export class Attempt implements TransactionScope {
     return {
       savepoint: () => buffer.savepoint(),
       size: () => ({
-        operations: buffer.operations + this.keysRead.size + this.spansRead.length,
+        operationCount: buffer.operationCount + this.keysRead.size + this.spansRead.length,
         bytes: buffer.bytes,
-        expectations: buffer.expectations.length,
-        reads: this.keysRead.size + this.spansRead.length,
+        expectationCount: buffer.expectations.length,
+        readCount: this.keysRead.size + this.spansRead.length,
       }),
       hasWritten: (key) => buffer.writes.has(check.checkKey(key)),
       waitFor: (condition) => {
         condition.catch(() => undefined);
-        this.conditions.push(condition);
+        this.commitPrerequisites.push(condition);
       },
       detach: () => this.detach(),
     };
   }
 
   get isReading(): boolean {
-    return this.pendingReads > 0;
+    return this.pendingReadCount > 0;
   }
 
   /**
@@ -157,7 +157,7 @@ export class Attempt implements TransactionScope {
     // Wait one tick to detect unawaited work: a read may have just finished, and a write that depends on it
     // may follow a few promise callbacks later.
     await nextTick(this.call.engine);
-    if (this.conditions.length > 0) await this.call.waitScope.race(Promise.all(this.conditions));
+    if (this.commitPrerequisites.length > 0) await this.call.waitScope.race(Promise.all(this.commitPrerequisites));
     if (this.isUnawaited) throw unawaitedError();
     this.state = this.isCompacted ? 'failed' : 'finished';
     return this.isCompacted ? undefined : { result };
@@ -180,7 +180,7 @@ export class Attempt implements TransactionScope {
     if (this.isUnawaited) return neverSettles();
     if (this.state === 'failed' && !this.hasLeftoverWork) throw this.call.waitScope.end ?? scopeClosedError();
     let failure: unknown;
-    this.pendingReads++;
+    this.pendingReadCount++;
     try {
       return await read();
     } catch (error) {
@@ -188,8 +188,8 @@ export class Attempt implements TransactionScope {
       if (this.isUnawaited) return neverSettles();
       throw error;
     } finally {
-      this.pendingReads--;
-      if (this.isExpired) this.call.waitScope.stop(isTransient(failure) ? failure : this.call.timedOut());
+      this.pendingReadCount--;
+      if (this.isExpired) this.call.waitScope.stop(isTransient(failure) ? failure : this.call.timeoutError());
     }
   }
 
@@ -260,20 +260,20 @@ export class Attempt implements TransactionScope {
    * Commits the buffered writes. If `isLast` is set, a conflict will be reported to the caller, so the
    * transaction also reads which keys have changed.
    */
-  async commit(isLast: boolean): Promise<Commit> {
+  async commit(isLast: boolean): Promise<CommitResult> {
     const timeLeftMs = this.timeLeftMs();
     // A read-only attempt saw one snapshot and needs no validation.
-    if (this.buffer.operations === 0 || this.isDetached) return { revision: this.pinnedRevision ?? 0 };
+    if (this.buffer.operationCount === 0 || this.isDetached) return { revision: this.pinnedRevision ?? 0 };
     const plain = this.buildCommit(emptyTransaction);
     const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
-    const named = candidates.length > 0 && transactionTooLarge(withKeyReads) === undefined ? candidates : [];
+    const named = candidates.length > 0 && findTransactionLimitError(withKeyReads) === undefined ? candidates : [];
     const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
     const failedExpectation = this.failedExpectation(response);
     if (response.path.charCodeAt(0) === 1 && !failedExpectation) return { revision: response.revision };
     this.state = 'failed';
-    if (failedExpectation) throw unmetError();
+    if (failedExpectation) throw expectationFailedError();
     const changed = named.flatMap(([key, readRevision], at) => {
       const revision = revisionReadAt(response, at);
       return revision === readRevision ? [] : [{ key: formatKey(key), readRevision, revision }];
@@ -392,7 +392,7 @@ export class Attempt implements TransactionScope {
   private timeLeftMs(): number {
     const { engine, waitScope, deadlineMs } = this.call;
     const leftMs = deadlineMs - engine.nowMs();
-    if (leftMs <= 0) waitScope.stop(this.call.timedOut());
+    if (leftMs <= 0) waitScope.stop(this.call.timeoutError());
     if (waitScope.end !== undefined) throw waitScope.end;
     return Math.max(1, leftMs);
   }
@@ -407,21 +407,21 @@ export class Attempt implements TransactionScope {
   }
 }
 
-const nextTicks = new WeakMap<ClientEngine, Promise<void>>();
+const nextTickByEngine = new WeakMap<ClientEngine, Promise<void>>();
 
 /** Attempts that return in the same tick share one wait, so they also continue together. */
 function nextTick(engine: ClientEngine): Promise<void> {
   const tick =
-    nextTicks.get(engine) ??
+    nextTickByEngine.get(engine) ??
     new Promise((resolve) => {
       engine.beginWait();
       engine.defer(() => {
-        nextTicks.delete(engine);
+        nextTickByEngine.delete(engine);
         engine.endWait();
         resolve();
       });
     });
-  nextTicks.set(engine, tick);
+  nextTickByEngine.set(engine, tick);
   return tick;
 }
 
@@ -439,7 +439,7 @@ function unawaitedError(): KvorumError {
   return new KvorumError('INVALID_ARGUMENT', message, { details: { operation: 'transact' } });
 }
 
-function unmetError(): KvorumError {
+function expectationFailedError(): KvorumError {
   const message = 'transact: a compare given to expect does not hold; nothing was changed';
   return new KvorumError('CONFLICT', message, { details: { operation: 'transact', unmet: true } });
 }

@@ -18,11 +18,11 @@ export type DetachedCommit = (extra: Transaction, timeoutMs?: number) => Promise
 
 export interface ScopeSize {
   /** The compares and steps that the commit would have. */
-  readonly operations: number;
+  readonly operationCount: number;
   readonly bytes: number;
-  readonly expectations: number;
+  readonly expectationCount: number;
   /** The keys and ranges that were read. */
-  readonly reads: number;
+  readonly readCount: number;
 }
 
 export interface ScopeControl {

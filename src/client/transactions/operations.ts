@@ -16,7 +16,7 @@ import {
 } from '../../kv/commands.js';
 import type { TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
-import { depthTooLarge } from '../engine/transaction-limits.js';
+import { findDepthLimitError } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
 import { fieldNames, type BytesLike } from '../options.js';
 import { parseExpiry } from './ttl-steps.js';
@@ -116,7 +116,7 @@ const numberFields = ['version', 'createRevision', 'modRevision', 'leaseId'] as 
 /** `name` is the transaction's path, for error messages. */
 export function toTransactionOperation(given: Transaction, name = 'the transaction', depth = 1): TransactionOperation {
   // Check the depth before recursing, because a transaction object may contain itself.
-  const tooDeep = depthTooLarge(depth);
+  const tooDeep = findDepthLimitError(depth);
   if (tooDeep !== undefined) throw tooDeep;
   const { compare, success, failure } = checkStepFields(given, transactionNames, name);
   const compares: Compare[] = [];

@@ -6,7 +6,7 @@ import { randomPause } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from '../wait-scope.js';
-import { Attempt, type Changed, type TransactCalls } from './attempt.js';
+import { Attempt, type ChangedKey, type TransactCalls } from './attempt.js';
 import type { TransactionFunction, TransactResult } from './types.js';
 
 export interface TransactBounds {
@@ -24,14 +24,14 @@ export async function transact<T>(
   const deadlineMs = engine.nowMs() + timeoutMs;
   const waitScope = new WaitScope();
   waitScope.endWith(signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
-  const timedOut = (): KvorumError => uncommittedError('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
-  const call = { engine, calls, waitScope, deadlineMs, timedOut };
+  const timeoutError = (): KvorumError => uncommittedError('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
+  const call = { engine, calls, waitScope, deadlineMs, timeoutError };
   let attempt = new Attempt(call);
-  const cancelDeadline = engine.deadline(deadlineMs, (isClosed) => {
+  const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) => {
     if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
     // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
     // did not respond.
-    else if (!attempt.isReading) waitScope.stop(timedOut());
+    else if (!attempt.isReading) waitScope.stop(timeoutError());
     else attempt.expireWithNextRead();
   });
   try {
@@ -57,7 +57,7 @@ function uncommittedError(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
 }
 
-function tooManyConflicts(attempts: number, changed: readonly Changed[]): KvorumError {
+function tooManyConflicts(attempts: number, changed: readonly ChangedKey[]): KvorumError {
   const names = changed.map(({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`);
   const what = names.length === 0 ? 'a range that it read' : names.join(', ');
   const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}; nothing was changed`;

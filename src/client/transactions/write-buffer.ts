@@ -18,20 +18,20 @@ const integerPattern = /^(0|-?[1-9]\d{0,17})$/;
 
 export class WriteBuffer {
   readonly writes = new Map<ByteString, BufferedWrite>();
-  readonly stamped: StampedPut[] = [];
+  readonly stampedPuts: StampedPut[] = [];
   readonly expectations: Compare[] = [];
   /** The size of all buffered keys and values. */
   bytes = 0;
   /** Each write's key and the write that it replaced. Kept from the first savepoint on. */
-  private journal: [ByteString, BufferedWrite | undefined][] | undefined;
+  private undoLog: [ByteString, BufferedWrite | undefined][] | undefined;
 
-  get operations(): number {
-    return this.writes.size + this.stamped.length + this.expectations.length;
+  get operationCount(): number {
+    return this.writes.size + this.stampedPuts.length + this.expectations.length;
   }
 
   set(key: ByteString, write: BufferedWrite): void {
     const before = this.writes.get(key);
-    this.journal?.push([key, before]);
+    this.undoLog?.push([key, before]);
     this.bytes += writeSize(key, write) - writeSize(key, before);
     this.writes.set(key, write);
   }
@@ -48,21 +48,21 @@ export class WriteBuffer {
   }
 
   putStamped(step: StampedPut): void {
-    this.stamped.push(step);
+    this.stampedPuts.push(step);
     this.bytes += step.prefix.length + step.value.length;
   }
 
   /** Returns a function that drops everything that is buffered after this call. */
   savepoint(): () => void {
-    const journal = (this.journal ??= []);
-    const [entries, stamped, expectations] = [journal.length, this.stamped.length, this.expectations.length];
+    const journal = (this.undoLog ??= []);
+    const [entries, stamped, expectations] = [journal.length, this.stampedPuts.length, this.expectations.length];
     const { bytes } = this;
     return () => {
       for (const [key, before] of journal.splice(entries).reverse()) {
         if (before === undefined) this.writes.delete(key);
         else this.writes.set(key, before);
       }
-      this.stamped.splice(stamped);
+      this.stampedPuts.splice(stamped);
       this.expectations.splice(expectations);
       this.bytes = bytes;
     };
@@ -74,7 +74,7 @@ export class WriteBuffer {
       if (write.kind === 'put') return { kind: 'put', key, value: write.value, ...write.expiry };
       return { kind: 'mutate', key, how: 'increment', operand: toBytes(String(write.by)) };
     });
-    return steps.concat(this.stamped);
+    return steps.concat(this.stampedPuts);
   }
 }
 

@@ -3,7 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan } from '../../kv/commands.js';
 import { encodeWatchRequest } from '../../wire/clients/watches.js';
-import { subMax, wireLimits } from '../../wire/limits.js';
+import { subRevisionMax, wireLimits } from '../../wire/limits.js';
 import * as check from '../arguments.js';
 import { fieldNames, selectionNames, type WatchOptions, type WatchPosition, type WatchSelection } from '../options.js';
 import type { WatchQuery } from './subscription.js';
@@ -40,7 +40,7 @@ export function parseWatchQuery(options: WatchOptions): WatchQuery {
 
 /** Throws TOO_LARGE if the query could exceed a stream's argument limit at any resume position. */
 function checkSize(query: WatchQuery): void {
-  const furthest = { from: 'place', revision: Number.MAX_SAFE_INTEGER, sub: subMax } as const;
+  const furthest = { from: 'place', revision: Number.MAX_SAFE_INTEGER, sub: subRevisionMax } as const;
   const bytes = encodeWatchRequest({ ...query, ...furthest }).length;
   const { streamArgumentBytesMax: bytesMax } = wireLimits;
   if (bytes <= bytesMax) return;
@@ -64,8 +64,10 @@ export function checkPosition(given: unknown, name: string): WatchPosition {
   );
   const known = { revision: check.checkRevision(revision, `${name}.revision`, 0) };
   if (sub === undefined) return known;
-  if (check.checkRevision(sub, `${name}.sub`, 0) <= subMax) return { ...known, sub };
-  throw check.invalid(`${name}.sub must be at most ${subMax}, not ${sub}; pass the position of a batch unchanged`);
+  if (check.checkRevision(sub, `${name}.sub`, 0) <= subRevisionMax) return { ...known, sub };
+  throw check.invalid(
+    `${name}.sub must be at most ${subRevisionMax}, not ${sub}; pass the position of a batch unchanged`,
+  );
 }
 
 export function parseRanges({ key, ranges, prefix, start, end }: WatchSelection): KeySpan[] {

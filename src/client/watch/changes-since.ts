@@ -1,7 +1,7 @@
 // `changesSince`: the events of a watch, in the same order, read as pages.
 
 import type { ChangesResponse } from '../../wire/clients/responses.js';
-import { subMax } from '../../wire/limits.js';
+import { subRevisionMax } from '../../wire/limits.js';
 import * as check from '../arguments.js';
 import type { EngineRead } from '../engine/requests.js';
 import { Entry } from '../entry.js';
@@ -18,7 +18,7 @@ export function changesAfter(
   position: unknown,
   options: ChangesSinceOptions,
 ): Pick<EngineRead<'changes'>, 'start' | 'end' | 'afterRevision' | 'afterSub' | 'limit'> {
-  const { revision, sub = subMax } = checkPosition(position, 'position');
+  const { revision, sub = subRevisionMax } = checkPosition(position, 'position');
   const [span = { start: '', end: undefined }] = parseRanges(options);
   const limit = check.checkChangesLimit(options.limit, limitDefault);
   return { ...span, afterRevision: revision, afterSub: sub, limit };

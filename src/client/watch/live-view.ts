@@ -6,7 +6,7 @@
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
 import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
@@ -21,18 +21,18 @@ type PreviousEntries = ReadonlyMap<ByteString, Entry | undefined>;
 /** A caller that waits for a revision or for the view to end. */
 interface Waiter {
   readonly revision: Revision;
-  readonly done: (error: KvorumError | undefined) => void;
+  readonly onDone: (error: KvorumError | undefined) => void;
 }
 
 export class OpenLiveView implements LiveView {
   readonly #engine: ClientEngine;
   readonly #subscription: Subscription;
   readonly #timeoutMs: number;
-  readonly #feeds = new Set<Feed>();
+  readonly #feeds = new Set<ChangeIterator>();
   readonly #waiters = new Set<Waiter>();
   #entries = new Map<ByteString, Entry>();
   /** Sorted by key; built on demand. */
-  #sorted: readonly Entry[] | undefined;
+  #sortedEntries: readonly Entry[] | undefined;
   #revision: Revision = 0;
   /** The initial snapshot has arrived. */
   #hasSnapshot = false;
@@ -46,11 +46,11 @@ export class OpenLiveView implements LiveView {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
     this.#subscription = new Subscription(engine, query, {
-      arrived: (arrived) => this.#take(arrived),
-      began: () => undefined,
-      reached: (revision) => this.#moveTo(revision),
+      onBatch: (arrived) => this.#take(arrived),
+      onStart: () => undefined,
+      onProgress: (revision) => this.#moveTo(revision),
       hasUnread: () => false,
-      ended: (error) => this.#end(error),
+      onEnd: (error) => this.#end(error),
     });
   }
 
@@ -75,15 +75,15 @@ export class OpenLiveView implements LiveView {
   }
 
   [Symbol.iterator](): IterableIterator<Entry> {
-    this.#sorted ??= [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
-    return this.#sorted[Symbol.iterator]() as IterableIterator<Entry>;
+    this.#sortedEntries ??= [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
+    return this.#sortedEntries[Symbol.iterator]() as IterableIterator<Entry>;
   }
 
   async reached(revision: Revision, options: CallOptions = noOptions): Promise<void> {
     const given = checkOptions(options, 'reached');
     const timeoutMs = checkTimeout(given.timeoutMs, this.#timeoutMs);
     const signal = checkSignal(given.signal);
-    await this.#until(checkRevision(revision, 'revision', 0), timeoutMs, signal, () => {
+    await this.#waitUntil(checkRevision(revision, 'revision', 0), timeoutMs, signal, () => {
       const message = `the view is at revision ${this.#revision} and did not reach ${revision} within ${timeoutMs} ms`;
       return new KvorumError('TIMEOUT', message);
     });
@@ -96,14 +96,14 @@ export class OpenLiveView implements LiveView {
   }
 
   /** Resolves when the initial snapshot has arrived. */
-  filled(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    return this.#until(0, timeoutMs, signal, () => {
+  waitForSnapshot(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return this.#waitUntil(0, timeoutMs, signal, () => {
       const message = `live: no node returned the entries within ${timeoutMs} ms (${this.#engine.describe()})`;
-      return new KvorumError('UNAVAILABLE', message, { details: { endpoints: this.#engine.reasons() } });
+      return new KvorumError('UNAVAILABLE', message, { details: { endpoints: this.#engine.stateByAddress() } });
     });
   }
 
-  #until(
+  #waitUntil(
     revision: Revision,
     timeoutMs: number,
     signal: AbortSignal | undefined,
@@ -113,11 +113,11 @@ export class OpenLiveView implements LiveView {
     if (this.#hasSnapshot && this.#revision >= revision) return Promise.resolve();
     if (isAborted(signal)) return Promise.reject(abortedError(abortReason(signal)));
     return new Promise((resolve, reject) => {
-      const alarm = this.#engine.alarm(() => waiter.done(timeoutError()));
-      const abort = { cancel: (cause: unknown): void => waiter.done(abortedError(cause)) };
+      const alarm = this.#engine.createTimer(() => waiter.onDone(timeoutError()));
+      const abort = { cancel: (cause: unknown): void => waiter.onDone(abortedError(cause)) };
       const waiter: Waiter = {
         revision,
-        done: (error) => {
+        onDone: (error) => {
           if (!this.#waiters.delete(waiter)) return;
           alarm.clear();
           if (signal !== undefined) stopListening(signal, abort);
@@ -126,7 +126,7 @@ export class OpenLiveView implements LiveView {
           else reject(error);
         },
       };
-      if (signal !== undefined) listenTo(signal, abort);
+      if (signal !== undefined) cancelOnAbort(signal, abort);
       this.#waiters.add(waiter);
       this.#engine.beginWait();
       alarm.set(this.#engine.nowMs() + timeoutMs);
@@ -134,7 +134,7 @@ export class OpenLiveView implements LiveView {
   }
 
   changes(): AsyncIterableIterator<LiveChanges> {
-    const feed = new Feed(
+    const feed = new ChangeIterator(
       this.#engine,
       (before) => this.#changesSince(before),
       () => this.#feeds.delete(feed),
@@ -154,8 +154,8 @@ export class OpenLiveView implements LiveView {
     return Promise.resolve();
   }
 
-  #take({ batch, bytes, from }: ReceivedBatch): void {
-    from.consumed(bytes);
+  #take({ batch, bytes, sourceStream }: ReceivedBatch): void {
+    sourceStream.consumed(bytes);
     if (batch.isFirst) this.#incompleteEvents = [];
     for (const event of batch.events) this.#incompleteEvents.push(event);
     if (!batch.more) this.#apply(batch);
@@ -173,15 +173,15 @@ export class OpenLiveView implements LiveView {
     }
     this.#incompleteEvents = [];
     this.#entries = entries;
-    this.#sorted = undefined;
+    this.#sortedEntries = undefined;
     this.#hasSnapshot = true;
     this.#moveTo(revision);
-    for (const feed of this.#feeds) feed.note(before, entries);
+    for (const feed of this.#feeds) feed.recordChanges(before, entries);
   }
 
   #moveTo(revision: Revision): void {
     this.#revision = revision;
-    for (const waiter of [...this.#waiters]) if (waiter.revision <= revision) waiter.done(undefined);
+    for (const waiter of [...this.#waiters]) if (waiter.revision <= revision) waiter.onDone(undefined);
   }
 
   /** The events for the keys that differ from `before`. */
@@ -199,7 +199,7 @@ export class OpenLiveView implements LiveView {
   #end(error: KvorumError): void {
     if (this.#error !== undefined) return;
     this.#error = error;
-    for (const waiter of [...this.#waiters]) waiter.done(error);
+    for (const waiter of [...this.#waiters]) waiter.onDone(error);
     for (const feed of [...this.#feeds]) feed.end(error);
   }
 
@@ -212,11 +212,11 @@ export class OpenLiveView implements LiveView {
  * The changes of a view for one reader. For a slow reader it stores only the last entry seen of each changed
  * key.
  */
-class Feed implements AsyncIterableIterator<LiveChanges> {
+class ChangeIterator implements AsyncIterableIterator<LiveChanges> {
   readonly #pendingReads: PendingReads<LiveChanges>;
   readonly #changesSince: (before: PreviousEntries) => LiveChanges | undefined;
-  readonly #closed: () => void;
-  #before = new Map<ByteString, Entry | undefined>();
+  readonly #onClosed: () => void;
+  #previousEntries = new Map<ByteString, Entry | undefined>();
 
   constructor(
     engine: ClientEngine,
@@ -225,15 +225,15 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
   ) {
     this.#pendingReads = new PendingReads(engine);
     this.#changesSince = changesSince;
-    this.#closed = closed;
+    this.#onClosed = closed;
   }
 
   /** `now` holds the current entries. A key that is back in the state its reader last saw is dropped. */
-  note(before: PreviousEntries, now: ReadonlyMap<ByteString, Entry>): void {
+  recordChanges(before: PreviousEntries, now: ReadonlyMap<ByteString, Entry>): void {
     for (const [key, entry] of before) {
-      const known = this.#before.has(key) ? this.#before.get(key) : entry;
-      if (known?.modRevision === now.get(key)?.modRevision) this.#before.delete(key);
-      else this.#before.set(key, known);
+      const known = this.#previousEntries.has(key) ? this.#previousEntries.get(key) : entry;
+      if (known?.modRevision === now.get(key)?.modRevision) this.#previousEntries.delete(key);
+      else this.#previousEntries.set(key, known);
     }
     const changes = this.#pendingReads.isWaiting ? this.#take() : undefined;
     if (changes !== undefined) this.#pendingReads.deliver(changes);
@@ -245,14 +245,14 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
   }
 
   return(): Promise<IteratorResult<LiveChanges>> {
-    this.#before.clear();
+    this.#previousEntries.clear();
     this.end(undefined);
     return Promise.resolve(doneResult);
   }
 
   /** Changes recorded earlier can still be read. */
   end(error: KvorumError | undefined): void {
-    this.#closed();
+    this.#onClosed();
     this.#pendingReads.end(error);
   }
 
@@ -261,9 +261,9 @@ class Feed implements AsyncIterableIterator<LiveChanges> {
   }
 
   #take(): LiveChanges | undefined {
-    const before = this.#before;
+    const before = this.#previousEntries;
     if (before.size === 0) return undefined;
-    this.#before = new Map();
+    this.#previousEntries = new Map();
     return this.#changesSince(before);
   }
 }

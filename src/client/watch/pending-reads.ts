@@ -14,7 +14,7 @@ export const doneResult: IteratorResult<never, undefined> = { done: true, value:
 
 export class PendingReads<T> {
   readonly #engine: ClientEngine;
-  readonly #waiting: PendingRead<T>[] = [];
+  readonly #reads: PendingRead<T>[] = [];
   #isOver = false;
   /** The error that ended the iterator. Only the first `next` call receives it. */
   #error: KvorumError | undefined;
@@ -24,7 +24,7 @@ export class PendingReads<T> {
   }
 
   get isWaiting(): boolean {
-    return this.#waiting.length > 0;
+    return this.#reads.length > 0;
   }
 
   /** Waits for the next value or the end. */
@@ -34,12 +34,12 @@ export class PendingReads<T> {
     if (error !== undefined) return Promise.reject(error);
     if (this.#isOver) return Promise.resolve(doneResult);
     this.#engine.beginWait();
-    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+    return new Promise((resolve, reject) => this.#reads.push({ resolve, reject }));
   }
 
   /** Returns false if no caller is waiting. */
   deliver(value: T): boolean {
-    const pending = this.#waiting.shift();
+    const pending = this.#reads.shift();
     if (pending === undefined) return false;
     this.#engine.endWait();
     pending.resolve({ done: false, value });
@@ -51,7 +51,7 @@ export class PendingReads<T> {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#error = error?.code === 'CLOSED' ? undefined : error;
-    for (const pending of this.#waiting.splice(0)) {
+    for (const pending of this.#reads.splice(0)) {
       this.#engine.endWait();
       if (this.#error === undefined) pending.resolve(doneResult);
       else pending.reject(this.#error);

@@ -14,7 +14,7 @@ export const pollMs = 500;
  */
 export function nextOrStall(engine: ClientEngine, watch: Watch): Promise<WatchBatch | 'stalled' | undefined> {
   return new Promise((resolve, reject) => {
-    const alarm = engine.alarm(() => {
+    const alarm = engine.createTimer(() => {
       if (watch.status.state === 'stalled') resolve('stalled');
       else alarm.set(engine.nowMs() + pollMs);
     });

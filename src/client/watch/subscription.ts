@@ -14,7 +14,7 @@ import {
   type WatchFrame,
   type WatchRequest,
 } from '../../wire/clients/watches.js';
-import { subMax } from '../../wire/limits.js';
+import { subRevisionMax } from '../../wire/limits.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
 import { retryActionFor } from '../engine/retry-policy.js';
@@ -32,19 +32,19 @@ export type WatchQuery = Omit<WatchRequest, 'revision' | 'sub'> & {
 export interface ReceivedBatch {
   readonly batch: WatchBatch;
   readonly bytes: number;
-  readonly from: Pick<StreamHandle, 'consumed'>;
+  readonly sourceStream: Pick<StreamHandle, 'consumed'>;
 }
 
 export interface SubscriptionSink {
-  arrived(arrived: ReceivedBatch): void;
+  onBatch(arrived: ReceivedBatch): void;
   /** All changes after this revision will follow. */
-  began(revision: Revision): void;
+  onStart(revision: Revision): void;
   /** Everything through the revision has arrived, though it may have changed no key of the watch. */
-  reached(revision: Revision): void;
+  onProgress(revision: Revision): void;
   /** Whether a delivered batch is still unread. */
   hasUnread(): boolean;
   /** Called once, last; not called after `close`. */
-  ended(error: KvorumError): void;
+  onEnd(error: KvorumError): void;
 }
 
 /** Bytes of changes that may be in flight or unread; a single larger change is allowed. */
@@ -58,13 +58,13 @@ const switchDelayMsMax = 1_000;
  * How many UNSUPPORTED responses a watch gets before it fails. It retries because other nodes may run a newer
  * version.
  */
-const unsupportedMax = 8;
+const unsupportedAttemptsMax = 8;
 /**
  * The smallest jump in revisions that the client treats as a restore. A restore raises revisions by 2^32 or
  * more (kv/backup/writer.ts), and a watch sees that jump minus the writes made after the backup. The node
  * cannot report the restore, because to the node it looks like any other compaction.
  */
-const restoreJumpMin = 2 ** 31;
+const restoreRevisionGapMin = 2 ** 31;
 
 /**
  * The resume position during an incomplete snapshot. Resuming here gives a new snapshot or, if history was
@@ -72,13 +72,13 @@ const restoreJumpMin = 2 ** 31;
  */
 const startOfHistory: WatchPosition = { revision: 0 };
 
-type Changes = Extract<WatchFrame, { kind: 'changes' }>;
-type Entries = Extract<WatchFrame, { kind: 'entries' }>;
+type ChangesFrame = Extract<WatchFrame, { kind: 'changes' }>;
+type EntriesFrame = Extract<WatchFrame, { kind: 'entries' }>;
 
 /** The part of the client's engine that a watch uses. */
 export type SubscriptionEngine = Pick<
   ClientEngine,
-  'alarm' | 'nodes' | 'nowMs' | 'openStream' | 'pause' | 'observeRevision'
+  'createTimer' | 'nodes' | 'nowMs' | 'openStream' | 'pause' | 'observeRevision'
 >;
 
 const openSubscriptions = new WeakMap<SubscriptionEngine, Set<Subscription>>();
@@ -92,7 +92,7 @@ export class Subscription {
   private readonly engine: SubscriptionEngine;
   private readonly query: WatchQuery;
   private readonly sink: SubscriptionSink;
-  private readonly silence: ReturnType<ClientEngine['alarm']>;
+  private readonly silenceTimer: ReturnType<ClientEngine['createTimer']>;
   /** All changes up to this position have arrived; `undefined` until the start position is known. */
   private cursor: WatchPosition | undefined;
   private state: WatchStatus['state'] = 'catchingUp';
@@ -104,7 +104,7 @@ export class Subscription {
   /** Set from the start of a snapshot until one is complete. Meanwhile the earlier position is invalid. */
   private snapshotReason: WatchBatch['reason'];
   private receivedAtMs = 0;
-  private failures = 0;
+  private failureCount = 0;
   private unsupportedCount = 0;
   private isClosed = false;
 
@@ -113,7 +113,7 @@ export class Subscription {
     this.query = query;
     this.sink = sink;
     this.cursor = query.from === 'place' ? query.position : undefined;
-    this.silence = engine.alarm(() => this.checkSilence());
+    this.silenceTimer = engine.createTimer(() => this.checkSilence());
     openSubscriptions.set(engine, (openSubscriptions.get(engine) ?? new Set<Subscription>()).add(this));
     this.open();
   }
@@ -135,7 +135,7 @@ export class Subscription {
     if (this.isClosed) return;
     this.isClosed = true;
     this.state = 'ended';
-    this.silence.clear();
+    this.silenceTimer.clear();
     this.stream?.close();
     this.stream = undefined;
     openSubscriptions.get(this.engine)?.delete(this);
@@ -143,14 +143,14 @@ export class Subscription {
 
   fail(error: KvorumError): void {
     this.close();
-    this.sink.ended(error);
+    this.sink.onEnd(error);
   }
 
   // ---- opening and replacing streams
 
   private open(): void {
     if (this.isClosed) return;
-    const { revision, sub = subMax } = this.cursor ?? startOfHistory;
+    const { revision, sub = subRevisionMax } = this.cursor ?? startOfHistory;
     const from = this.snapshotReason !== undefined ? 'current' : this.cursor === undefined ? this.query.from : 'place';
     const argument = encodeWatchRequest({ ...this.query, from, revision, sub });
     this.snapshot = undefined;
@@ -163,44 +163,44 @@ export class Subscription {
           if (this.stream === stream) this.receive(payload, stream);
         },
         end: (error) => {
-          if (this.stream === stream) this.lost(error);
+          if (this.stream === stream) this.onStreamLost(error);
         },
       },
     );
     this.stream = stream;
     this.receivedAtMs = this.engine.nowMs();
-    this.silence.set(this.receivedAtMs + silenceMsMax);
+    this.silenceTimer.set(this.receivedAtMs + silenceMsMax);
   }
 
-  private lost(error: KvorumError = new KvorumError('UNAVAILABLE', 'the node ended the watch')): void {
+  private onStreamLost(error: KvorumError = new KvorumError('UNAVAILABLE', 'the node ended the watch')): void {
     const { code } = error;
-    this.leave(this.stream?.nodeId);
-    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedCount < unsupportedMax;
+    this.leaveNode(this.stream?.nodeId);
+    const isUnsupported = code === 'UNSUPPORTED' && ++this.unsupportedCount < unsupportedAttemptsMax;
     if (retryActionFor(code, false, false) === 'fail' && !isUnsupported) {
       this.fail(error);
       return;
     }
     this.state = 'stalled';
-    const pauseMs = Math.min(reopenMsMax, 10 * 2 ** Math.min(this.failures++, 10));
+    const pauseMs = Math.min(reopenMsMax, 10 * 2 ** Math.min(this.failureCount++, 10));
     this.engine.pause(0, pauseMs, () => this.open());
   }
 
   /** Moves to another node, if there is one. */
-  private move(): void {
+  private switchNode(): void {
     const { stream } = this;
-    this.leave(stream?.nodeId);
+    this.leaveNode(stream?.nodeId);
     this.state = 'stalled';
     stream?.close();
     // Jitter, so that a node's many watchers do not all reach the next node at once.
     this.engine.pause(0, switchDelayMsMax, () => this.open());
   }
 
-  private leave(nodeId: string | undefined): void {
+  private leaveNode(nodeId: string | undefined): void {
     // Once all nodes have been tried, all are eligible again.
     if (this.avoidedNodes.size + 1 >= this.engine.nodes().length) this.avoidedNodes.clear();
     if (nodeId !== undefined) this.avoidedNodes.add(nodeId);
     this.stream = undefined;
-    this.silence.clear();
+    this.silenceTimer.clear();
   }
 
   private checkSilence(): void {
@@ -208,30 +208,30 @@ export class Subscription {
     // The node cannot send while the reader has not consumed earlier batches (flow control), so silence is
     // expected.
     if (this.sink.hasUnread()) this.receivedAtMs = nowMs;
-    if (nowMs - this.receivedAtMs >= silenceMsMax) this.move();
-    else this.silence.set(this.receivedAtMs + silenceMsMax);
+    if (nowMs - this.receivedAtMs >= silenceMsMax) this.switchNode();
+    else this.silenceTimer.set(this.receivedAtMs + silenceMsMax);
   }
 
   // ---- frames from the node
 
-  private receive(payload: Uint8Array, from: StreamHandle): void {
+  private receive(payload: Uint8Array, sourceStream: StreamHandle): void {
     this.receivedAtMs = this.engine.nowMs();
-    this.failures = 0;
+    this.failureCount = 0;
     this.unsupportedCount = 0;
     const requested = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {
       const next = this.take(frame);
       if (next === undefined) continue;
-      if (batch !== undefined) this.sink.arrived({ batch, bytes: 0, from });
+      if (batch !== undefined) this.sink.onBatch({ batch, bytes: 0, sourceStream });
       batch = next;
     }
     // Record only revisions that the node has reported. The start revision that the caller requested may be
     // in the future, and the client's non-linearizable reads would then wait for it.
     if (this.cursor !== undefined && this.cursor !== requested) this.engine.observeRevision(this.cursor.revision);
     // The last batch returns the credit for the whole payload.
-    if (batch === undefined) from.consumed(payload.length);
-    else this.sink.arrived({ batch, bytes: payload.length, from });
+    if (batch === undefined) sourceStream.consumed(payload.length);
+    else this.sink.onBatch({ batch, bytes: payload.length, sourceStream });
   }
 
   private take(frame: WatchFrame): WatchBatch | undefined {
@@ -244,9 +244,9 @@ export class Subscription {
         if (frame.state === 'live') this.avoidedNodes.clear();
         if (this.snapshot === undefined && frame.revision > this.status.revision) {
           this.cursor = { revision: frame.revision };
-          this.sink.reached(frame.revision);
+          this.sink.onProgress(frame.revision);
         }
-        if (frame.state === 'stalled') this.move();
+        if (frame.state === 'stalled') this.switchNode();
         return undefined;
       case 'changes':
         return this.takeChanges(frame);
@@ -255,7 +255,7 @@ export class Subscription {
         // An interrupted snapshot is requested again, and keeps its original reason.
         this.snapshotReason ??= frame.reason;
         if (isRestoredSince(this.cursor, frame.revision)) this.snapshotReason = 'restored';
-        this.sink.began(frame.revision);
+        this.sink.onStart(frame.revision);
         return undefined;
       case 'entries':
         return this.takeEntries(frame);
@@ -266,10 +266,10 @@ export class Subscription {
 
   private begin(revision: Revision): void {
     this.cursor ??= { revision };
-    this.sink.began(revision);
+    this.sink.onStart(revision);
   }
 
-  private takeChanges({ revision, more, changes }: Changes): WatchBatch {
+  private takeChanges({ revision, more, changes }: ChangesFrame): WatchBatch {
     const { revision: lastRevision, sub: lastSub } = this.cursor ?? { revision: 0 };
     const isFirst = revision > lastRevision;
     const first = changes[0];
@@ -283,7 +283,7 @@ export class Subscription {
     return { kind: 'changes', revision, events, more, isFirst, reason: undefined, position };
   }
 
-  private takeEntries({ records, more }: Entries): WatchBatch {
+  private takeEntries({ records, more }: EntriesFrame): WatchBatch {
     const { snapshot, snapshotReason: reason } = this;
     if (snapshot === undefined) throw new KvorumError('PROTOCOL', 'the node sent entries outside a resync');
     const { revision, isFirst } = snapshot;
@@ -312,5 +312,5 @@ function toWatchEvent(change: WatchedChange, modRevision: Revision): WatchEvent 
  * which has seen nothing that a restore could undo.
  */
 function isRestoredSince(cursor: WatchPosition | undefined, revision: Revision): boolean {
-  return cursor !== undefined && cursor.revision > 0 && revision - cursor.revision >= restoreJumpMin;
+  return cursor !== undefined && cursor.revision > 0 && revision - cursor.revision >= restoreRevisionGapMin;
 }

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { isAborted, listenTo, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
@@ -16,7 +16,7 @@ export class OpenWatch implements Watch {
   readonly #subscription: Subscription;
   readonly #pendingReads: PendingReads<WatchBatch>;
   readonly #signal: AbortSignal | undefined;
-  readonly #abort = {
+  readonly #abortListener = {
     cancel: (cause: unknown): void => {
       this.#dropUnread();
       this.#end(abortedError(cause));
@@ -33,7 +33,7 @@ export class OpenWatch implements Watch {
    */
   #hasDroppedBatches = false;
   #isOver = false;
-  #endedWith: KvorumError | undefined;
+  #endError: KvorumError | undefined;
   /** The start revision; `undefined` until a node reports it. */
   #startRevision: Revision | undefined;
   #started: Promise<Revision> | undefined;
@@ -45,16 +45,16 @@ export class OpenWatch implements Watch {
     this.#pendingReads = new PendingReads(engine);
     this.#signal = signal;
     this.#readPosition = { now: undefined, place: query.position, current: { revision: 0 } }[query.from];
-    if (signal !== undefined) listenTo(signal, this.#abort);
+    if (signal !== undefined) cancelOnAbort(signal, this.#abortListener);
     this.#subscription = new Subscription(engine, query, {
-      arrived: (arrived) => this.#deliver(arrived),
-      began: (revision) => {
+      onBatch: (arrived) => this.#deliver(arrived),
+      onStart: (revision) => {
         this.#startRevision ??= revision;
         this.#readPosition ??= { revision };
         this.#settleStarted?.();
       },
-      reached: () => undefined,
-      ended: (error) => this.#end(error),
+      onProgress: () => undefined,
+      onEnd: (error) => this.#end(error),
       hasUnread: () => this.#hasUnread,
     });
     if (isAborted(signal)) this.#end(abortedError(abortReason(signal)));
@@ -120,9 +120,9 @@ export class OpenWatch implements Watch {
     this.#next = 0;
   }
 
-  #take({ batch, bytes, from }: ReceivedBatch): void {
+  #take({ batch, bytes, sourceStream }: ReceivedBatch): void {
     this.#readPosition = batch.position;
-    from.consumed(bytes);
+    sourceStream.consumed(bytes);
   }
 
   #awaitBegin(): Promise<Revision> {
@@ -130,7 +130,7 @@ export class OpenWatch implements Watch {
       const settle = (): void => {
         this.#settleStarted = undefined;
         if (this.#startRevision !== undefined) resolve(this.#startRevision);
-        else reject(this.#endedWith ?? new KvorumError('CLOSED', 'the watch was closed before it began'));
+        else reject(this.#endError ?? new KvorumError('CLOSED', 'the watch was closed before it began'));
       };
       if (this.#startRevision !== undefined || this.#isOver) return settle();
       this.#engine.beginWait();
@@ -156,9 +156,9 @@ export class OpenWatch implements Watch {
   #end(error: KvorumError | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#endedWith = error;
+    this.#endError = error;
     this.#subscription.close();
-    if (this.#signal !== undefined) stopListening(this.#signal, this.#abort);
+    if (this.#signal !== undefined) stopListening(this.#signal, this.#abortListener);
     this.#settleStarted?.();
     this.#pendingReads.end(error);
   }

@@ -112,8 +112,8 @@ function DocumentEditor({
       title: 'Save users and roles',
       details: <DiffView before={encode(formatDocument(table))} after={encode(text)} />,
       call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encode(text) },
-      verb: 'Save',
-      done: 'The users and roles were saved.',
+      confirmLabel: 'Save',
+      successMessage: 'The users and roles were saved.',
       onDone: () => {
         // Text that was typed while the request was in flight stays.
         if (draft.value?.text === text) draft.value = undefined;

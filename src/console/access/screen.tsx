@@ -4,23 +4,23 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { self } from '../data/session.js';
-import { encode, parseKey, visibleLines } from '../text/bytes.js';
+import { currentUser } from '../data/session.js';
+import { encode, parseKey, toPrintableLines } from '../text/bytes.js';
 import type { Query } from '../text/curl.js';
 import { describeSpan } from '../text/spans.js';
-import { Card, Empty, Facts, Form, Heading, Notice, Result } from '../ui/parts.js';
+import { Card, Empty, PropertyList, Form, Heading, Notice, Result } from '../ui/parts.js';
 import { Definitions } from './definitions.js';
 import { Tokens } from './tokens.js';
 
 export function AccessScreen(): VNode {
-  const caller = self.value;
+  const caller = currentUser.value;
   const isRoot = caller?.isEnabled === false || caller?.roles.includes('root') === true;
   return (
     <>
       <Heading title="Access" about="Users, roles and tokens, and why a request is allowed." />
       {caller && (
         <Card title="You">
-          <Facts
+          <PropertyList
             facts={{
               User: caller.user,
               Roles: caller.roles.join(', ') || 'None',
@@ -88,7 +88,7 @@ function Explanation({ query }: { readonly query: Query }): VNode {
     <Result of={result}>
       {({ isAllowed, reason }) => (
         <Notice tone={isAllowed ? 'good' : 'warn'}>
-          {isAllowed ? 'Allowed' : 'Denied'}: {visibleLines(reason)}.
+          {isAllowed ? 'Allowed' : 'Denied'}: {toPrintableLines(reason)}.
         </Notice>
       )}
     </Result>

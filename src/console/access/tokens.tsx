@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
-import { visibleLines } from '../text/bytes.js';
+import { toPrintableLines } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatDuration, formatTime } from '../text/format.js';
 import { propose } from '../ui/action.js';
@@ -56,8 +56,8 @@ function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: 
         </p>
       ),
       call: { method: 'DELETE', path: `/v1/access/tokens/${id}` },
-      verb: 'Revoke',
-      done: 'The token was revoked.',
+      confirmLabel: 'Revoke',
+      successMessage: 'The token was revoked.',
       isDangerous: true,
     });
   return (
@@ -66,7 +66,7 @@ function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: 
         <Name text={id} />
       </td>
       <td>{user}</td>
-      <td>{isLogin ? <span class="muted">password login</span> : visibleLines(note)}</td>
+      <td>{isLogin ? <span class="muted">password login</span> : toPrintableLines(note)}</td>
       <td>{formatTime(createdMs)}</td>
       <td>{expiresMs === undefined ? 'Never' : formatTime(expiresMs)}</td>
       <td class="actions">
@@ -91,8 +91,8 @@ function NewToken(): VNode {
         </p>
       ),
       call: jsonCall('POST', '/v1/access/tokens', { user, note, ttlMs }),
-      verb: 'Create',
-      done: 'The token was created.',
+      confirmLabel: 'Create',
+      successMessage: 'The token was created.',
       onDone: ({ token }) => setSecret(String(token)),
     });
   };

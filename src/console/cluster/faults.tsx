@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact';
 import { asApiError, send } from '../data/api.js';
-import { dev, type DevSample, type DevState } from '../data/cluster.js';
+import { devClusterState, type NodeRoleSample, type DevState } from '../data/cluster.js';
 import { reloadAll } from '../data/load.js';
 import { config } from '../data/session.js';
 import { jsonCall } from '../text/curl.js';
@@ -21,7 +21,7 @@ function inject(fault: string, node: string): void {
   );
 }
 
-export function FaultButtons({ sample: { node, role, isPartitioned } }: { readonly sample: DevSample }): VNode {
+export function FaultButtons({ sample: { node, role, isPartitioned } }: { readonly sample: NodeRoleSample }): VNode {
   const isStopped = role === 'stopped';
   return (
     <footer>
@@ -59,10 +59,10 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
   );
   return (
     <Card title="Terms and leaders" tools={tools}>
-      <Result of={dev.value}>
+      <Result of={devClusterState.value}>
         {(state) => (
           <div class="timeline">
-            <Lanes state={state} hasButtons={!hasNodeCards} />
+            <NodeLanes state={state} hasButtons={!hasNodeCards} />
             <ol aria-label="Events" tabIndex={0}>
               {timelineEvents(state).map(({ atMs, text }) => (
                 <li>
@@ -78,7 +78,7 @@ export function Timeline({ hasNodeCards }: { readonly hasNodeCards: boolean }): 
   );
 }
 
-function Lanes({ state, hasButtons }: { readonly state: DevState; readonly hasButtons: boolean }): VNode {
+function NodeLanes({ state, hasButtons }: { readonly state: DevState; readonly hasButtons: boolean }): VNode {
   const { nowMs, nodes, timeline } = state;
   const windowMs = Math.min(windowMsMax, Math.max(windowMsMin, nowMs - (timeline[0]?.atMs ?? nowMs)));
   const percent = (atMs: number): number => Math.max(0, 100 - ((nowMs - atMs) * 100) / windowMs);
@@ -116,7 +116,7 @@ function Lanes({ state, hasButtons }: { readonly state: DevState; readonly hasBu
 
 /** Newest first. */
 function timelineEvents({ timeline }: DevState): { atMs: number; text: string }[] {
-  const latest = new Map<string, DevSample>();
+  const latest = new Map<string, NodeRoleSample>();
   const events = timeline.flatMap((sample) => {
     const text = describeChange(latest.get(sample.node), sample);
     latest.set(sample.node, sample);
@@ -125,7 +125,10 @@ function timelineEvents({ timeline }: DevState): { atMs: number; text: string }[
   return events.slice(-eventsMax).reverse();
 }
 
-function describeChange(before: DevSample | undefined, { role, term, isPartitioned }: DevSample): string | undefined {
+function describeChange(
+  before: NodeRoleSample | undefined,
+  { role, term, isPartitioned }: NodeRoleSample,
+): string | undefined {
   if (role === 'stopped') return 'stopped';
   if (isPartitioned !== (before?.isPartitioned ?? false)) return isPartitioned ? 'was partitioned' : 'was reconnected';
   if (role === 'starting') return 'started';

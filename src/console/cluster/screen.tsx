@@ -2,11 +2,11 @@
 
 import type { VNode } from 'preact';
 import { send } from '../data/api.js';
-import { dev, lagOf, rates, status, type NodeReport, type Status } from '../data/cluster.js';
+import { devClusterState, nodeLag, rateSamples, status, type NodeReport, type Status } from '../data/cluster.js';
 import { useLoad } from '../data/load.js';
 import { config } from '../data/session.js';
 import { formatBytes, formatCount, formatDuration, plural } from '../text/format.js';
-import { Badge, Facts, Heading, Notice, type Tone } from '../ui/parts.js';
+import { Badge, PropertyList, Heading, Notice, type Tone } from '../ui/parts.js';
 import { Chart } from './chart.js';
 import { FaultButtons, Timeline } from './faults.js';
 
@@ -56,7 +56,7 @@ function CertificateExpiry(): VNode {
 
 export function ClusterScreen(): VNode {
   const { data: cluster } = status.value;
-  const samples = rates.value;
+  const samples = rateSamples.value;
   const times = samples.map(({ atMs }) => atMs / 1_000);
   const about = cluster ? `${plural(cluster.nodes.length, 'node')} · ID ${cluster.clusterId ?? 'unknown'}` : 'Loading…';
   const hasControls = config.value.devOrigin !== undefined;
@@ -66,7 +66,7 @@ export function ClusterScreen(): VNode {
       {cluster && (
         <>
           <div class="card tiles" role="group" aria-label="Summary">
-            <Facts
+            <PropertyList
               facts={{
                 Leader: cluster.leader ?? 'None',
                 Term: formatCount(cluster.term),
@@ -97,7 +97,7 @@ export function ClusterScreen(): VNode {
 }
 
 function NodeCard({ cluster, node }: { readonly cluster: Status; readonly node: NodeReport }): VNode {
-  const fault = dev.value.data?.nodes.find((one) => one.node === node.id);
+  const fault = devClusterState.value.data?.nodes.find((one) => one.node === node.id);
   const isLeader = node.id === cluster.leader && fault?.role !== 'stopped';
   let [tone, role]: [Tone, string] = [isLeader ? 'accent' : 'plain', node.role ?? ''];
   if (cluster.learners?.includes(node.id)) role = 'learner';
@@ -114,9 +114,9 @@ function NodeCard({ cluster, node }: { readonly cluster: Status; readonly node: 
           <Badge tone={tone}>{role}</Badge>
         </span>
       </header>
-      <Facts
+      <PropertyList
         facts={{
-          Lag: formatCount(lagOf(cluster, node)),
+          Lag: formatCount(nodeLag(cluster, node)),
           Applied: formatCount(node.appliedIndex),
           Version: node.version ?? '–',
           Data: formatBytes(node.dbBytes),

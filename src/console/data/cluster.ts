@@ -3,8 +3,8 @@
 import { signal } from '@preact/signals';
 import { readBytesField } from '../text/bytes.js';
 import { fetchJson, getJson } from './api.js';
-import { pollWhileVisible, type Loaded } from './load.js';
-import { apiBase, config, ownBaseUrl, self, type Self } from './session.js';
+import { pollWhileVisible, type LoadResult } from './load.js';
+import { apiBase, config, ownBaseUrl, currentUser, type CurrentUser } from './session.js';
 
 /** A node that is not reachable has only the first four fields. */
 export interface NodeReport {
@@ -47,7 +47,7 @@ export interface RateSample {
 }
 
 /** A node's state under `kvorum dev`, from `atMs` until its next sample. */
-export interface DevSample {
+export interface NodeRoleSample {
   readonly atMs: number;
   readonly node: string;
   readonly role: 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';
@@ -57,24 +57,24 @@ export interface DevSample {
 
 export interface DevState {
   readonly nowMs: number;
-  readonly nodes: readonly DevSample[];
-  readonly timeline: readonly DevSample[];
+  readonly nodes: readonly NodeRoleSample[];
+  readonly timeline: readonly NodeRoleSample[];
 }
 
 const samplesMax = 300;
 
-export const status = signal<Loaded<Status>>({});
-export const rates = signal<readonly RateSample[]>([]);
-export const dev = signal<Loaded<DevState>>({});
+export const status = signal<LoadResult<Status>>({});
+export const rateSamples = signal<readonly RateSample[]>([]);
+export const devClusterState = signal<LoadResult<DevState>>({});
 
 /** How many committed entries the node has not applied. */
-export function lagOf({ nodes }: Status, { appliedIndex }: NodeReport): number | undefined {
+export function nodeLag({ nodes }: Status, { appliedIndex }: NodeReport): number | undefined {
   const committed = Math.max(...nodes.map(({ commitIndex = 0 }) => commitIndex));
   return appliedIndex === undefined ? undefined : Math.max(0, committed - appliedIndex);
 }
 
 export function startPolling(): void {
-  pollWhileVisible(readSelf, ({ data }) => (self.value = data), { everyMs: 5_000 });
+  pollWhileVisible(readSelf, ({ data }) => (currentUser.value = data), { everyMs: 5_000 });
   const readStatus = (stop: AbortSignal): Promise<Status> => getJson('/v1/status', { timeoutMs: 1_000 }, stop);
   pollWhileVisible(readStatus, showStatus, { everyMs: 1_000 });
   const { devOrigin } = config.value;
@@ -84,8 +84,8 @@ export function startPolling(): void {
   pollWhileVisible(readDev, showDev, { everyMs: 400 });
 }
 
-async function readSelf(stop: AbortSignal): Promise<Self> {
-  const found = await getJson<Self>('/v1/access/self', {}, stop);
+async function readSelf(stop: AbortSignal): Promise<CurrentUser> {
+  const found = await getJson<CurrentUser>('/v1/access/self', {}, stop);
   const readable = found.readable.map((span) => ({
     start: readBytesField(span, 'start') ?? '',
     end: readBytesField(span, 'end'),
@@ -93,20 +93,20 @@ async function readSelf(stop: AbortSignal): Promise<Self> {
   return { ...found, readable };
 }
 
-function showStatus(result: Loaded<Status>): void {
+function showStatus(result: LoadResult<Status>): void {
   status.value = result;
   const { data, error } = result;
   if (data === undefined || error !== undefined || !data.nodes.some((node) => node.reachable)) return;
-  const [atMs, last] = [Date.now(), rates.value.at(-1)];
+  const [atMs, last] = [Date.now(), rateSamples.value.at(-1)];
   const revision = Math.max(...data.nodes.map((node) => node.revision ?? 0));
   const writesPerSecond = last ? Math.max(0, ((revision - last.revision) * 1_000) / (atMs - last.atMs)) : null;
-  const lag = Math.max(...data.nodes.map((node) => lagOf(data, node) ?? 0));
-  rates.value = [...rates.value, { atMs, revision, writesPerSecond, lag }].slice(-samplesMax);
+  const lag = Math.max(...data.nodes.map((node) => nodeLag(data, node) ?? 0));
+  rateSamples.value = [...rateSamples.value, { atMs, revision, writesPerSecond, lag }].slice(-samplesMax);
 }
 
 /** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */
-function showDev(result: Loaded<DevState>): void {
-  dev.value = result;
+function showDev(result: LoadResult<DevState>): void {
+  devClusterState.value = result;
   const { nodeId, devOrigin = ownBaseUrl } = config.value;
   const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);
   const isLost = own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');

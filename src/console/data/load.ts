@@ -8,7 +8,7 @@ import { asApiError, type ApiError } from './api.js';
 import { apiBase, isVisible, rejection, token } from './session.js';
 
 /** After an error, `data` is still the last good result. Both are `undefined` during the first request. */
-export interface Loaded<T> {
+export interface LoadResult<T> {
   readonly data?: T | undefined;
   readonly error?: ApiError | undefined;
 }
@@ -24,11 +24,11 @@ export interface LoadOptions {
 const pauseMsMin = 200;
 const retryMs = 1_000;
 
-const epoch = signal(0);
+const reloadCount = signal(0);
 const listeners = new Set<(keys: readonly Bytes[]) => void>();
 
 export function reloadAll(): void {
-  epoch.value = epoch.peek() + 1;
+  reloadCount.value = reloadCount.peek() + 1;
 }
 
 export function notifyChanged(keys: readonly Bytes[]): void {
@@ -38,7 +38,7 @@ export function notifyChanged(keys: readonly Bytes[]): void {
 /** Loads while the tab is visible and signed in, until the returned function is called. */
 export function pollWhileVisible<T>(
   load: (signal: AbortSignal) => Promise<T>,
-  show: (result: Loaded<T>) => void,
+  show: (result: LoadResult<T>) => void,
   { everyMs, dependsOn }: LoadOptions = {},
 ): () => void {
   const stopped = new AbortController();
@@ -72,7 +72,7 @@ export function pollWhileVisible<T>(
   };
   listeners.add(listener);
   const stopEffect = effect(() => {
-    void [epoch.value, apiBase.value, token.value, rejection.value, isVisible.value];
+    void [reloadCount.value, apiBase.value, token.value, rejection.value, isVisible.value];
     queueMicrotask(() => void run());
   });
   return () => {
@@ -88,9 +88,9 @@ export function useLoad<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
   options: LoadOptions = {},
-): Loaded<T> {
+): LoadResult<T> {
   const id = JSON.stringify(inputs);
-  const [state, setState] = useState<Loaded<T> & { readonly id?: string }>({});
+  const [state, setState] = useState<LoadResult<T> & { readonly id?: string }>({});
   useEffect(() => pollWhileVisible(load, (result) => setState({ ...result, id }), options), [id]);
   return state.id === id || options.keepsPrevious ? state : {};
 }

@@ -13,7 +13,7 @@ export interface PageConfig {
   readonly lendsToken?: boolean;
 }
 
-export interface Self {
+export interface CurrentUser {
   readonly isEnabled: boolean;
   readonly user: string;
   readonly roles: readonly string[];
@@ -21,7 +21,7 @@ export interface Self {
 }
 
 /** A signal that survives a reload, unless the browser blocks storage. */
-export function stored(storage: 'sessionStorage' | 'localStorage', name: string): Signal<string> {
+export function persistentSignal(storage: 'sessionStorage' | 'localStorage', name: string): Signal<string> {
   const attempt = <T>(use: (store: Storage) => T): T | undefined => {
     try {
       return use(window[storage]);
@@ -43,10 +43,10 @@ export const ownBaseUrl = new URL('..', location.href).href.slice(0, -1);
 export const config = signal<PageConfig>({});
 /** Where requests go. It differs from `ownBaseUrl` while `kvorum dev` has stopped or cut off the page's node. */
 export const apiBase = signal(ownBaseUrl);
-export const token = stored('sessionStorage', 'kvorum-token');
+export const token = persistentSignal('sessionStorage', 'kvorum-token');
 /** The session of `kvorum console`. */
-export const consoleSession = stored('sessionStorage', 'kvorum-session');
-export const self = signal<Self | undefined>(undefined);
+export const consoleSession = persistentSignal('sessionStorage', 'kvorum-session');
+export const currentUser = signal<CurrentUser | undefined>(undefined);
 /** Why the node has rejected the credentials. Nothing is loaded until they are replaced. */
 export const rejection = signal<string | undefined>(undefined);
 export const isSignInOpen = signal(false);

@@ -20,7 +20,7 @@ interface EditorProps {
 }
 
 const valueBytesMax = 1_048_576;
-const notHex = 'The text is not hex: write each byte as two digits from 0 to f.';
+const notHexMessage = 'The text is not hex: write each byte as two digits from 0 to f.';
 
 export function Editor({ id, draft, current = draft.base }: EditorProps): VNode {
   const [problem, setProblem] = useState<string | undefined>(undefined);
@@ -100,7 +100,7 @@ export function LeaseWarning(props: { readonly old: Entry | null; readonly curre
 /** Returns the reason if the text cannot be converted. */
 function convert(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
   const value = parseDraft(draft);
-  if (value === undefined) return notHex;
+  if (value === undefined) return notHexMessage;
   const text = format === 'Hex' ? toHex(value) : editableText(value);
   if (text === undefined) return 'This value has control characters or is not UTF-8, so it can be edited only as hex.';
   setDraft(id, { ...draft, text, format });
@@ -111,7 +111,7 @@ function convert(id: Bytes, draft: Draft, format: Draft['format']): string | und
 function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | undefined {
   const [key, value] = [id === newKeyId ? parseKey(draft.name) : id, parseDraft(draft)];
   if (key === '') return 'The key must not be empty.';
-  if (value === undefined) return notHex;
+  if (value === undefined) return notHexMessage;
   if (value.length > valueBytesMax)
     return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
   const condition = base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
@@ -127,9 +127,9 @@ function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | unde
       </>
     ),
     call: putCall(key, value, base),
-    verb: 'Save',
-    done: 'The key was saved.',
-    conflict: id === newKeyId ? 'this key already exists. Choose another name, or edit that key.' : undefined,
+    confirmLabel: 'Save',
+    successMessage: 'The key was saved.',
+    conflictMessage: id === newKeyId ? 'this key already exists. Choose another name, or edit that key.' : undefined,
     onDone: () => {
       if (dropSavedDraft(id, draft) && id === newKeyId) setParameters({ key, new: undefined });
     },

@@ -9,7 +9,7 @@ import { route, setParameters } from '../data/route.js';
 import { showKey, type Bytes } from '../text/bytes.js';
 import { formatBytes, formatCount } from '../text/format.js';
 import { CurlButton, propose } from '../ui/action.js';
-import { Badge, Empty, Facts, Result, Tabs, WriteButton } from '../ui/parts.js';
+import { Badge, Empty, PropertyList, Result, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { drafts, startEdit, startNewKey } from './drafts.js';
 import { Editor, LeaseWarning } from './editor.js';
@@ -39,7 +39,11 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
       ) : (
         <Result of={loaded}>
           {(current) =>
-            tab === 'History' ? <Versions name={name} current={current} /> : <Current name={name} entry={current} />
+            tab === 'History' ? (
+              <Versions name={name} current={current} />
+            ) : (
+              <CurrentValue name={name} entry={current} />
+            )
           }
         </Result>
       )}
@@ -47,7 +51,7 @@ export function KeyPane({ name }: { readonly name: Bytes }): VNode {
   );
 }
 
-function Current({ name, entry }: { readonly name: Bytes; readonly entry: Entry | null }): VNode {
+function CurrentValue({ name, entry }: { readonly name: Bytes; readonly entry: Entry | null }): VNode {
   if (entry === null) {
     return (
       <Empty title="This key does not exist">
@@ -64,13 +68,13 @@ function Current({ name, entry }: { readonly name: Bytes; readonly entry: Entry 
         </p>
       ),
       call: deleteCall(entry),
-      verb: 'Delete',
-      done: 'The key was deleted.',
+      confirmLabel: 'Delete',
+      successMessage: 'The key was deleted.',
       isDangerous: true,
     });
   return (
     <>
-      <Facts
+      <PropertyList
         facts={{
           'Modified at revision': formatCount(entry.modRevision),
           'Created at revision': formatCount(entry.createRevision),
@@ -158,7 +162,7 @@ function proposeRestore(old: Entry, current: Entry | null): void {
       </>
     ),
     call: putCall(old.key, old.value, current),
-    verb: 'Restore',
-    done: 'The version was restored.',
+    confirmLabel: 'Restore',
+    successMessage: 'The version was restored.',
   });
 }

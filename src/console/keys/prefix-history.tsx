@@ -6,7 +6,7 @@ import { asApiError, getJson } from '../data/api.js';
 import { parseEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
-import { self } from '../data/session.js';
+import { currentUser } from '../data/session.js';
 import { showKey, toField, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatCount, plural } from '../text/format.js';
@@ -16,7 +16,7 @@ import { Badge, Card, Empty, Heading, Notice, Result, WriteButton } from '../ui/
 import { DiffView } from '../ui/values.js';
 import { Grants, PrefixField } from './screen.js';
 
-interface Revisions {
+interface RevisionRange {
   readonly current: number;
   readonly oldest: number;
   readonly at?: number;
@@ -36,7 +36,7 @@ interface Comparison {
 }
 
 const keysMax = 1_000;
-const shownMax = 50;
+const shownDifferencesMax = 50;
 const slidingPauseMs = 120;
 
 async function compare(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
@@ -61,9 +61,9 @@ async function compare(span: Span, revision: number, stop: AbortSignal): Promise
 
 export function HistoryScreen(): VNode {
   const { prefix = '', near, revision = '' } = route.value.parameters;
-  const readable = self.value?.readable ?? [];
+  const readable = currentUser.value?.readable ?? [];
   const span = readablePart(prefix, readable, near);
-  const revisions = useLoad((stop) => getJson<Revisions>('/v1/revisions', {}, stop), [], { everyMs: 2_000 });
+  const revisions = useLoad((stop) => getJson<RevisionRange>('/v1/revisions', {}, stop), [], { everyMs: 2_000 });
   const chosen = /^\d+$/.test(revision) ? Number(revision) : undefined;
   return (
     <>
@@ -73,7 +73,7 @@ export function HistoryScreen(): VNode {
         {readable.length > 0 && <Grants readable={readable} span={span} />}
         <Result of={revisions}>{(range) => <Slider range={range} chosen={chosen} />}</Result>
       </section>
-      {chosen === undefined || self.value === undefined ? (
+      {chosen === undefined || currentUser.value === undefined ? (
         <Empty title="Move the slider back">The keys that have changed since that revision appear here.</Empty>
       ) : (
         <Changes key={JSON.stringify(span)} span={span} revision={chosen} />
@@ -82,7 +82,7 @@ export function HistoryScreen(): VNode {
   );
 }
 
-function Slider({ range, chosen }: { readonly range: Revisions; readonly chosen: number | undefined }): VNode {
+function Slider({ range, chosen }: { readonly range: RevisionRange; readonly chosen: number | undefined }): VNode {
   const [dragged, setDragged] = useState<number | undefined>(undefined);
   useEffect(() => {
     if (dragged === undefined) return undefined;
@@ -95,7 +95,7 @@ function Slider({ range, chosen }: { readonly range: Revisions; readonly chosen:
   const goToTime = (text: string): void => {
     const timeMs = new Date(text).getTime();
     if (!(timeMs >= 0)) return;
-    getJson<Revisions>('/v1/revisions', { timeMs }).then(
+    getJson<RevisionRange>('/v1/revisions', { timeMs }).then(
       ({ at }) => setParameters({ revision: at }),
       (error) => showToast(`Cannot go to that time: ${asApiError(error).message}`),
     );
@@ -143,7 +143,7 @@ function Differences({ revision, differences, lastKey }: Comparison): VNode {
           Only the keys up to <code>{showKey(lastKey)}</code> were compared. Use a longer prefix to see the others.
         </Notice>
       )}
-      {differences.slice(0, shownMax).map((one) => (
+      {differences.slice(0, shownDifferencesMax).map((one) => (
         <article key={one.key} class="version" aria-label={showKey(one.key)}>
           <div class="row">
             <a class="key" href={linkTo('keys', { key: one.key, tab: 'History' })}>
@@ -157,7 +157,9 @@ function Differences({ revision, differences, lastKey }: Comparison): VNode {
           <DiffView before={one.past?.value} after={one.now?.value} />
         </article>
       ))}
-      {differences.length > shownMax && <p class="muted">And {plural(differences.length - shownMax, 'more key')}.</p>}
+      {differences.length > shownDifferencesMax && (
+        <p class="muted">And {plural(differences.length - shownDifferencesMax, 'more key')}.</p>
+      )}
     </Card>
   );
 }
@@ -185,8 +187,8 @@ function proposeRestore(differences: readonly Difference[], revision: number): v
       </p>
     ),
     call: jsonCall('POST', '/v1/txn', { compare: conditions, success }),
-    verb: 'Restore',
-    done: `Restored ${plural(differences.length, 'key')}.`,
+    confirmLabel: 'Restore',
+    successMessage: `Restored ${plural(differences.length, 'key')}.`,
     isDangerous: deleted > 0,
   });
 }

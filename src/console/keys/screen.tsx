@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { asApiError, getJson } from '../data/api.js';
 import { linkTo, route, setParameters } from '../data/route.js';
-import { self } from '../data/session.js';
+import { currentUser } from '../data/session.js';
 import { useWatch } from '../data/watch.js';
 import { parseKey, showKey, toField, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
@@ -21,7 +21,7 @@ const typingPauseMs = 150;
 const nothingSelected = { key: undefined, directory: undefined, new: undefined, tab: undefined };
 
 export function KeysScreen(): VNode {
-  const readable = self.value?.readable;
+  const readable = currentUser.value?.readable;
   if (readable !== undefined && readable.length > 0) return <Browser readable={readable} />;
   return (
     <>
@@ -167,8 +167,8 @@ async function proposeDeletion(prefix: Bytes): Promise<void> {
       </p>
     ),
     call: jsonCall('POST', '/v1/txn', { success: [{ delete: toField('prefix', prefix) }] }),
-    verb: 'Delete',
-    done: 'The prefix was deleted.',
+    confirmLabel: 'Delete',
+    successMessage: 'The prefix was deleted.',
     isDangerous: true,
     confirmationText: showKey(prefix),
     onDone: () => setParameters(nothingSelected),

@@ -6,17 +6,17 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { readLevel, type TreeChild } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { showKey, visible, type Bytes } from '../text/bytes.js';
+import { showKey, toPrintable, type Bytes } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { Empty, Result } from '../ui/parts.js';
 
 const pageSize = 100;
 
-const expanded = signal<ReadonlySet<Bytes>>(new Set());
+const expandedPrefixes = signal<ReadonlySet<Bytes>>(new Set());
 
 function setExpanded(directories: readonly Bytes[], isOpen: boolean): void {
-  const others = [...expanded.peek()].filter((one) => !directories.includes(one));
-  expanded.value = new Set(isOpen ? [...others, ...directories] : others);
+  const others = [...expandedPrefixes.peek()].filter((one) => !directories.includes(one));
+  expandedPrefixes.value = new Set(isOpen ? [...others, ...directories] : others);
 }
 
 interface LevelProps {
@@ -71,7 +71,7 @@ function Level({ prefix, span, isRoot }: LevelProps & { readonly isRoot?: boolea
           {children.map((child) => (
             <li key={child.key}>
               <Row child={child} name={showKey(child.key.slice(nameAt) || child.key)} />
-              {child.isDirectory && expanded.value.has(child.key) && <Level prefix={child.key} span={span} />}
+              {child.isDirectory && expandedPrefixes.value.has(child.key) && <Level prefix={child.key} span={span} />}
             </li>
           ))}
           {more && <PageLink label="Next page" onClick={() => setPages([...pages, children.at(-1)?.key ?? ''])} />}
@@ -100,7 +100,7 @@ function Row({ child, name }: { readonly child: TreeChild; readonly name: string
   const { key, isDirectory, modRevision, previewBase64 = '' } = child;
   const firstRevision = useRef(modRevision);
   const { key: selectedKey, directory } = route.value.parameters;
-  const isOpen = isDirectory ? expanded.value.has(key) : undefined;
+  const isOpen = isDirectory ? expandedPrefixes.value.has(key) : undefined;
   const select = (): void => {
     if (isDirectory) setExpanded([key], !isOpen);
     setParameters({
@@ -115,7 +115,7 @@ function Row({ child, name }: { readonly child: TreeChild; readonly name: string
       <span class="name">{name}</span>{' '}
       {!isDirectory && (
         <span key={modRevision} class={modRevision === firstRevision.current ? 'preview' : 'preview changed'}>
-          {visible(atob(previewBase64).replace(/\r?\n[ \t]*/g, ' '))}
+          {toPrintable(atob(previewBase64).replace(/\r?\n[ \t]*/g, ' '))}
         </span>
       )}
     </button>

@@ -5,8 +5,8 @@ import type { VNode } from 'preact';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
-import { self } from '../data/session.js';
-import { decode, parseKey, showKey, visibleLines, type Bytes } from '../text/bytes.js';
+import { currentUser } from '../data/session.js';
+import { decode, parseKey, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatCount, formatDuration, formatTime, plural } from '../text/format.js';
 import { propose } from '../ui/action.js';
@@ -22,7 +22,7 @@ const kinds = {
 const kindNames = Object.keys(kinds) as KitKind[];
 
 export function KitScreen(): VNode {
-  const readable = self.value?.readable ?? [];
+  const readable = currentUser.value?.readable ?? [];
   const items = useLoad((stop) => discover(readable, stop), [readable], { everyMs: 30_000 });
   const { parameters } = route.value;
   const kind = kindNames.find((one) => one === parameters['kind']);
@@ -119,7 +119,7 @@ function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
                     </Badge>
                   </td>
                   <td>{plural(lag, 'event')}</td>
-                  <td>{visibleLines(types.join(', '))}</td>
+                  <td>{toPrintableLines(types.join(', '))}</td>
                 </tr>
               ))}
             </Table>
@@ -151,15 +151,15 @@ function Blocker({
         </p>
       ),
       call: jsonCall('POST', '/v1/kit/followers', { prefix: decode(prefix), follower: name, skip: id }),
-      verb: 'Skip',
-      done: 'The event was skipped.',
+      confirmLabel: 'Skip',
+      successMessage: 'The event was skipped.',
       isDangerous: true,
     });
   return (
     <Notice tone="warn">
       <span>
         <Name text={name} /> is blocked by the <Name text={type} /> event <Name text={id} /> since {formatTime(sinceMs)}
-        , after {plural(attempts, 'attempt')}: {visibleLines(error.message)}
+        , after {plural(attempts, 'attempt')}: {toPrintableLines(error.message)}
       </span>
       <WriteButton onClick={skip}>Skip event</WriteButton>
     </Notice>
@@ -199,7 +199,7 @@ function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
                     </td>
                   ))}
                   <td>{formatDuration(ttlMs)}</td>
-                  <td>{visibleLines(JSON.stringify(meta ?? {}).slice(0, 500))}</td>
+                  <td>{toPrintableLines(JSON.stringify(meta ?? {}).slice(0, 500))}</td>
                 </tr>
               ))}
             </Table>

@@ -4,11 +4,11 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { decode, encode, showKey, visibleLines, type Bytes } from '../text/bytes.js';
+import { decode, encode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { jsonCall } from '../text/curl.js';
 import { formatCount, formatTime, plural } from '../text/format.js';
 import { propose } from '../ui/action.js';
-import { Badge, Card, Empty, Facts, Name, Result, Table, Tabs, WriteButton } from '../ui/parts.js';
+import { Badge, Card, Empty, PropertyList, Name, Result, Table, Tabs, WriteButton } from '../ui/parts.js';
 
 export interface KitError {
   readonly name: string;
@@ -117,8 +117,8 @@ function TaskRow({
         </p>
       ),
       call: jsonCall('POST', '/v1/kit/task', { prefix: decode(prefix), id, action }),
-      verb: actions[action].verb,
-      done: 'The task was changed.',
+      confirmLabel: actions[action].verb,
+      successMessage: 'The task was changed.',
       isDangerous: action !== 'retry',
     });
   return (
@@ -130,7 +130,7 @@ function TaskRow({
       </td>
       <td>{attempts}</td>
       <td class="nowrap">{formatTime(createdMs)}</td>
-      <td>{error && visibleLines(error.message)}</td>
+      <td>{error && toPrintableLines(error.message)}</td>
       <td class="actions">
         {actionsFor(state).map((action) => (
           <WriteButton onClick={() => change(action)}>{actions[action].verb}</WriteButton>
@@ -152,7 +152,7 @@ function TaskDetails({ prefix, id }: { readonly prefix: Bytes; readonly id: stri
       <Result of={details}>
         {({ task, steps }) => (
           <>
-            <Facts
+            <PropertyList
               facts={{
                 State: task.state,
                 'Ordering key': task.key === undefined ? 'None' : <Name text={task.key} />,

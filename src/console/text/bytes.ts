@@ -7,7 +7,7 @@ export type Bytes = string;
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const nonAscii = /[^\0-\x7f]/;
 /** Controls, and the characters that are invisible or change the direction of text. */
-const hidden = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
+const hiddenCharacterPattern = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
 export function fromUint8Array(array: Uint8Array): Bytes {
   let bytes = '';
@@ -37,26 +37,26 @@ export function decode(bytes: Bytes): string | undefined {
 /** The text, if a text field shows all of it and returns it unchanged. Browsers rewrite carriage returns. */
 export function editableText(bytes: Bytes): string | undefined {
   const text = decode(bytes);
-  return text !== undefined && visibleLines(text) === text ? text : undefined;
+  return text !== undefined && toPrintableLines(text) === text ? text : undefined;
 }
 
 const byteToHex = (byte: string): string => byte.charCodeAt(0).toString(16).padStart(2, '0');
-const escaped = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\\x${byteToHex(byte)}`);
+const escapeBytes = (bytes: Bytes): string => bytes.replace(/[^]/g, (byte) => `\\x${byteToHex(byte)}`);
 
 /** Replaces hidden characters with `\xNN`, except line feeds and tabs. */
-export function visibleLines(text: string): string {
-  return text.replace(hidden, (one) => (one === '\n' || one === '\t' ? one : escaped(encode(one))));
+export function toPrintableLines(text: string): string {
+  return text.replace(hiddenCharacterPattern, (one) => (one === '\n' || one === '\t' ? one : escapeBytes(encode(one))));
 }
 
 /** One line for any bytes, with `\xNN` for a hidden character or a byte that is not UTF-8. */
-export function visible(bytes: Bytes): string {
-  const text = decode(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decode(run) ?? escaped(run));
-  return text.replace(hidden, (one) => escaped(encode(one)));
+export function toPrintable(bytes: Bytes): string {
+  const text = decode(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decode(run) ?? escapeBytes(run));
+  return text.replace(hiddenCharacterPattern, (one) => escapeBytes(encode(one)));
 }
 
 /** The form of a key that `parseKey` reads, as on the command line. */
 export function showKey(key: Bytes): string {
-  return visible(key.replaceAll('\\', '\\\\'));
+  return toPrintable(key.replaceAll('\\', '\\\\'));
 }
 
 /** Reads `\xNN` as a byte and `\\` as a backslash. Any other backslash is itself. */

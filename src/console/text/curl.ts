@@ -30,7 +30,7 @@ export function queryText(query: Query = {}): string {
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }
 
-const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
+const shellQuote = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
 
 export interface CurlTarget {
   readonly origin: string;
@@ -50,15 +50,15 @@ const tlsOptions = Object.entries({ cacert: 'KVORUM_CA', cert: 'KVORUM_CERT', ke
 export function formatCurl({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
   const text = body === undefined ? undefined : editableText(body);
   // A pipe has no limit on its length, and curl would take a leading @ for a file name.
-  const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : quoted(text);
+  const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : shellQuote(text);
   return [
     ...(body === undefined ? [] : [`printf %s ${input} |`]),
     'curl -sS',
     ...(method === undefined ? [] : [`-X ${method}`]),
     ...(target.isSecure ? tlsOptions : []),
     ...(target.hasToken ? ['-H "Authorization: Bearer $KVORUM_TOKEN"'] : []),
-    ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
+    ...Object.entries(headers).map(([name, value]) => `-H ${shellQuote(`${name}: ${value}`)}`),
     ...(body === undefined ? [] : ['--data-binary @-']),
-    quoted(target.origin + path + queryText(query)),
+    shellQuote(target.origin + path + queryText(query)),
   ].join(' ');
 }

@@ -7,7 +7,7 @@ import { useState } from 'preact/hooks';
 import { ApiError, asApiError, curlCommand, fetchJson } from '../data/api.js';
 import { reloadAll } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
-import { visibleLines } from '../text/bytes.js';
+import { toPrintableLines } from '../text/bytes.js';
 import type { ApiCall } from '../text/curl.js';
 import { Dialog, Form, Notice } from './parts.js';
 
@@ -16,26 +16,26 @@ export interface Action {
   readonly details: ComponentChildren;
   readonly call: ApiCall;
   /** The label of the confirming button. */
-  readonly verb: string;
+  readonly confirmLabel: string;
   /** Shown after success. */
-  readonly done: string;
+  readonly successMessage: string;
   /** Replaces the usual explanation of a failed condition. */
-  readonly conflict?: string | undefined;
+  readonly conflictMessage?: string | undefined;
   readonly isDangerous?: boolean;
   /** The user must type this text to confirm. */
   readonly confirmationText?: string;
   readonly onDone?: (response: Record<string, unknown>) => void;
 }
 
-const proposed = signal<Action | undefined>(undefined);
+const proposedAction = signal<Action | undefined>(undefined);
 /** Gives each action a dialog of its own, also when it replaces one that is open. */
-let proposals = 0;
+let proposalCount = 0;
 const toast = signal('');
 let toastTimer: number | undefined;
 
 export function propose(action: Action): void {
-  proposals++;
-  proposed.value = action;
+  proposalCount++;
+  proposedAction.value = action;
 }
 
 export function showToast(text: string): void {
@@ -47,7 +47,7 @@ export function showToast(text: string): void {
 export function Actions(): VNode {
   return (
     <>
-      {proposed.value && <Confirmation key={proposals} action={proposed.value} />}
+      {proposedAction.value && <Confirmation key={proposalCount} action={proposedAction.value} />}
       <div class="toast" role="status">
         {toast.value}
       </div>
@@ -80,20 +80,20 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
   const [typed, setTyped] = useState('');
   const [state, setState] = useState<'ready' | 'sending' | 'conflict' | ApiError>('ready');
   const [wasUncertain, setWasUncertain] = useState(false);
-  const close = (): void => void (proposed.value === action && (proposed.value = undefined));
+  const close = (): void => void (proposedAction.value === action && (proposedAction.value = undefined));
   const confirm = async (): Promise<void> => {
     setState('sending');
     try {
       const response = await fetchJson<Record<string, unknown>>(action.call);
       if (response['succeeded'] === false) throw new ApiError('another write came first', 412);
       close();
-      showToast(action.done);
+      showToast(action.successMessage);
       action.onDone?.(response);
     } catch (cause) {
       const error = asApiError(cause);
       if (error.isUncertain) setWasUncertain(true);
       setState(error.status === 412 ? 'conflict' : error);
-      if (proposed.value !== action) showToast(`${action.title}: ${describeFailure(error)}`);
+      if (proposedAction.value !== action) showToast(`${action.title}: ${describeFailure(error)}`);
     } finally {
       reloadAll();
     }
@@ -113,7 +113,7 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
         )}
         {state === 'conflict' && (
           <Notice tone="bad">
-            Conflict: {wasUncertain ? retryConflictMessage : (action.conflict ?? defaultConflictMessage)}
+            Conflict: {wasUncertain ? retryConflictMessage : (action.conflictMessage ?? defaultConflictMessage)}
           </Notice>
         )}
         {typeof state === 'object' && <Notice tone="bad">{describeFailure(state)}</Notice>}
@@ -123,7 +123,7 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
             {state === 'ready' ? 'Cancel' : 'Close'}
           </button>
           <button class={action.isDangerous ? 'primary danger' : 'primary'} disabled={isBlocked || isReadOnly.value}>
-            {state === 'sending' ? 'Sending…' : action.verb}
+            {state === 'sending' ? 'Sending…' : action.confirmLabel}
           </button>
         </footer>
       </Form>
@@ -133,5 +133,5 @@ function Confirmation({ action }: { readonly action: Action }): VNode {
 
 function describeFailure(error: ApiError): string {
   const outcome = error.isUncertain ? 'The change may or may not have been applied' : 'Nothing was changed';
-  return `${outcome}: ${visibleLines(error.message)}.`;
+  return `${outcome}: ${toPrintableLines(error.message)}.`;
 }

@@ -2,21 +2,21 @@
 
 import type { ComponentChildren, VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { Loaded } from '../data/load.js';
+import type { LoadResult } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
-import { encode, showKey, visibleLines } from '../text/bytes.js';
+import { encode, showKey, toPrintableLines } from '../text/bytes.js';
 
 export type Tone = 'good' | 'warn' | 'bad' | 'accent' | 'plain';
 
-interface Parent {
+interface ParentProps {
   readonly children?: ComponentChildren;
 }
 
-export function Badge({ tone = 'plain', children }: Parent & { readonly tone?: Tone }): VNode {
+export function Badge({ tone = 'plain', children }: ParentProps & { readonly tone?: Tone }): VNode {
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-export function Notice({ tone, children }: Parent & { readonly tone: Tone }): VNode {
+export function Notice({ tone, children }: ParentProps & { readonly tone: Tone }): VNode {
   return (
     <div class={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'status'}>
       {children}
@@ -29,7 +29,7 @@ export function Name({ text }: { readonly text: string }): VNode {
   return <code>{showKey(encode(text))}</code>;
 }
 
-export function Empty({ title, children }: Parent & { readonly title: string }): VNode {
+export function Empty({ title, children }: ParentProps & { readonly title: string }): VNode {
   return (
     <div class="empty">
       <strong>{title}</strong>
@@ -42,7 +42,7 @@ export function Heading({
   title,
   about,
   children,
-}: Parent & { readonly title: string; readonly about: string }): VNode {
+}: ParentProps & { readonly title: string; readonly about: string }): VNode {
   return (
     <header class="heading">
       <div>
@@ -54,7 +54,7 @@ export function Heading({
   );
 }
 
-export function Card(props: Parent & { readonly title: string; readonly tools?: ComponentChildren }): VNode {
+export function Card(props: ParentProps & { readonly title: string; readonly tools?: ComponentChildren }): VNode {
   return (
     <section class="card" aria-label={props.title}>
       <header>
@@ -66,7 +66,7 @@ export function Card(props: Parent & { readonly title: string; readonly tools?: 
   );
 }
 
-export function Table({ head, children }: Parent & { readonly head: readonly string[] }): VNode {
+export function Table({ head, children }: ParentProps & { readonly head: readonly string[] }): VNode {
   return (
     <div class="scroll">
       <table>
@@ -83,7 +83,7 @@ export function Table({ head, children }: Parent & { readonly head: readonly str
   );
 }
 
-export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }): VNode {
+export function PropertyList({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }): VNode {
   return (
     <dl class="facts">
       {Object.entries(facts).map(([name, fact]) => (
@@ -97,7 +97,10 @@ export function Facts({ facts }: { readonly facts: Readonly<Record<string, Compo
 }
 
 /** Shows the result's error above its last good data. */
-export function Result<T>(props: { readonly of: Loaded<T>; readonly children: (data: T) => ComponentChildren }): VNode {
+export function Result<T>(props: {
+  readonly of: LoadResult<T>;
+  readonly children: (data: T) => ComponentChildren;
+}): VNode {
   const { data, error } = props.of;
   // A banner above the screen reports a lost connection and rejected credentials.
   const isReported = data !== undefined && (error?.status === 0 || error?.status === 401);
@@ -105,7 +108,7 @@ export function Result<T>(props: { readonly of: Loaded<T>; readonly children: (d
     <>
       {error && !isReported && (
         <Notice tone="bad">
-          Cannot load this: {visibleLines(error.message)}.{error.isTransient && ' Retrying…'}
+          Cannot load this: {toPrintableLines(error.message)}.{error.isTransient && ' Retrying…'}
         </Notice>
       )}
       {data === undefined ? !error && <p class="loading">Loading…</p> : props.children(data)}
@@ -135,7 +138,7 @@ export function Tabs<Option extends string>({ label, options, value, onChange, d
 
 /** A button that leads to a write. It is disabled while the console is read-only. */
 export function WriteButton(
-  props: Parent & { readonly onClick: () => void; readonly kind?: 'primary' | 'danger' },
+  props: ParentProps & { readonly onClick: () => void; readonly kind?: 'primary' | 'danger' },
 ): VNode {
   const title = isReadOnly.value ? 'The console is read-only. Turn on "Allow changes" first.' : undefined;
   return (
@@ -145,7 +148,7 @@ export function WriteButton(
   );
 }
 
-interface FormProps extends Parent {
+interface FormProps extends ParentProps {
   readonly class?: string;
   /** Receives the text of the form's fields, by name. */
   readonly onSubmit: (field: (name: string) => string) => void;
@@ -169,7 +172,7 @@ export function Dialog({
   title,
   onClose,
   children,
-}: Parent & { readonly title: string; readonly onClose: () => void }): VNode {
+}: ParentProps & { readonly title: string; readonly onClose: () => void }): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;

@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { decode, editableText, hexDump, toHex, visibleLines, type Bytes } from '../text/bytes.js';
+import { decode, editableText, hexDump, toHex, toPrintableLines, type Bytes } from '../text/bytes.js';
 import { diffLines } from '../text/diff.js';
 import { formatBytes, indentJson } from '../text/format.js';
 import { Tabs } from './parts.js';
@@ -10,7 +10,7 @@ import { Tabs } from './parts.js';
 type Format = 'JSON' | 'Text' | 'Hex';
 
 /** Laying out a megabyte of text blocks the page, so a large value is shown in part at first. */
-const firstCharacters = 32_768;
+const previewCharactersMax = 32_768;
 
 export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; readonly label?: string }): VNode {
   const [chosen, choose] = useState<Format | undefined>(undefined);
@@ -22,8 +22,8 @@ export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; r
   const formats = (['JSON', 'Text', 'Hex'] as const).filter((one) => one === 'Hex' || texts[one] !== undefined);
   const format = formats.find((one) => one === chosen) ?? formats[0] ?? 'Hex';
   const source = format === 'Hex' ? value : (texts[format] ?? '');
-  const part = isWhole ? source : source.slice(0, format === 'Hex' ? firstCharacters / 4 : firstCharacters);
-  const shown = useMemo(() => (format === 'Hex' ? hexDump(part) : visibleLines(part)), [format, part]);
+  const part = isWhole ? source : source.slice(0, format === 'Hex' ? previewCharactersMax / 4 : previewCharactersMax);
+  const shown = useMemo(() => (format === 'Hex' ? hexDump(part) : toPrintableLines(part)), [format, part]);
   return (
     <div class="value">
       <div class="row">

@@ -26,9 +26,9 @@ export interface PageConfig {
 }
 
 interface PageFile {
-  readonly plain: Uint8Array;
+  readonly uncompressed: Uint8Array;
   readonly gzipped: Uint8Array;
-  readonly tag: string;
+  readonly etag: string;
 }
 
 /** The same directory from the sources and from the build. */
@@ -42,7 +42,7 @@ const mediaTypes: ReadonlyMap<string, string> = new Map([
   ['licenses.txt', 'text/plain; charset=utf-8'],
 ]);
 
-const acceptsGzip = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i;
+const acceptsGzipPattern = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i;
 const files = new Map<string, Promise<PageFile>>();
 
 export async function servePage(request: ApiRequest, rules: BrowserRules, config: PageConfig): Promise<Reply> {
@@ -68,7 +68,7 @@ async function pageReply({ method, path, headers: given }: ApiRequest, config: P
   // The address is relative, so that it also works behind a proxy that adds a path.
   if (path === '/console') return { status: 308, headers: { location: 'console/' } };
   if (mediaType === undefined) return jsonReply(config);
-  const { plain, gzipped, tag } = await loadPageFile(name);
+  const { uncompressed, gzipped, etag } = await loadPageFile(name);
   const { devOrigin, nodeId } = config;
   const controls = devOrigin === undefined || nodeId === undefined ? '' : `; connect-src 'self' ${devOrigin}`;
   const headers = {
@@ -78,10 +78,11 @@ async function pageReply({ method, path, headers: given }: ApiRequest, config: P
     'referrer-policy': 'no-referrer',
     'cache-control': 'no-cache',
     vary: 'Accept-Encoding',
-    etag: tag,
+    etag,
   };
-  if (given['if-none-match'] === tag) return { status: 304, headers };
-  if (!acceptsGzip.test(readHeader(given, 'accept-encoding') ?? '')) return { status: 200, headers, body: plain };
+  if (given['if-none-match'] === etag) return { status: 304, headers };
+  if (!acceptsGzipPattern.test(readHeader(given, 'accept-encoding') ?? ''))
+    return { status: 200, headers, body: uncompressed };
   return { status: 200, headers: { ...headers, 'content-encoding': 'gzip' }, body: gzipped };
 }
 
@@ -98,7 +99,7 @@ async function loadPageFile(name: string): Promise<PageFile> {
 }
 
 async function readPageFile(name: string): Promise<PageFile> {
-  const plain = await readFile(new URL(name, directory));
-  const tag = `W/"${createHash('sha256').update(plain).digest('base64url').slice(0, 22)}"`;
-  return { plain, gzipped: await promisify(gzip)(plain, { level: 9 }), tag };
+  const uncompressed = await readFile(new URL(name, directory));
+  const etag = `W/"${createHash('sha256').update(uncompressed).digest('base64url').slice(0, 22)}"`;
+  return { uncompressed, gzipped: await promisify(gzip)(uncompressed, { level: 9 }), etag };
 }

@@ -39,7 +39,7 @@ export class Upstream {
   private readonly options: UpstreamOptions;
   private readonly credentials: CredentialSource | undefined;
   /** The nodes that have failed a request, most recent last. They are tried after the others. */
-  private failed: string[] = [];
+  private failedAddresses: string[] = [];
 
   private constructor(options: UpstreamOptions, credentials: CredentialSource | undefined) {
     this.options = options;
@@ -87,11 +87,13 @@ export class Upstream {
   }
 
   private addressesToTry(): string[] {
-    return [...this.options.addresses()].sort((a, b) => this.failed.indexOf(a) - this.failed.indexOf(b));
+    return [...this.options.addresses()].sort(
+      (a, b) => this.failedAddresses.indexOf(a) - this.failedAddresses.indexOf(b),
+    );
   }
 
   private avoid(address: string): void {
-    this.failed = [...this.failed.filter((other) => other !== address), address];
+    this.failedAddresses = [...this.failedAddresses.filter((other) => other !== address), address];
   }
 
   private dial(address: string): Promise<Socket> {

@@ -16,12 +16,12 @@ export function clusterService(context: EtcdContext): Handlers {
     // A node that was removed stops, so it cannot wait for the change to arrive.
     if (kind === 'remove' && nodeId === context.backend.status().status.nodeId) return { header: context.header() };
     // The change is committed, so failing to see it here is no reason to report a failure.
-    await context.backend.readIndex(context.step(call)).catch(() => undefined);
+    await context.backend.readIndex(context.backendCall(call)).catch(() => undefined);
     return listing();
   };
   return {
     'Cluster.MemberList': async ({ linearizable }, call) => {
-      if (linearizable) await context.backend.readIndex(context.step(call));
+      if (linearizable) await context.backend.readIndex(context.backendCall(call));
       return listing();
     },
     'Cluster.MemberRemove': async ({ ID }, call) => change('remove', await findNodeId(context, call, ID), call),
@@ -46,7 +46,7 @@ export function useCommandError(call: string, command: string): EtcdError {
 
 /** The node with etcd's member id, among the current members. */
 export async function findNodeId(context: EtcdContext, call: EtcdCall, id: bigint): Promise<string> {
-  await context.backend.readIndex(context.step(call));
+  await context.backend.readIndex(context.backendCall(call));
   const member = context.cluster().members.find(({ nodeId }) => context.etcdMemberId(nodeId) === id);
   if (member === undefined) throw etcdErrors.memberNotFound;
   return member.nodeId;
@@ -61,7 +61,7 @@ export async function changeMember(
 ): Promise<void> {
   const command = { kind: 'changeMember', change, nodeId, by: undefined, address: undefined } as const;
   try {
-    await context.backend.execute(command, context.step(call));
+    await context.backend.execute(command, context.backendCall(call));
   } catch (error) {
     if (!KvorumError.is(error, 'CONFLICT') || error.outcome !== 'none') throw error;
     throw new EtcdError(grpcCodes.FAILED_PRECONDITION, `kvorum: ${error.message}`);

@@ -81,7 +81,7 @@ export class EtcdContext {
    * backend call is not aborted once it has started, so a cancelled call counts against the limits on
    * concurrent calls until its work ends.
    */
-  step(call: EtcdCall, timeoutMsMax = stepTimeoutMs): Call {
+  backendCall(call: EtcdCall, timeoutMsMax = stepTimeoutMs): Call {
     if (call.isCancelled) throw etcdErrors.cancelled;
     const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
     if (leftMs <= 0) throw etcdErrors.timedOut;
@@ -89,7 +89,7 @@ export class EtcdContext {
   }
 
   /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
-  hold(call: EtcdCall, bytes: number): void {
+  reserveBytes(call: EtcdCall, bytes: number): void {
     if (call.heldBytes + bytes > responseBytesMax) throw responseTooLarge;
     if (bytes > 0 && this.heldBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
     call.heldBytes += bytes;

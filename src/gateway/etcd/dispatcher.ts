@@ -125,7 +125,7 @@ export class EtcdDispatcher implements EtcdServer {
   private async checkFormatLevel(call: EtcdCall): Promise<void> {
     const { context } = this.options;
     // A node that has just started may not have applied the upgrade yet.
-    await context.backend.readIndex(context.step(call));
+    await context.backend.readIndex(context.backendCall(call));
     const { formatLevel } = context.cluster();
     if (formatLevel >= etcdLevel) return;
     const message = `kvorum: the etcd API needs format level ${etcdLevel}, but the cluster is at ${formatLevel}; update every node and run kvorum upgrade`;
@@ -139,8 +139,8 @@ export class EtcdDispatcher implements EtcdServer {
   private async beginRevisions(call: EtcdCall): Promise<void> {
     const { context } = this.options;
     const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;
-    const { revision } = await context.backend.execute(command, context.step(call));
-    await context.backend.waitForRevision(revision, context.step(call));
+    const { revision } = await context.backend.execute(command, context.backendCall(call));
+    await context.backend.waitForRevision(revision, context.backendCall(call));
   }
 
   private toGrpcStatus(name: MethodName, error: unknown): EtcdError {

@@ -77,7 +77,7 @@ export const originRefused = new EtcdError(
   'kvorum: web pages may not use the etcd API (the request has an Origin header)',
 );
 
-const byCode: Readonly<Partial<Record<ErrorCode, EtcdError>>> = {
+const etcdErrorsByCode: Readonly<Partial<Record<ErrorCode, EtcdError>>> = {
   TOO_LARGE: etcdErrors.requestTooLarge,
   LEASE_NOT_FOUND: etcdErrors.leaseNotFound,
   DENIED: etcdErrors.permissionDenied,
@@ -107,7 +107,7 @@ export function toEtcdError(error: unknown): EtcdError {
   // A write that may have been applied is reported as a timeout, because every other error tells an etcd
   // client that nothing was written.
   if (error.outcome !== 'none') return etcdErrors.timedOut;
-  const known = byCode[error.code];
+  const known = etcdErrorsByCode[error.code];
   if (known !== undefined) return known;
   const message = `kvorum: ${error.message}`;
   if (error.code === 'INVALID_ARGUMENT') return new EtcdError(grpcCodes.INVALID_ARGUMENT, message);

@@ -9,7 +9,7 @@ import type { EtcdSettings } from './context.js';
 import type { GrpcServer } from './grpc/server.js';
 import type { JsonGateway } from './json/gateway.js';
 
-interface Loaded {
+interface EtcdServers {
   readonly grpc: GrpcServer;
   readonly json: JsonGateway;
   stop(): Promise<void>;
@@ -19,9 +19,9 @@ const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version', '/health'];
 
 export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Promise<void> } {
   const { network } = parts.listeners;
-  let loading: Promise<Loaded> | undefined;
+  let loading: Promise<EtcdServers> | undefined;
   const loadOnce = lazyImport(() => load(backend, parts));
-  const loaded = (): Promise<Loaded> => (loading = loadOnce());
+  const loaded = (): Promise<EtcdServers> => (loading = loadOnce());
   if (parts.options.cluster.etcd?.enabled !== false) {
     for (const prefix of jsonPrefixes) network.mount(prefix, async (request) => (await loaded()).json.handle(request));
     network.serveHttp2((connection) => {
@@ -37,7 +37,7 @@ export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Prom
   return { stop: async () => (await loading?.catch(() => undefined))?.stop() };
 }
 
-async function load(backend: Backend, { options, report }: NodeParts): Promise<Loaded> {
+async function load(backend: Backend, { options, report }: NodeParts): Promise<EtcdServers> {
   const [{ createEtcdServer }, { GrpcServer }, { JsonGateway }] = await Promise.all([
     import('./services.js'),
     import('./grpc/server.js'),

@@ -9,8 +9,8 @@ export interface RequestSource {
 
 export class RequestQueue<Request> implements AsyncIterable<Request> {
   private readonly source: RequestSource | undefined;
-  private waiting: Request[] = [];
-  private waitingBytes = 0;
+  private queuedRequests: Request[] = [];
+  private queuedBytes = 0;
   private readingBytes = 0;
   private isEnded = false;
   private isDiscarded = false;
@@ -22,13 +22,13 @@ export class RequestQueue<Request> implements AsyncIterable<Request> {
 
   /** The encoded size of the requests that the handler has not finished with. */
   get heldBytes(): number {
-    return this.waitingBytes + this.readingBytes;
+    return this.queuedBytes + this.readingBytes;
   }
 
   push(request: Request, bytes = 0): void {
     if (this.isEnded) return;
-    this.waiting.push(request);
-    this.waitingBytes += bytes;
+    this.queuedRequests.push(request);
+    this.queuedBytes += bytes;
     if (this.wake === undefined) this.source?.pause();
     else this.wake();
   }
@@ -42,22 +42,22 @@ export class RequestQueue<Request> implements AsyncIterable<Request> {
   /** Ends the queue without delivering the waiting requests. */
   discard(): void {
     this.isDiscarded = true;
-    this.waiting = [];
-    this.waitingBytes = 0;
+    this.queuedRequests = [];
+    this.queuedBytes = 0;
     this.end();
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<Request> {
-    while (this.waiting.length > 0 || !this.isEnded) {
-      if (this.waiting.length === 0) {
+    while (this.queuedRequests.length > 0 || !this.isEnded) {
+      if (this.queuedRequests.length === 0) {
         await new Promise<void>((resolve) => {
           this.wake = resolve;
           this.source?.resume();
         });
         this.wake = undefined;
       }
-      const batch = this.waiting.splice(0);
-      [this.readingBytes, this.waitingBytes] = [this.waitingBytes, 0];
+      const batch = this.queuedRequests.splice(0);
+      [this.readingBytes, this.queuedBytes] = [this.queuedBytes, 0];
       for (const request of batch) if (!this.isDiscarded) yield request;
       this.readingBytes = 0;
     }

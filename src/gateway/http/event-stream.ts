@@ -21,7 +21,7 @@ type EventOf<Kind> = Extract<WatchEvent, { kind: Kind }>;
 type Format = () => string;
 
 /** The text of a delivery is encoded once for all streams whose encoders are in the same state. */
-const sharedTexts = new WeakMap<Delivery, Map<string, Uint8Array>>();
+const encodedTextsByDelivery = new WeakMap<Delivery, Map<string, Uint8Array>>();
 
 export class EventEncoder {
   private readonly clock: Clock;
@@ -56,9 +56,9 @@ export class EventEncoder {
     }
     const state = `${this.keysOnly} ${this.isFirst} ${JSON.stringify(this.resync)}`;
     const events = delivery.map((event) => this.advance(event));
-    const texts = sharedTexts.get(delivery) ?? new Map<string, Uint8Array>();
+    const texts = encodedTextsByDelivery.get(delivery) ?? new Map<string, Uint8Array>();
     const text = texts.get(state) ?? Buffer.from(events.map((format) => format?.()).join(''));
-    sharedTexts.set(delivery, texts.set(state, text));
+    encodedTextsByDelivery.set(delivery, texts.set(state, text));
     this.parts.push(text);
   }
 

@@ -22,7 +22,7 @@ export const headerDescriptions = {
 export type HeaderName = keyof typeof headerDescriptions;
 
 /** The headers that restrict a write, including standard ones that no route supports. */
-const writeHeaders = [
+const conditionalWriteHeaders = [
   'If-Match',
   'If-None-Match',
   'If-Unmodified-Since',
@@ -33,7 +33,7 @@ const writeHeaders = [
 
 /** The lower-case names of the headers that a write with these declared headers must reject. */
 export function unsupportedHeaders(declared: readonly string[]): string[] {
-  return writeHeaders.filter((name) => !declared.includes(name)).map((name) => name.toLowerCase());
+  return conditionalWriteHeaders.filter((name) => !declared.includes(name)).map((name) => name.toLowerCase());
 }
 
 export function readHeader(headers: Headers, name: string): string | undefined {

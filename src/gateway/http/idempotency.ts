@@ -27,7 +27,7 @@ export function epochHour(wallMs: number): number {
 export interface IdempotentWrite {
   readonly idempotencyKey: string;
   /** With the body and the guard, this identifies the request. It is compared as JSON. */
-  readonly identity: readonly unknown[];
+  readonly fingerprintParts: readonly unknown[];
   readonly transaction: Transaction;
   readonly guard: Guard | undefined;
   /** The key of a delete. The record then says whether it existed. */
@@ -52,7 +52,7 @@ interface RequestRecord {
 export async function writeOnce(context: Context, write: IdempotentWrite): Promise<IdempotentResult> {
   const { backend, call, bytes } = context;
   const { guard } = write;
-  const request = sha256(JSON.stringify([write.identity, guard]), bytes);
+  const request = sha256(JSON.stringify([write.fingerprintParts, guard]), bytes);
   const hour = epochHour(backend.env.clock.wallMs());
   const [directory, name] = [`${recordsPrefix}${displayName(call.principal)}`, sha256(write.idempotencyKey)];
   const keyAt = (at: number): string => `${directory}/${at}/${name}`;

@@ -19,11 +19,11 @@ const keysMax = 1_000;
 const scannedTasksMax = 10_000;
 const serviceBytesMax = 4 * 1_048_576;
 
-export async function followers(kv: KvorumClient, prefix: string): Promise<object> {
+export async function getFollowers(kv: KvorumClient, prefix: string): Promise<object> {
   return { followers: await listFollowers(kv, prefix) };
 }
 
-export async function skip(
+export async function skipBlockedEvent(
   kv: KvorumClient,
   given: { readonly prefix: string; readonly follower: string; readonly skip: string },
 ): Promise<object> {
@@ -31,15 +31,15 @@ export async function skip(
   return {};
 }
 
-export async function tasks(kv: KvorumClient, prefix: string, state: TaskState, limit: number): Promise<object> {
+export async function getTasks(kv: KvorumClient, prefix: string, state: TaskState, limit: number): Promise<object> {
   const admin = new TaskAdmin(kv, prefix);
   const found = await admin.listFirst(state, limit, scannedTasksMax);
   return { counts: await admin.counts(), ...found };
 }
 
-export async function task(kv: KvorumClient, prefix: string, id: string, options: InspectOptions): Promise<object> {
+export async function getTask(kv: KvorumClient, prefix: string, id: string, options: InspectOptions): Promise<object> {
   const details = await new TaskAdmin(kv, prefix).inspect(id, options);
-  if (details === undefined) throw new HttpError(404, 'NOT_FOUND', noTask(prefix, id));
+  if (details === undefined) throw new HttpError(404, 'NOT_FOUND', taskNotFoundMessage(prefix, id));
   const { input, result, eventType, steps: stepReports, ...status } = details;
   const steps: object[] = [];
   for await (const entry of kv.range({ prefix: new Layout(prefix).journalPrefix(id), limit: keysMax })) {
@@ -49,7 +49,7 @@ export async function task(kv: KvorumClient, prefix: string, id: string, options
   return { task: status, input, result, eventType, steps, stepReports };
 }
 
-export function deadLetters(kv: KvorumClient, prefix: string, page: DeadLetterOptions): Promise<object> {
+export function getDeadLetters(kv: KvorumClient, prefix: string, page: DeadLetterOptions): Promise<object> {
   return new TaskAdmin(kv, prefix).deadLetters(page);
 }
 
@@ -79,12 +79,12 @@ export async function changeTask(
   const status = await admin.status(id);
   const message =
     status === undefined
-      ? noTask(prefix, id)
+      ? taskNotFoundMessage(prefix, id)
       : `cannot ${action} the task ${JSON.stringify(id)}, because it is ${status.state}`;
   throw new KvorumError('CONFLICT', message);
 }
 
-export async function services(kv: KvorumClient, prefix: string): Promise<object> {
+export async function getServices(kv: KvorumClient, prefix: string): Promise<object> {
   const instances: object[] = [];
   let [keys, bytes] = [0, 0];
   for await (const entry of kv.range({ prefix, limit: keysMax + 1 })) {
@@ -96,6 +96,6 @@ export async function services(kv: KvorumClient, prefix: string): Promise<object
   return { instances, more: false };
 }
 
-function noTask(prefix: string, id: string): string {
+function taskNotFoundMessage(prefix: string, id: string): string {
   return `there is no task ${JSON.stringify(id)} below ${JSON.stringify(prefix)}`;
 }

@@ -16,7 +16,7 @@ const conversionOptions = {
   },
 } as const;
 
-const binary = { type: 'string', format: 'binary' };
+const binarySchema = { type: 'string', format: 'binary' };
 
 const responseHeaders = {
   'Kvorum-Revision': {
@@ -132,7 +132,7 @@ function problemResponse(description: string): Json {
 function describeContent(schema: z.ZodType | undefined, mediaType: string | undefined): Json | undefined {
   if (schema !== undefined) return { 'application/json': { schema: schemaReference(schema) } };
   if (mediaType === undefined) return undefined;
-  return { [mediaType]: { schema: mediaType.startsWith('text/') ? { type: 'string' } : binary } };
+  return { [mediaType]: { schema: mediaType.startsWith('text/') ? { type: 'string' } : binarySchema } };
 }
 
 function schemaReference(schema: z.ZodType): Json {

@@ -10,28 +10,28 @@ import type { Consistency } from '../../wire/clients/consistency.js';
 import { invalid } from './problem.js';
 import { forEachParameter, percentDecode } from './target.js';
 
-export type Shape = Readonly<Record<string, z.ZodType>>;
-export type ParametersOf<S extends Shape> = { readonly [Name in keyof S]: z.output<S[Name]> };
+export type ParameterSchemas = Readonly<Record<string, z.ZodType>>;
+export type ParametersOf<S extends ParameterSchemas> = { readonly [Name in keyof S]: z.output<S[Name]> };
 
 /** The longest wait of one request. Proxies commonly give up after 60 s. */
 export const waitMsMax = 50_000;
 
-export function integer(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodInt {
+export function integerSchema(min: number, max = Number.MAX_SAFE_INTEGER): z.ZodInt {
   const error = `must be an integer ${max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`}`;
   return z.int({ error }).min(min, { error }).max(max, { error });
 }
 
-export function flag(description: string): z.ZodOptional<z.ZodBoolean> {
+export function flagSchema(description: string): z.ZodOptional<z.ZodBoolean> {
   return z.boolean({ error: 'must be true or false' }).optional().describe(description);
 }
 
 /** The length is checked separately, because too long a key is `TOO_LARGE`. */
-export const key = z.string().min(1, 'must not be empty').describe('The key: 1 to 4,096 bytes.');
-export const leaseId = integer(1).describe('The id of a lease.');
-export const ttlMs = integer(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax);
+export const keySchema = z.string().min(1, 'must not be empty').describe('The key: 1 to 4,096 bytes.');
+export const leaseIdSchema = integerSchema(1).describe('The id of a lease.');
+export const ttlMsSchema = integerSchema(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax);
 
 export const callParameters = {
-  timeoutMs: integer(1, waitMsMax).optional().describe('How long the node keeps trying. Default 10,000.'),
+  timeoutMs: integerSchema(1, waitMsMax).optional().describe('How long the node keeps trying. Default 10,000.'),
 };
 
 export const spanParameters = {
@@ -41,13 +41,13 @@ export const spanParameters = {
 };
 
 export const readParameters = {
-  revision: integer(1).optional().describe('Reads the state at this past revision.'),
-  minRevision: integer(0).optional().describe('Waits until the node has applied this revision.'),
+  revision: integerSchema(1).optional().describe('Reads the state at this past revision.'),
+  minRevision: integerSchema(0).optional().describe('Waits until the node has applied this revision.'),
   consistency: z
     .enum(['linearizable', 'leaderLease', 'serializable'], 'must be linearizable, leaderLease or serializable')
     .optional()
     .describe('Default linearizable. A serializable read needs no quorum and may be stale.'),
-  maxStalenessMs: integer(0, 2 ** 31 - 1)
+  maxStalenessMs: integerSchema(0, 2 ** 31 - 1)
     .optional()
     .describe('Accepts a state that is at most this old. Cannot be combined with consistency.'),
   ...callParameters,
@@ -75,13 +75,13 @@ interface Parameter {
   readonly convert: (name: string, text: ByteString) => unknown;
 }
 
-const flags: Readonly<Record<string, boolean>> = { '': true, true: true, 1: true, false: false, 0: false };
+const booleansByText: Readonly<Record<string, boolean>> = { '': true, true: true, 1: true, false: false, 0: false };
 
 /** Text that is not of the parameter's type stays text, so that the schema rejects it. */
 function createConverter(name: string, schema: z.ZodType): Parameter['convert'] {
   const { type } = (schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema).def;
   if (type === 'number') return (_, text) => (/^\d{1,16}$/.test(text) ? Number(text) : text);
-  if (type === 'boolean') return (_, text) => (Object.hasOwn(flags, text) ? flags[text] : text);
+  if (type === 'boolean') return (_, text) => (Object.hasOwn(booleansByText, text) ? booleansByText[text] : text);
   return name === 'cursor' ? (_, text) => text : withinKeyLimit;
 }
 
@@ -94,15 +94,15 @@ function withinKeyLimit(name: string, bytes: ByteString): ByteString {
 /** Validates only the parameters that are given, which for a plain get or put is one. */
 export class ParameterParser {
   private readonly parameters = new Map<string, Parameter>();
-  private readonly required: string[] = [];
+  private readonly requiredNames: string[] = [];
   private readonly pathName: string | undefined;
 
   /** `pathName` is the parameter that is part of the path, if there is one. */
-  constructor(shape: Shape, pathName: string | undefined) {
+  constructor(shape: ParameterSchemas, pathName: string | undefined) {
     this.pathName = pathName;
     for (const [name, schema] of Object.entries(shape)) {
       this.parameters.set(name, { schema, convert: createConverter(name, schema) });
-      if (!(schema instanceof z.ZodOptional)) this.required.push(name);
+      if (!(schema instanceof z.ZodOptional)) this.requiredNames.push(name);
     }
   }
 
@@ -111,7 +111,7 @@ export class ParameterParser {
     const values: Record<string, unknown> = {};
     if (this.pathName !== undefined) this.add(values, this.pathName, percentDecode(pathValue));
     forEachParameter(query, (name, text) => this.add(values, name, text));
-    for (const name of this.required) {
+    for (const name of this.requiredNames) {
       if (values[name] === undefined) throw invalid(`the parameter ${name} is missing`);
     }
     return values;

@@ -21,7 +21,7 @@ export function disconnectSignal(request: ApiRequest, body: Uint8Array): AbortSi
 export class ParseQueue {
   private readonly env: Pick<BackendEnv, 'clock' | 'timers'>;
   /** At most one per connection. Their bodies count towards the shared buffer budget. */
-  private readonly waiting = new Set<() => void>();
+  private readonly waiters = new Set<() => void>();
   private isPausing = false;
 
   constructor(env: Pick<BackendEnv, 'clock' | 'timers'>) {
@@ -32,7 +32,7 @@ export class ParseQueue {
   run<T>(parse: () => T, signal: AbortSignal): Promise<T> {
     return new Promise((resolve, reject) => {
       const abort = (): void => {
-        this.waiting.delete(start);
+        this.waiters.delete(start);
         reject(new KvorumError('ABORTED', 'the request ended before its body was parsed; retry'));
       };
       const start = (): void => {
@@ -41,17 +41,17 @@ export class ParseQueue {
       };
       if (signal.aborted) return abort();
       signal.addEventListener('abort', abort);
-      this.waiting.add(start);
+      this.waiters.add(start);
       if (!this.isPausing) this.next();
     });
   }
 
   private next(): void {
     const { clock, timers } = this.env;
-    const [start] = this.waiting;
+    const [start] = this.waiters;
     this.isPausing = start !== undefined;
     if (start === undefined) return;
-    this.waiting.delete(start);
+    this.waiters.delete(start);
     const startedMs = clock.nowMs();
     start();
     // If other work uses up the pause, the timer fires before any socket is read. `defer` waits for that read.

@@ -29,7 +29,7 @@ export interface Problem {
 }
 
 /** The status of each error code with the outcome `none`. Other codes are failures of the node: 500. */
-const statuses: Readonly<Record<string, number>> = {
+const statusByErrorCode: Readonly<Record<string, number>> = {
   INVALID_ARGUMENT: 400,
   FUTURE_REVISION: 400,
   UNAUTHENTICATED: 401,
@@ -51,7 +51,7 @@ const statuses: Readonly<Record<string, number>> = {
 /** Codes about the gateway's own connection and session. To a caller they mean that this node cannot serve it. */
 const gatewayCodes: readonly string[] = ['ABORTED', 'CLOSED', 'NOT_LEADER', 'SESSION_EXPIRED', 'STALE'];
 
-const titles: Readonly<Record<number, string>> = {
+const titleByStatus: Readonly<Record<number, string>> = {
   400: 'Bad Request',
   401: 'Unauthorized',
   403: 'Forbidden',
@@ -82,13 +82,13 @@ export function toProblem(error: KvorumError | HttpError): Problem {
   const { code, message, outcome, retryable, details } = error;
   if (outcome !== 'none') return { ...problem(504, code, message), outcome };
   if (gatewayCodes.includes(code)) return { ...problem(503, 'UNAVAILABLE', message), retryable: true };
-  const status = code === 'TIMEOUT' && details['part'] === 'body' ? 408 : (statuses[code] ?? 500);
+  const status = code === 'TIMEOUT' && details['part'] === 'body' ? 408 : (statusByErrorCode[code] ?? 500);
   return { ...problem(status, code, message), retryable };
 }
 
 /** A problem with the outcome `none`, which a retry does not solve. */
 export function problem(status: number, code: string, message: string): Problem {
-  const title = titles[status] ?? 'Internal Server Error';
+  const title = titleByStatus[status] ?? 'Internal Server Error';
   const detail = message.slice(0, detailLengthMax);
   return { type: 'about:blank', title, status, detail, code, outcome: 'none', retryable: false };
 }

@@ -16,13 +16,13 @@ const sweepIntervalMs = 60_000;
 const clockSkewMs = 300_000;
 /** Records per delete, so that no command delays other writes for long. */
 const batchSize = 1_000;
-const hourDirectory = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
+const hourDirectoryPattern = new RegExp(`^${recordsPrefix}[^/]+/(\\d+)/`);
 
 /**
  * The sweeper's identity. No certificate or token yields this name. It needs only to read and delete the
  * records.
  */
-const call: Call = { principal: { name: 'kvorum://system/requests' } };
+const sweeperCall: Call = { principal: { name: 'kvorum://system/requests' } };
 
 export class RequestSweeper {
   private readonly backend: Backend;
@@ -75,7 +75,7 @@ export class RequestSweeper {
     while (start !== undefined && this.isLeader) {
       const [key] = await this.keysFrom(start, recordsPrefix, 1);
       if (key === undefined) return;
-      const [directory, hour] = hourDirectory.exec(key) ?? [];
+      const [directory, hour] = hourDirectoryPattern.exec(key) ?? [];
       if (directory !== undefined && Number(hour) < oldestKeptHour) await this.deleteAll(directory);
       start = directory === undefined ? nextKey(key) : prefixEnd(directory);
     }
@@ -86,7 +86,7 @@ export class RequestSweeper {
       const last = (await this.keysFrom(start, directory, batchSize)).at(-1);
       const end = last === undefined ? undefined : nextKey(last);
       if (end === undefined) return;
-      await this.backend.execute({ kind: 'write', operation: { kind: 'deleteRange', start, end } }, call);
+      await this.backend.execute({ kind: 'write', operation: { kind: 'deleteRange', start, end } }, sweeperCall);
       start = end;
     }
   }
@@ -95,6 +95,6 @@ export class RequestSweeper {
     if (!start.startsWith(prefix)) return [];
     const page = { start, end: prefixEnd(prefix), limit, reverse: false, keysOnly: true };
     const query = { kind: 'range', ...page, consistency: { kind: 'serializable' } } as const;
-    return (await this.backend.query(query, call)).records.map(({ key }) => key);
+    return (await this.backend.query(query, sweeperCall)).records.map(({ key }) => key);
   }
 }

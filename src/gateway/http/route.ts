@@ -5,7 +5,7 @@ import type { z } from 'zod';
 import type { ApiRequest } from '../../base/http.js';
 import type { Backend, Call } from '../backend.js';
 import type { HeaderName } from './headers.js';
-import type { ParametersOf, Shape } from './parameters.js';
+import type { ParametersOf, ParameterSchemas } from './parameters.js';
 import type { Reply } from './reply.js';
 
 /** A validated request. */
@@ -29,7 +29,7 @@ export interface ResponseSpec {
   readonly mediaType?: string;
 }
 
-export interface Route<S extends Shape = Shape, Body = unknown> {
+export interface Route<S extends ParameterSchemas = ParameterSchemas, Body = unknown> {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /** With at most one `{name}`, which may contain slashes only if it is `{key}`. */
   readonly path: string;
@@ -49,7 +49,7 @@ export interface Route<S extends Shape = Shape, Body = unknown> {
 }
 
 /** Infers the types of the handler's parameters and body from the schemas. */
-export function route<S extends Shape, Body = undefined>(declared: Route<S, Body>): Route {
+export function route<S extends ParameterSchemas, Body = undefined>(declared: Route<S, Body>): Route {
   return declared as Route;
 }
 

@@ -14,7 +14,7 @@ export function referenceTo(id: string): string {
   return `#/components/schemas/${id}`;
 }
 
-export const count = z.int().min(0);
+export const countSchema = z.int().min(0);
 
 export const keyFields = {
   key: z.string().optional().describe('The key, if it is UTF-8.'),
@@ -25,10 +25,10 @@ const entryFields = {
   ...keyFields,
   value: z.string().nullable().optional().describe('The value, if it is UTF-8. Null for a delete.'),
   valueBase64: z.string().optional().describe('The value, if it is not UTF-8.'),
-  createRevision: count,
-  modRevision: count,
-  version: count,
-  leaseId: count.describe('0 if the key has no lease.'),
+  createRevision: countSchema,
+  modRevision: countSchema,
+  version: countSchema,
+  leaseId: countSchema.describe('0 if the key has no lease.'),
 };
 
 export const entrySchema = component('Entry', z.object(entryFields));
@@ -37,7 +37,7 @@ export const eventSchema = component(
   'Event',
   z.object({
     kind: z.enum(['put', 'delete']),
-    revision: count,
+    revision: countSchema,
     ...entryFields,
     previous: entrySchema.optional(),
   }),
@@ -46,8 +46,8 @@ export const eventSchema = component(
 export const writeResultSchema = component(
   'WriteResult',
   z.object({
-    revision: count,
-    deleted: count.optional().describe('For a delete: the number of keys that it deleted.'),
+    revision: countSchema,
+    deleted: countSchema.optional().describe('For a delete: the number of keys that it deleted.'),
     succeeded: z.boolean().optional().describe('Present if the request has an Idempotency-Key.'),
   }),
 );

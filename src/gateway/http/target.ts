@@ -5,13 +5,13 @@ import type { ByteString } from '../../base/bytes.js';
 import { formatKey } from '../../client/internal.js';
 import { invalid } from './problem.js';
 
-const escapes = /%(?:[0-9a-f]{2})?/gi;
+const percentEscapePattern = /%(?:[0-9a-f]{2})?/gi;
 /** URL parsers also treat an encoded dot as a dot. */
 const unsafeSegment = /\/(?:\.|%2e){0,2}(?:\/|$)/i;
 
 export function percentDecode(text: string): ByteString {
   if (!text.includes('%')) return text;
-  return text.replace(escapes, (escape, at: number) => {
+  return text.replace(percentEscapePattern, (escape, at: number) => {
     if (escape.length === 3) return String.fromCharCode(Number.parseInt(escape.slice(1), 16));
     const found = formatKey(text.slice(at, at + 3));
     throw invalid(`"${found}" is not a valid percent-encoding; write a percent sign as %25`);

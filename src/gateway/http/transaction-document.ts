@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import type { Transaction } from '../../client/index.js';
 import { allowAnyNotation, describeIssue, NumberLiteral } from './json-body.js';
-import { integer, leaseId, ttlMs } from './parameters.js';
+import { integerSchema, leaseIdSchema, ttlMsSchema } from './parameters.js';
 import type { Json } from './reply.js';
 import { component, referenceTo } from './schemas.js';
 
@@ -15,10 +15,10 @@ function scalarToText(given: unknown): unknown {
   return typeof given === 'number' || typeof given === 'boolean' ? String(given) : given;
 }
 
-const text = z.preprocess(scalarToText, z.string());
+const textSchema = z.preprocess(scalarToText, z.string());
 
 /** Node's decoder skips invalid characters, so the result is encoded again and compared. */
-const base64 = z.string().transform((given, context) => {
+const base64Schema = z.string().transform((given, context) => {
   const bytes = Buffer.from(given, 'base64');
   if (bytes.toString('base64').startsWith(given) && given.length % 4 !== 1) return bytes;
   context.addIssue({ code: 'custom', message: 'must be base64' });
@@ -29,8 +29,8 @@ const base64 = z.string().transform((given, context) => {
 export function bytesFields(descriptions: Readonly<Record<string, string>>): Record<string, z.ZodType> {
   return Object.fromEntries(
     Object.entries(descriptions).flatMap(([name, description]) => [
-      [name, text.optional().describe(description)],
-      [`${name}Base64`, base64.optional()],
+      [name, textSchema.optional().describe(description)],
+      [`${name}Base64`, base64Schema.optional()],
     ]),
   );
 }
@@ -80,7 +80,7 @@ const spanFields = bytesFields({
   end: 'The end of the range, exclusive.',
 });
 
-const numberComparison = comparisonSchema(allowAnyNotation(integer(0)), 'an integer of at least 0');
+const numberComparison = comparisonSchema(allowAnyNotation(integerSchema(0)), 'an integer of at least 0');
 
 const compareSchema = component(
   'Compare',
@@ -89,8 +89,8 @@ const compareSchema = component(
       ...bytesFields({ key: 'The key to compare. Give a key or a range.' }),
       ...spanFields,
       exists: z.boolean().optional(),
-      value: comparisonSchema(text, 'text'),
-      valueBase64: comparisonSchema(base64, 'base64'),
+      value: comparisonSchema(textSchema, 'text'),
+      valueBase64: comparisonSchema(base64Schema, 'base64'),
       version: numberComparison,
       createRevision: numberComparison,
       modRevision: numberComparison,
@@ -106,7 +106,7 @@ const rangeStep = component(
   z
     .strictObject({
       ...spanFields,
-      limit: allowAnyNotation(integer(1)).optional(),
+      limit: allowAnyNotation(integerSchema(1)).optional(),
       reverse: z.boolean().optional(),
       keysOnly: z.boolean().optional(),
     })
@@ -137,16 +137,16 @@ const stepSchema: z.ZodType = component(
         putStamped: 'Writes the field `value` to a new sequential key with this prefix.',
         value: 'The value to write. For min and max: a decimal integer.',
       }),
-      delete: z.union([text, spanSchema], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
-      deleteBase64: base64.optional(),
+      delete: z.union([textSchema, spanSchema], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
+      deleteBase64: base64Schema.optional(),
       range: rangeStep.optional(),
       get transaction() {
         return transactionDocument.optional();
       },
       by: z.unknown().meta({ type: 'integer' }).transform(exactInteger).optional().describe('Default 1.'),
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
-      lease: allowAnyNotation(leaseId).optional(),
-      ttlMs: allowAnyNotation(ttlMs).optional(),
+      lease: allowAnyNotation(leaseIdSchema).optional(),
+      ttlMs: allowAnyNotation(ttlMsSchema).optional(),
     })
     .transform((given, context) => withOperand(mergeBase64(given, context))),
 );

@@ -5,7 +5,7 @@
 import type { TimerHandle } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ChangeRecord, KeySpan, Revision } from '../../kv/commands.js';
-import { subMax } from '../../wire/limits.js';
+import { subRevisionMax } from '../../wire/limits.js';
 import type { WatchEvent, WatchHandle, WatchRequest } from '../backend.js';
 import type { Context } from './route.js';
 
@@ -21,7 +21,7 @@ export function changesAfter(ranges: readonly KeySpan[], revision: Revision): Wa
     ranges,
     from: 'place',
     revision,
-    sub: subMax,
+    sub: subRevisionMax,
     only: 'all',
     keysOnly: false,
     previous: false,

@@ -1,7 +1,7 @@
 // Exponential backoff, and waits that end early instead of failing. This file has no Node imports.
 
 import type { Kvorum } from '../../client/index.js';
-import { listenTo, stopListening } from '../../client/internal.js';
+import { cancelOnAbort, stopListening } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
 type Clock = Kvorum['clock'];
@@ -27,6 +27,6 @@ export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     const waiter = { cancel: (): void => end(false) };
     const cancel = clock.setTimer(Math.min(delayMs, kitLimits.delayMsMax), (isClosed) => end(!isClosed));
     // Many waits may share a signal, and Node warns above ten listeners.
-    if (signal !== undefined) listenTo(signal, waiter);
+    if (signal !== undefined) cancelOnAbort(signal, waiter);
   });
 }

@@ -24,8 +24,8 @@ const clocks = new WeakMap<Client, ClusterClock>();
 
 export class ClusterClock {
   readonly #kv: Client;
-  #last: Measurement | undefined;
-  #pending: Promise<void> | undefined;
+  #lastMeasurement: Measurement | undefined;
+  #pendingMeasurement: Promise<void> | undefined;
 
   private constructor(kv: Client) {
     this.#kv = kv;
@@ -41,7 +41,7 @@ export class ClusterClock {
   /** Whole Unix milliseconds. It is the local time until `sync` has resolved once. */
   wallMs(): number {
     const jumpMs = this.#jumpMs();
-    const correctionMs = (this.#last?.offsetMs ?? 0) - (Math.abs(jumpMs) > toleranceMs ? jumpMs : 0);
+    const correctionMs = (this.#lastMeasurement?.offsetMs ?? 0) - (Math.abs(jumpMs) > toleranceMs ? jumpMs : 0);
     return Math.floor(this.#kv.clock.wallMs() + correctionMs);
   }
 
@@ -50,8 +50,8 @@ export class ClusterClock {
    * refreshed in the background. Fails as `get` does.
    */
   async sync(): Promise<void> {
-    if (this.#last === undefined || Math.abs(this.#jumpMs()) > toleranceMs) return this.#measureShared();
-    if (this.#kv.clock.nowMs() - this.#last.atMs > refreshIntervalMs) {
+    if (this.#lastMeasurement === undefined || Math.abs(this.#jumpMs()) > toleranceMs) return this.#measureShared();
+    if (this.#kv.clock.nowMs() - this.#lastMeasurement.atMs > refreshIntervalMs) {
       this.#measureShared().catch(() => undefined);
     }
   }
@@ -59,12 +59,12 @@ export class ClusterClock {
   /** How far the local wall clock was set since the last measurement. */
   #jumpMs(): number {
     const { clock } = this.#kv;
-    if (this.#last === undefined) return 0;
-    return clock.wallMs() - this.#last.localWallMs - (clock.nowMs() - this.#last.atMs);
+    if (this.#lastMeasurement === undefined) return 0;
+    return clock.wallMs() - this.#lastMeasurement.localWallMs - (clock.nowMs() - this.#lastMeasurement.atMs);
   }
 
   #measureShared(): Promise<void> {
-    return (this.#pending ??= this.#measure().finally(() => (this.#pending = undefined)));
+    return (this.#pendingMeasurement ??= this.#measure().finally(() => (this.#pendingMeasurement = undefined)));
   }
 
   async #measure(): Promise<void> {
@@ -79,6 +79,6 @@ export class ClusterClock {
     // The leader read its clock between the request and the response, so the offset lies in this interval.
     const [lowMs, highMs] = [leaderMs - localWallMs, leaderMs - localWallMs + atMs - sentMs];
     const isRight = lowMs <= toleranceMs && highMs >= -toleranceMs;
-    this.#last = { atMs, localWallMs, offsetMs: isRight ? 0 : lowMs };
+    this.#lastMeasurement = { atMs, localWallMs, offsetMs: isRight ? 0 : lowMs };
   }
 }

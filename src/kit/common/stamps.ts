@@ -10,7 +10,7 @@ export function isStamp(value: unknown): value is string {
   return typeof value === 'string' && /^[0-9a-f]{20}$/.test(value);
 }
 
-export function stampOf(key: string): string {
+export function extractStamp(key: string): string {
   return key.slice(-stampLength);
 }
 

@@ -77,12 +77,12 @@ export class Batch {
   /** Aborts when the batch may no longer commit. */
   readonly #signal: AbortSignal;
   /** The scope of each handler that succeeded, by the index of its event. */
-  readonly #scopes = new Map<number, HandlerScope>();
+  readonly #scopesByEventIndex = new Map<number, HandlerScope>();
   /** The number of events that the commit covers. */
-  #count = 0;
+  #eventCount = 0;
   #failure: Failure | undefined;
   /** The error of a handler that failed because the cluster was unavailable. */
-  #outage: unknown;
+  #outageError: unknown;
 
   constructor(
     work: BatchWork,
@@ -94,7 +94,7 @@ export class Batch {
     this.#state = state;
     this.#events = events;
     this.#conditions = conditions;
-    this.#signal = conditions.shutdown.ended;
+    this.#signal = conditions.shutdown.endSignal;
   }
 
   async run(): Promise<BatchOutcome> {
@@ -107,19 +107,19 @@ export class Batch {
       commit = await kv.transact((tx) => this.#handleAll(tx), options);
     } catch (error) {
       // The revision that the handlers read was compacted meanwhile.
-      return KvorumError.is(error, 'CONFLICT') ? this.#onConflict(error) : this.#rejected(error);
+      return KvorumError.is(error, 'CONFLICT') ? this.#onConflict(error) : this.#onRejected(error);
     }
-    if (this.#count === 0 && this.#failure !== undefined) return this.#block(this.#failure.error);
-    if (this.#count === 0) return { kind: 'stalled', outage: this.#outage };
-    const limit = { clock: kv.clock, what: 'flush', timeoutMs, signal };
+    if (this.#eventCount === 0 && this.#failure !== undefined) return this.#block(this.#failure.error);
+    if (this.#eventCount === 0) return { kind: 'stalled', outage: this.#outageError };
+    const limit = { clock: kv.clock, label: 'flush', timeoutMs, signal };
     try {
-      if (flush !== undefined && this.#scopes.size > 0)
+      if (flush !== undefined && this.#scopesByEventIndex.size > 0)
         await runWithTimeLimit(limit, (controller) => flush({ signal: controller.signal }));
     } catch (error) {
       signal.throwIfAborted();
-      return this.#count > 1 ? { kind: 'retry', size: 1 } : this.#block(error);
+      return this.#eventCount > 1 ? { kind: 'retry', size: 1 } : this.#block(error);
     }
-    const [late] = [...this.#scopes].find(([, scope]) => scope.isUsedLate) ?? [];
+    const [late] = [...this.#scopesByEventIndex].find(([, scope]) => scope.isUsedLate) ?? [];
     if (late !== undefined) return late > 0 ? { kind: 'retry', size: late } : this.#block(unawaitedError());
     return this.#commit(commit);
   }
@@ -127,30 +127,30 @@ export class Batch {
   async #handleAll(tx: TransactionScope): Promise<DetachedCommit> {
     const control = requireScopeControl(tx);
     const { clock } = this.#work.kv;
-    const { draining, overdue } = this.#conditions.shutdown;
+    const { drainSignal, handlerAbortSignal } = this.#conditions.shutdown;
     const endMs = clock.nowMs() + batchMsMax;
     for (const event of this.#events) {
-      if (draining.aborted || (this.#count > 0 && clock.nowMs() >= endMs)) break;
+      if (drainSignal.aborted || (this.#eventCount > 0 && clock.nowMs() >= endMs)) break;
       const rollBack = control.savepoint();
-      const isFirstHandler = this.#scopes.size === 0;
+      const isFirstHandler = this.#scopesByEventIndex.size === 0;
       try {
         await this.#handle(tx, event);
       } catch (error) {
         this.#signal.throwIfAborted();
         rollBack();
-        if (!overdue.aborted && this.#outage === undefined) this.#failure = { event, error };
+        if (!handlerAbortSignal.aborted && this.#outageError === undefined) this.#failure = { event, error };
         break;
       }
-      const { operations, bytes, expectations } = control.size();
+      const { operationCount, bytes, expectationCount } = control.size();
       // A compare from `tx.expect()` does not see the writes of earlier handlers in the batch, so an event
       // whose handler uses one gets a commit of its own.
-      if (expectations > 0 && !isFirstHandler) {
+      if (expectationCount > 0 && !isFirstHandler) {
         rollBack();
-        this.#scopes.delete(this.#count);
+        this.#scopesByEventIndex.delete(this.#eventCount);
         break;
       }
-      this.#count++;
-      if (expectations > 0 || operations >= batchOperationsMax || bytes >= batchBytesMax) break;
+      this.#eventCount++;
+      if (expectationCount > 0 || operationCount >= batchOperationsMax || bytes >= batchBytesMax) break;
     }
     return control.detach();
   }
@@ -164,7 +164,7 @@ export class Batch {
     deriveIdsFrom(tx, id);
     const { kv, timeoutMs } = this.#work;
     const { shutdown, isStalledTooLong } = this.#conditions;
-    const limit = { clock: kv.clock, what: 'the handler', timeoutMs, signal: shutdown.overdue };
+    const limit = { clock: kv.clock, label: 'the handler', timeoutMs, signal: shutdown.handlerAbortSignal };
     try {
       await runWithTimeLimit(limit, (controller) =>
         this.#work.handle(record, position, {
@@ -180,13 +180,13 @@ export class Batch {
       );
     } catch (error) {
       const isOutage = isOverTimeLimit(error) ? tx.isReading : isTransient(error);
-      if (isOutage && !(isStalledTooLong && this.#count === 0)) this.#outage = error;
+      if (isOutage && !(isStalledTooLong && this.#eventCount === 0)) this.#outageError = error;
       await tx.close(false);
       throw error;
     }
     await tx.close(true);
     if (tx.isUsedLate) throw unawaitedError();
-    this.#scopes.set(this.#count, tx);
+    this.#scopesByEventIndex.set(this.#eventCount, tx);
   }
 
   async #commit(commit: DetachedCommit): Promise<BatchOutcome> {
@@ -194,14 +194,14 @@ export class Batch {
     try {
       result = await this.#send(commit);
     } catch (error) {
-      return this.#rejected(error);
+      return this.#onRejected(error);
     }
     if (result === 'unmet') {
       const message = 'a compare that the handler passed to tx.expect() does not hold';
-      return this.#rejected(new KvorumError('CONFLICT', message));
+      return this.#onRejected(new KvorumError('CONFLICT', message));
     }
     if (result !== 'stale') return result;
-    const reads = this.#scopes.get(0)?.describeReads() ?? '';
+    const reads = this.#scopesByEventIndex.get(0)?.describeReads() ?? '';
     const message = `the handler cannot commit, because others keep changing what it reads through tx (${reads}); read such keys with kv.get, or update them with tx.increment`;
     return this.#onConflict(new KvorumError('CONFLICT', message));
   }
@@ -211,7 +211,7 @@ export class Batch {
     const [signal, failure] = [this.#signal, this.#failure];
     for (let state = this.#state; ;) {
       const { kind, types, position } = state.cursor;
-      const moved = { kind, types, position: this.#events[this.#count - 1]?.position ?? position };
+      const moved = { kind, types, position: this.#events[this.#eventCount - 1]?.position ?? position };
       const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
       const move = cursorMove(state, cursor);
       const { response } = await retryUntilKnown(kv, () => commit(move), signal);
@@ -225,21 +225,21 @@ export class Batch {
   }
 
   /** Finds the event whose writes the store rejects, by halving the batch until that event is alone. */
-  async #rejected(error: unknown): Promise<BatchOutcome> {
+  async #onRejected(error: unknown): Promise<BatchOutcome> {
     this.#signal.throwIfAborted();
     const isUnknown = KvorumError.is(error) && error.outcome !== 'none';
     if (isUnknown || isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
-    return this.#count > 1 ? this.#halveBatch() : this.#block(error);
+    return this.#eventCount > 1 ? this.#halveBatch() : this.#block(error);
   }
 
   /** What the handlers read has changed. `error` is recorded if that keeps happening to one event. */
   async #onConflict(error: unknown): Promise<BatchOutcome> {
-    if (this.#count > 1) return this.#halveBatch();
+    if (this.#eventCount > 1) return this.#halveBatch();
     return this.#conditions.isStalledTooLong ? this.#block(error) : { kind: 'stalled' };
   }
 
   #halveBatch(): BatchOutcome {
-    return { kind: 'retry', size: Math.max(1, Math.floor(this.#count / 2)) };
+    return { kind: 'retry', size: Math.max(1, Math.floor(this.#eventCount / 2)) };
   }
 
   /** Records the failure of the first event, without any handler's writes. */

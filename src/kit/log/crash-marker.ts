@@ -19,7 +19,7 @@ export class CrashMarker {
   readonly #kv: Kvorum;
   /** The cursor as it was before this process counted itself, with the `modRevision` of that write. */
   #cursorBeforeMark: CursorState | undefined;
-  #losses = 0;
+  #lockLossCount = 0;
 
   constructor(kv: Kvorum) {
     this.#kv = kv;
@@ -40,11 +40,11 @@ export class CrashMarker {
   /** Called after a commit that has cleared the count. */
   onProgress(): void {
     this.#cursorBeforeMark = undefined;
-    this.#losses = 0;
+    this.#lockLossCount = 0;
   }
 
   onLockLost(): void {
-    if (this.#cursorBeforeMark !== undefined && ++this.#losses > lockLossesForgivenMax)
+    if (this.#cursorBeforeMark !== undefined && ++this.#lockLossCount > lockLossesForgivenMax)
       this.#cursorBeforeMark = undefined;
   }
 

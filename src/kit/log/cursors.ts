@@ -67,17 +67,17 @@ export async function listCursors(
   options: CallOptions & { readonly revision?: number } = {},
 ): Promise<Map<string, Cursor>> {
   const cursors = new Map<string, Cursor>();
-  const end = `${keys.followers.slice(0, -1)}0`;
+  const end = `${keys.followersPrefix.slice(0, -1)}0`;
   let { revision } = options;
-  for (let from: { readonly start: string; readonly after?: Uint8Array } = { start: keys.followers }; ;) {
+  for (let from: { readonly start: string; readonly after?: Uint8Array } = { start: keys.followersPrefix }; ;) {
     const range = kv.range({ ...options, ...from, end, limit: 1, keysOnly: true, revision });
     const [first] = await range.all();
     if (first === undefined) return cursors;
     revision = range.revision;
-    const [name = '', rest] = first.keyText.slice(keys.followers.length).split('/');
+    const [name = '', rest] = first.keyText.slice(keys.followersPrefix.length).split('/');
     const entry = await kv.get(keys.cursor(name), { ...options, revision });
     if (entry !== undefined) cursors.set(name, parseCursor(entry));
-    from = { start: rest === undefined ? keys.followers : `${keys.followers}${name}0`, after: first.key };
+    from = { start: rest === undefined ? keys.followersPrefix : `${keys.followersPrefix}${name}0`, after: first.key };
   }
 }
 

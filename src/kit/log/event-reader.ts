@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry } from '../../client/index.js';
-import { checkNotAhead, stampOf } from '../common/stamps.js';
+import { checkNotAhead, extractStamp } from '../common/stamps.js';
 import { cursorState, type CursorState } from './cursors.js';
 import {
   parseLogSettings,
@@ -28,7 +28,7 @@ export interface Page {
   readonly events: readonly PageEvent[];
 }
 
-export interface PageAhead {
+export interface PrefetchedPage {
   /** The cursor's `modRevision` when the events were read. */
   readonly cursorRevision: number;
   readonly events: readonly PageEvent[];
@@ -38,7 +38,7 @@ export class EventReader {
   readonly #store: LogStore;
   readonly #name: string;
   /** Where the next page is expected to start. Each read verifies it against the cursor. */
-  #after: string | undefined;
+  #expectedPosition: string | undefined;
   /** How many events are expected to fit the size limit of a read. */
   #eventsPerRead = Infinity;
 
@@ -49,7 +49,7 @@ export class EventReader {
 
   /** Saves a round trip when the caller knows where the cursor has moved. */
   expectCursorAt(position: string): void {
-    if (position !== '') this.#after = position;
+    if (position !== '') this.#expectedPosition = position;
   }
 
   async read(limit: number, signal: AbortSignal): Promise<Page> {
@@ -73,10 +73,10 @@ export class EventReader {
    * Prefetches the events after `position`, before the cursor has moved there. Returns `undefined` instead of
    * failing, because the next `read` then reports the error.
    */
-  async readAhead(position: string, limit: number, signal: AbortSignal): Promise<PageAhead | undefined> {
+  async readAhead(position: string, limit: number, signal: AbortSignal): Promise<PrefetchedPage | undefined> {
     const { kv, keys } = this.#store;
     const range = { ...keys.eventsAfter(position), limit };
-    const steps = [{ get: keys.cursor(this.#name) }, { get: keys.about }, { range }];
+    const steps = [{ get: keys.cursor(this.#name) }, { get: keys.settingsKey }, { range }];
     try {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
       const [cursor, about] = results.map(({ entry }) => entry);
@@ -92,9 +92,9 @@ export class EventReader {
   async #tryRead(limit: number, signal: AbortSignal): Promise<Page | undefined> {
     const { kv, keys } = this.#store;
     const key = keys.cursor(this.#name);
-    const expected = this.#after;
+    const expected = this.#expectedPosition;
     const rangeSteps = expected === undefined ? [] : [{ range: { ...keys.eventsAfter(expected), limit } }];
-    const steps = [{ get: key }, { get: keys.about }, ...rangeSteps];
+    const steps = [{ get: key }, { get: keys.settingsKey }, ...rangeSteps];
     const { results, revision } = await kv.txn({ success: steps }, { signal });
     const [cursorEntry, aboutEntry] = results.map(({ entry }) => entry);
     const state = cursorState(key, cursorEntry, revision);
@@ -102,8 +102,8 @@ export class EventReader {
     if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
     const about = aboutEntry && parseLogSettings(aboutEntry);
     if (about !== undefined) this.#store.checkKeepMs(about);
-    this.#after = this.#resolveStart(cursor.position, about?.floor ?? '', revision);
-    if (this.#after !== expected) return undefined;
+    this.#expectedPosition = this.#resolveStart(cursor.position, about?.floor ?? '', revision);
+    if (this.#expectedPosition !== expected) return undefined;
     return { state, events: await this.#resolveEvents(results[2]?.entries ?? [], cursor, revision, signal) };
   }
 
@@ -127,7 +127,7 @@ export class EventReader {
     signal: AbortSignal,
   ): Promise<PageEvent[]> {
     const { kv, keys } = this.#store;
-    const parsed = entries.map((entry) => ({ position: stampOf(entry.keyText), found: tryParse(entry) }));
+    const parsed = entries.map((entry) => ({ position: extractStamp(entry.keyText), found: tryParse(entry) }));
     const streamKeyOf = ({ type, stream, version = 0 }: EventHeader): string | undefined =>
       stream !== undefined && types.includes(type) ? keys.streamEvent(stream, version) : undefined;
     const wanted = parsed.flatMap(({ found }) =>

@@ -40,7 +40,7 @@ export class FollowLoop {
   /** Ends everything but a running batch. */
   readonly #signal: AbortSignal;
   readonly #reader: EventReader;
-  #size: number;
+  #batchSize: number;
   /**
    * How many more batches are limited to one event. After a crash, this isolates an event that kills the
    * process.
@@ -49,16 +49,16 @@ export class FollowLoop {
   #hasStarted = false;
   #hasReportedMismatch = false;
   /** Consecutive batches that committed nothing. */
-  #retries = 0;
+  #retryCount = 0;
   /** Those of them that stalled at the first event. */
   #stalls: { readonly count: number; readonly sinceMs: number } | undefined;
 
   constructor(plan: FollowerPlan, host: LoopHost) {
     this.#plan = plan;
     this.#host = host;
-    this.#signal = host.shutdown.draining;
+    this.#signal = host.shutdown.drainSignal;
     this.#reader = new EventReader(plan.store, plan.name);
-    this.#size = plan.batch;
+    this.#batchSize = plan.batchSize;
   }
 
   /** Handles events until the follower stops, the cursor changes kind, or the next event needs other software. */
@@ -67,7 +67,7 @@ export class FollowLoop {
     const { kv, keys } = store;
     const signal = this.#signal;
     for (let next: Page | undefined; !signal.aborted;) {
-      const page: Page = next ?? (await this.#reader.read(this.#singleEventBatches > 0 ? 1 : this.#size, signal));
+      const page: Page = next ?? (await this.#reader.read(this.#singleEventBatches > 0 ? 1 : this.#batchSize, signal));
       next = undefined;
       const { cursor } = page.state;
       if (cursor?.kind !== kind) break;
@@ -126,13 +126,13 @@ export class FollowLoop {
 
   /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
   async #runBatch(state: CursorState, events: readonly [PageEvent, ...PageEvent[]]): Promise<Page | undefined> {
-    const { work, batch } = this.#plan;
+    const { work, batchSize } = this.#plan;
     const end = events.at(-1)?.position ?? '';
-    const isFull = batch > 1 && events.length === batch;
-    const reading = isFull ? this.#reader.readAhead(end, batch, this.#signal) : undefined;
+    const isFull = batchSize > 1 && events.length === batchSize;
+    const reading = isFull ? this.#reader.readAhead(end, batchSize, this.#signal) : undefined;
     const conditions = { shutdown: this.#host.shutdown, isStalledTooLong: this.#isStalledTooLong() };
     const outcome = await new Batch(work, state, events, conditions).run();
-    await this.#after(outcome, state);
+    await this.#handleOutcome(outcome, state);
     if (outcome.kind !== 'moved' || outcome.cursor.position !== end) return undefined;
     const { cursor, revision } = outcome;
     const ahead = await reading;
@@ -155,13 +155,13 @@ export class FollowLoop {
     const { starts = 0, position, blocked } = state.cursor;
     if (keepMs !== undefined && position === '') await fenceTrims(kv, keys, this.#signal);
     // A close waits for this write, because only a write that is known to have happened can be withdrawn.
-    await this.#host.marker.mark(state, event, this.#host.shutdown.ended);
-    if (starts > 0) this.#singleEventBatches = this.#plan.batch;
-    if (blocked !== undefined) this.#size = 1;
+    await this.#host.marker.mark(state, event, this.#host.shutdown.endSignal);
+    if (starts > 0) this.#singleEventBatches = this.#plan.batchSize;
+    if (blocked !== undefined) this.#batchSize = 1;
     this.#hasStarted = true;
   }
 
-  async #after(outcome: BatchOutcome, { key }: CursorState): Promise<void> {
+  async #handleOutcome(outcome: BatchOutcome, { key }: CursorState): Promise<void> {
     const { kv } = this.#plan.store;
     if (outcome.kind === 'stalled') {
       const { count = 0, sinceMs = kv.clock.nowMs() } = this.#stalls ?? {};
@@ -169,8 +169,8 @@ export class FollowLoop {
       if (outcome.outage !== undefined && count === 0) this.#host.report(outcome.outage);
     }
     if (outcome.kind !== 'moved') {
-      this.#size = outcome.kind === 'retry' ? outcome.size : 1;
-      if (++this.#retries > 1) await pause(kv.clock, backoffMs(kv.clock, this.#retries, 1, 200), this.#signal);
+      this.#batchSize = outcome.kind === 'retry' ? outcome.size : 1;
+      if (++this.#retryCount > 1) await pause(kv.clock, backoffMs(kv.clock, this.#retryCount, 1, 200), this.#signal);
       return;
     }
     this.#host.marker.onProgress();
@@ -178,9 +178,9 @@ export class FollowLoop {
     this.#stalls = undefined;
     const { cursor, failure } = outcome;
     this.#reader.expectCursorAt(cursor.position);
-    this.#retries = 0;
+    this.#retryCount = 0;
     this.#singleEventBatches = Math.max(0, this.#singleEventBatches - 1);
-    this.#size = failure === undefined ? Math.min(this.#size * 2, this.#plan.batch) : 1;
+    this.#batchSize = failure === undefined ? Math.min(this.#batchSize * 2, this.#plan.batchSize) : 1;
     if (failure === undefined) return;
     this.#host.report(failure.error);
     // A `skip` changes the cursor, and ends the wait.

@@ -35,7 +35,7 @@ export class OpenFollower implements Follower {
   readonly #shutdown = new Shutdown();
   readonly #marker: CrashMarker;
   /** The pending `reached` calls. */
-  readonly #waits = new Set<AbortController>();
+  readonly #waitControllers = new Set<AbortController>();
   /** Resolves when the follower has stopped permanently. */
   readonly done: Promise<void>;
   /** Settles after the first attempt to register, whatever its outcome. */
@@ -53,12 +53,12 @@ export class OpenFollower implements Follower {
     this.#key = plan.store.keys.cursor(plan.name);
     this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
     this.#marker = new CrashMarker(plan.store.kv);
-    const signal = this.#shutdown.ended;
+    const signal = this.#shutdown.endSignal;
     this.started = new Promise((resolve, reject) => {
       this.#onStarted = resolve;
       signal.addEventListener('abort', () => {
         reject(signal.reason as Error);
-        for (const wait of this.#waits) wait.abort(signal.reason);
+        for (const wait of this.#waitControllers) wait.abort(signal.reason);
       });
     });
     this.started.catch(() => undefined);
@@ -77,7 +77,7 @@ export class OpenFollower implements Follower {
     return {
       ...report,
       error: this.#error,
-      state: this.#shutdown.ended.aborted ? 'closed' : this.#isFollowing ? active : 'standby',
+      state: this.#shutdown.endSignal.aborted ? 'closed' : this.#isFollowing ? active : 'standby',
     };
   }
 
@@ -97,13 +97,13 @@ export class OpenFollower implements Follower {
     );
     signal?.addEventListener('abort', onAbort);
     if (signal?.aborted === true) onAbort();
-    if (this.#shutdown.ended.aborted) wait.abort(this.#shutdown.ended.reason);
-    this.#waits.add(wait);
+    if (this.#shutdown.endSignal.aborted) wait.abort(this.#shutdown.endSignal.reason);
+    this.#waitControllers.add(wait);
     try {
       await this.#waitUntil(position, wait.signal);
     } finally {
       cancel();
-      this.#waits.delete(wait);
+      this.#waitControllers.delete(wait);
       signal?.removeEventListener('abort', onAbort);
     }
   }
@@ -149,7 +149,7 @@ export class OpenFollower implements Follower {
 
   async #run(first: Promise<void>): Promise<void> {
     const { kv } = this.#plan.store;
-    const signal = this.#shutdown.draining;
+    const signal = this.#shutdown.drainSignal;
     let registering: Promise<void> | undefined = first;
     for (let failures = 0; !signal.aborted; registering = undefined) {
       const startMs = kv.clock.nowMs();
@@ -174,7 +174,7 @@ export class OpenFollower implements Follower {
    */
   async #register(): Promise<void> {
     const { store, kind, from, types } = this.#plan;
-    const signal = this.#shutdown.draining;
+    const signal = this.#shutdown.drainSignal;
     await store.check(signal);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
@@ -201,14 +201,14 @@ export class OpenFollower implements Follower {
         this.#error = undefined;
         return;
       }
-      await waitForChange(kv, [singleKeyRange(this.#key)], revision, this.#shutdown.draining, leftMs);
+      await waitForChange(kv, [singleKeyRange(this.#key)], revision, this.#shutdown.drainSignal, leftMs);
     }
   }
 
   async #follow(): Promise<Mismatch | undefined> {
     const { store, name, ttlMs } = this.#plan;
     const marker = this.#marker;
-    const lock = await store.kv.lock(store.keys.lock(name), { ttlMs, signal: this.#shutdown.draining });
+    const lock = await store.kv.lock(store.keys.lock(name), { ttlMs, signal: this.#shutdown.drainSignal });
     const shutdown = new Shutdown();
     const unlink = shutdown.link(this.#shutdown);
     let withdrawing: Promise<void> | undefined;
@@ -229,7 +229,7 @@ export class OpenFollower implements Follower {
       this.#isFollowing = false;
       unlink();
       lock.signal.removeEventListener('abort', onLost);
-      const time = this.#shutdown.draining.aborted ? { timeoutMs: releaseMsMax } : {};
+      const time = this.#shutdown.drainSignal.aborted ? { timeoutMs: releaseMsMax } : {};
       await Promise.all([withdraw(), lock.release(time).catch(() => undefined)]);
     }
   }
@@ -241,24 +241,24 @@ export class OpenFollower implements Follower {
       report: (error) => this.#errors.emit(error),
       onProgress: () => (this.#error = undefined),
     });
-    const { ended } = this.#shutdown;
+    const { endSignal } = this.#shutdown;
     let onEnded = (): void => undefined;
     // A commit cannot be aborted, and a close must not wait for it through an outage.
     const stopped = new Promise<undefined>((resolve) => (onEnded = () => resolve(undefined)));
-    ended.addEventListener('abort', onEnded);
+    endSignal.addEventListener('abort', onEnded);
     try {
       return await Promise.race([loop.run(), stopped]);
     } catch (error) {
-      shutdown.ended.throwIfAborted();
+      shutdown.endSignal.throwIfAborted();
       throw error;
     } finally {
-      ended.removeEventListener('abort', onEnded);
+      endSignal.removeEventListener('abort', onEnded);
     }
   }
 
   async #readOwnCursor(): ReturnType<typeof readCursor> {
     const { store, name, kind } = this.#plan;
-    const state = await readCursor(store.kv, this.#key, { signal: this.#shutdown.draining });
+    const state = await readCursor(store.kv, this.#key, { signal: this.#shutdown.drainSignal });
     const found = state.cursor?.kind ?? kind;
     if (found === kind) return state;
     if (found === 'forgotten') throw this.#forgottenError();

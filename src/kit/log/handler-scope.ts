@@ -16,7 +16,7 @@ export class HandlerScope extends ForwardingScope {
   #hasReturned = false;
   /** The first keys that were read, and whether more was, for the message about a lasting conflict. */
   readonly #keysRead: BytesLike[] = [];
-  #hasReadMore = false;
+  #hasUnlistedReads = false;
 
   constructor(tx: TransactionScope) {
     const state = { isClosed: false, isUsedLate: false };
@@ -39,18 +39,18 @@ export class HandlerScope extends ForwardingScope {
 
   describeReads(): string {
     const named = new Set(this.#keysRead.map((key) => formatKey(checkKey(key))));
-    return [...named, ...(this.#hasReadMore ? ['further keys or ranges'] : [])].join(', ');
+    return [...named, ...(this.#hasUnlistedReads ? ['further keys or ranges'] : [])].join(', ');
   }
 
   override async get(key: BytesLike): Promise<Entry | undefined> {
     const entry = await this.#track(() => super.get(key));
     if (this.#keysRead.length < namedKeysMax) this.#keysRead.push(key);
-    else this.#hasReadMore = true;
+    else this.#hasUnlistedReads = true;
     return entry;
   }
 
   override range(selection?: RangeStep['range']): Promise<Entry[]> {
-    this.#hasReadMore = true;
+    this.#hasUnlistedReads = true;
     return this.#track(() => super.range(selection));
   }
 

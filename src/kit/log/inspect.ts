@@ -3,7 +3,7 @@
 
 import type { CallOptions, Kvorum } from '../../client/index.js';
 import { readPages } from '../common/pages.js';
-import { stampOf } from '../common/stamps.js';
+import { extractStamp } from '../common/stamps.js';
 import { listCursors } from './cursors.js';
 import { LogKeys, parseLogSettings, parseEvent, type Cursor, type EventHeader } from './layout.js';
 import type { FollowerReport } from './types.js';
@@ -42,7 +42,7 @@ export async function* listEvents(
       const isHeaderOnly = stream === undefined && homeStream !== undefined;
       const stored = isHeaderOnly ? await kv.get(keys.streamEvent(homeStream, version), call) : undefined;
       const { header, body } = stored === undefined ? found : parseEvent(stored);
-      yield { position: stream === undefined ? stampOf(entry.keyText) : undefined, ...header, body };
+      yield { position: stream === undefined ? extractStamp(entry.keyText) : undefined, ...header, body };
     }
   }
 }
@@ -73,6 +73,6 @@ export async function readFollowerReport(
 }
 
 async function readFloor(kv: Kvorum, keys: LogKeys, call: CallOptions): Promise<string> {
-  const entry = await kv.get(keys.about, call);
+  const entry = await kv.get(keys.settingsKey, call);
   return entry === undefined ? '' : parseLogSettings(entry).floor;
 }

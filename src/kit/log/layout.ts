@@ -10,25 +10,25 @@ export const streamVersionMax = 16 ** versionDigits - 2;
 export class LogKeys {
   readonly prefix: string;
   /** The key of the log's settings record (`LogSettings`). */
-  readonly about: string;
+  readonly settingsKey: string;
   /**
    * The prefix of the event keys, which end in the event's position. The value is a published event, or only
    * the header of an event that was appended to a stream.
    */
-  readonly events: string;
+  readonly eventsPrefix: string;
   /** The prefix of the consumers' (followers') keys. Each has its cursor, lock and tasks below `<name>/`. */
-  readonly followers: string;
+  readonly followersPrefix: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
-    this.about = `${prefix}about`;
-    this.events = `${prefix}e/`;
-    this.followers = `${prefix}c/`;
+    this.settingsKey = `${prefix}about`;
+    this.eventsPrefix = `${prefix}e/`;
+    this.followersPrefix = `${prefix}c/`;
   }
 
   /** The events after a position, or all for the empty position. */
   eventsAfter(position: string): { readonly start: string; readonly end: string } {
-    return { start: `${this.events}${position}\0`, end: `${this.prefix}e0` };
+    return { start: `${this.eventsPrefix}${position}\0`, end: `${this.prefix}e0` };
   }
 
   stream(stream: string): string {
@@ -41,7 +41,7 @@ export class LogKeys {
   }
 
   follower(name: string): string {
-    return `${this.followers}${name}/`;
+    return `${this.followersPrefix}${name}/`;
   }
 
   cursor(name: string): string {
@@ -57,7 +57,7 @@ export function parseStreamVersion(key: string): number {
   return Number.parseInt(key.slice(-versionDigits), 16);
 }
 
-interface Stored {
+interface RawEntry {
   readonly keyText: string;
   readonly value: Uint8Array;
 }
@@ -71,7 +71,7 @@ export interface LogSettings {
   readonly seen?: { readonly position: string; readonly timeMs: number } | undefined;
 }
 
-export function parseLogSettings(entry: Stored): LogSettings {
+export function parseLogSettings(entry: RawEntry): LogSettings {
   return parseRecord(entry, 'the settings of a log', { floor: 'string' });
 }
 
@@ -102,7 +102,7 @@ export function encodeEvent(header: EventHeader, body: Uint8Array = new Uint8Arr
   return bytes;
 }
 
-export function parseEvent({ keyText, value }: Stored): EventRecord {
+export function parseEvent({ keyText, value }: RawEntry): EventRecord {
   const end = value.indexOf(newline);
   const line = { keyText, value: value.subarray(0, Math.max(end, 0)) };
   const header = parseRecord<EventHeader>(line, 'an event', {
@@ -139,7 +139,7 @@ export interface Cursor {
   readonly starts?: number | undefined;
 }
 
-export function parseCursor(entry: Stored): Cursor {
+export function parseCursor(entry: RawEntry): Cursor {
   return parseRecord(entry, 'the cursor of a follower', {
     kind: 'string',
     position: 'string',

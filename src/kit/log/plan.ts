@@ -22,8 +22,8 @@ export interface FollowerPlan {
   /** The types that have a handler, sorted. */
   readonly types: readonly string[];
   /** The types that were given as `undefined`. */
-  readonly dropped: readonly string[];
-  readonly batch: number;
+  readonly droppedTypes: readonly string[];
+  readonly batchSize: number;
   readonly ttlMs: number;
   readonly work: BatchWork;
 }
@@ -32,8 +32,8 @@ export interface FollowerPlan {
  * The types that a cursor should list while this software follows. Those of other releases stay unless they are dropped,
  * so that their events are not passed over.
  */
-export function wantedTypes({ types, dropped }: FollowerPlan, cursor: Cursor): string[] {
-  return [...new Set([...cursor.types.filter((type) => !dropped.includes(type)), ...types])].sort();
+export function wantedTypes({ types, droppedTypes }: FollowerPlan, cursor: Cursor): string[] {
+  return [...new Set([...cursor.types.filter((type) => !droppedTypes.includes(type)), ...types])].sort();
 }
 
 /** Says why an event needs other software than this, if it does. */
@@ -73,8 +73,8 @@ export function createFollowerPlan(
     kind,
     from,
     types: named.filter((type) => handlers.get(type) !== undefined),
-    dropped: named.filter((type) => handlers.get(type) === undefined),
-    batch: checkInteger(batch, 'batch', 1, batchEventsMax),
+    droppedTypes: named.filter((type) => handlers.get(type) === undefined),
+    batchSize: checkInteger(batch, 'batch', 1, batchEventsMax),
     ttlMs: checkTtl(ttlMs),
     work,
   };

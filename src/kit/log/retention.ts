@@ -7,7 +7,7 @@ import type { Entry, Kvorum } from '../../client/index.js';
 import { pause } from '../common/backoff.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { readPages } from '../common/pages.js';
-import { stampAfter, stampOf } from '../common/stamps.js';
+import { stampAfter, extractStamp } from '../common/stamps.js';
 import { listCursors } from './cursors.js';
 import { parseLogSettings, parseEvent, type LogSettings, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
@@ -16,7 +16,7 @@ const intervalMsMax = 60_000;
 /** The most events that one transaction deletes. */
 const trimEventsMax = 5_000;
 /** An event that is further in the future than this was written with a wrong clock. */
-const aheadMsMax = 60_000;
+const clockSkewMsMax = 60_000;
 
 /** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
 const trimmedPrefixes = new WeakMap<Kvorum, Map<string, boolean>>();
@@ -57,7 +57,7 @@ type TrimOutcome = 'trimmed' | 'waiting' | 'empty' | 'unconfigured';
 
 /** Deletes one batch of the events that are old enough and that every follower has passed. */
 export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
-  const { entry, revision } = await kv.getWithRevision(keys.about);
+  const { entry, revision } = await kv.getWithRevision(keys.settingsKey);
   const about = entry && parseLogSettings(entry);
   const range = keys.eventsAfter(about?.floor ?? '');
   const [oldest] = await kv.range({ ...range, limit: 1 }).all();
@@ -69,7 +69,7 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   const nowMs = clock.wallMs();
   const oldMs = nowMs - about.keepMs;
   const oldestMs = readEventTime(oldest, about) ?? -Infinity;
-  if (oldestMs > nowMs + aheadMsMax) {
+  if (oldestMs > nowMs + clockSkewMsMax) {
     const seen = { position: stampAfter(revision), timeMs: nowMs };
     const value = JSON.stringify({ ...about, seen } satisfies LogSettings);
     await kv.txn({
@@ -86,10 +86,10 @@ export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
   const floor = await lastOlderThan(kv, { start: range.start, end: keys.eventsAfter(bound).start }, about, oldMs);
   if (floor === undefined) return 'waiting';
   const { succeeded } = await kv.txn({
-    compare: [{ key: keys.about, modRevision: entry.modRevision }],
+    compare: [{ key: keys.settingsKey, modRevision: entry.modRevision }],
     success: [
       { delete: { start: range.start, end: keys.eventsAfter(floor).start } },
-      { put: keys.about, value: JSON.stringify({ ...about, floor } satisfies LogSettings) },
+      { put: keys.settingsKey, value: JSON.stringify({ ...about, floor } satisfies LogSettings) },
     ],
   });
   return succeeded ? 'trimmed' : 'waiting';
@@ -107,7 +107,7 @@ async function lastOlderThan(
     for (const entry of page) {
       const timeMs = readEventTime(entry, about);
       if ((timeMs ?? -Infinity) > oldMs || count++ === trimEventsMax) return last;
-      if (timeMs !== undefined) last = stampOf(entry.keyText);
+      if (timeMs !== undefined) last = extractStamp(entry.keyText);
     }
   }
   return last;
@@ -115,7 +115,7 @@ async function lastOlderThan(
 
 /** A corrupt record has no time. It must not stop retention, so it is deleted with the next event. */
 function readEventTime(entry: Entry, { seen }: LogSettings): number | undefined {
-  const latestMs = seen !== undefined && stampOf(entry.keyText) <= seen.position ? seen.timeMs : Infinity;
+  const latestMs = seen !== undefined && extractStamp(entry.keyText) <= seen.position ? seen.timeMs : Infinity;
   try {
     return Math.min(parseEvent(entry).header.timeMs, latestMs);
   } catch {
@@ -131,7 +131,7 @@ function readEventTime(entry: Entry, { seen }: LogSettings): number | undefined 
 export async function fenceTrims(kv: Kvorum, keys: LogKeys, signal: AbortSignal): Promise<void> {
   try {
     await kv.txn(
-      { compare: [{ key: keys.about, exists: true }], success: [{ append: keys.about, value: '' }] },
+      { compare: [{ key: keys.settingsKey, exists: true }], success: [{ append: keys.settingsKey, value: '' }] },
       { signal },
     );
   } catch (error) {

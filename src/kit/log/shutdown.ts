@@ -9,15 +9,15 @@ const commitMsMax = 2_000;
 export class Shutdown {
   readonly #stages = [new AbortController(), new AbortController(), new AbortController()] as const;
   /** No further handler may begin, and waits end. */
-  readonly draining: AbortSignal = this.#stages[0].signal;
+  readonly drainSignal: AbortSignal = this.#stages[0].signal;
   /** The running handler is aborted. Those before it may still commit. */
-  readonly overdue: AbortSignal = this.#stages[1].signal;
+  readonly handlerAbortSignal: AbortSignal = this.#stages[1].signal;
   /** Nothing more is committed. */
-  readonly ended: AbortSignal = this.#stages[2].signal;
+  readonly endSignal: AbortSignal = this.#stages[2].signal;
 
   /** Never rejects. Of several calls, the one with the earliest deadline decides. */
   async drain(clock: Kvorum['clock'], graceMs: number, reason: unknown): Promise<void> {
-    const sleep = (ms: number): Promise<void> => clock.sleep(ms, { signal: this.ended }).catch(() => undefined);
+    const sleep = (ms: number): Promise<void> => clock.sleep(ms, { signal: this.endSignal }).catch(() => undefined);
     this.#stages[0].abort(reason);
     if (graceMs > 0) await sleep(graceMs);
     this.#stages[1].abort(reason);
@@ -32,7 +32,7 @@ export class Shutdown {
 
   /** Makes this shutdown reach each stage with `parent`, until the returned function is called. */
   link(parent: Shutdown): () => void {
-    const unlinks = [parent.draining, parent.overdue, parent.ended].map((signal, at) => {
+    const unlinks = [parent.drainSignal, parent.handlerAbortSignal, parent.endSignal].map((signal, at) => {
       const follow = (): void => this.#stages[at]?.abort(signal.reason);
       signal.addEventListener('abort', follow);
       if (signal.aborted) follow();

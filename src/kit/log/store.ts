@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { retryUntilKnown } from '../common/commit.js';
-import { checkNotAhead, stampOf } from '../common/stamps.js';
+import { checkNotAhead, extractStamp } from '../common/stamps.js';
 import type { EventFormats } from './formats.js';
 import { parseLogSettings, type LogSettings, type LogKeys } from './layout.js';
 
@@ -16,7 +16,7 @@ export class LogStore {
   /**
    * The pending first attempts to register the consumers (followers) that were started through this object.
    */
-  readonly #registering = new Set<Promise<unknown>>();
+  readonly #pendingRegistrations = new Set<Promise<unknown>>();
   #writable: Promise<void> | undefined;
 
   constructor(kv: Kvorum, keys: LogKeys, formats: EventFormats, keepMs: number | undefined) {
@@ -29,13 +29,17 @@ export class LogStore {
   /** Verifies `keepMs` and the newest position. It only reads, because a follower may lack write permission. */
   async check(signal?: AbortSignal): Promise<LogSettings | undefined> {
     const { kv, keys } = this;
-    const entry = await kv.get(keys.about, { signal });
+    const entry = await kv.get(keys.settingsKey, { signal });
     const about = entry === undefined ? undefined : parseLogSettings(entry);
     if (about !== undefined) this.checkKeepMs(about);
     const floor = about?.floor ?? '';
     const range = kv.range({ ...keys.eventsAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
     const [last] = await range.all();
-    checkNotAhead(`the log ${keys.prefix}`, last === undefined ? floor : stampOf(last.keyText), range.revision ?? 0);
+    checkNotAhead(
+      `the log ${keys.prefix}`,
+      last === undefined ? floor : extractStamp(last.keyText),
+      range.revision ?? 0,
+    );
     return about;
   }
 
@@ -58,13 +62,15 @@ export class LogStore {
       if (!KvorumError.is(error) || error.outcome === 'none') throw error;
       throw new KvorumError(error.code, `cannot open the log ${this.keys.prefix}`, { cause: error });
     });
-    return this.#registering.size === 0 ? this.#writable : Promise.all([this.#writable, ...this.#registering]);
+    return this.#pendingRegistrations.size === 0
+      ? this.#writable
+      : Promise.all([this.#writable, ...this.#pendingRegistrations]);
   }
 
   /** `attempt` must not reject. */
   noteRegistering(attempt: Promise<unknown>): void {
-    this.#registering.add(attempt);
-    void attempt.then(() => this.#registering.delete(attempt));
+    this.#pendingRegistrations.add(attempt);
+    void attempt.then(() => this.#pendingRegistrations.delete(attempt));
   }
 
   /** Writes the log's `about` key unless it exists. */
@@ -72,8 +78,8 @@ export class LogStore {
     const { kv, keys, keepMs } = this;
     while ((await this.check()) === undefined) {
       const create = {
-        compare: [{ key: keys.about, exists: false }],
-        success: [{ put: keys.about, value: JSON.stringify({ keepMs, floor: '' } satisfies LogSettings) }],
+        compare: [{ key: keys.settingsKey, exists: false }],
+        success: [{ put: keys.settingsKey, value: JSON.stringify({ keepMs, floor: '' } satisfies LogSettings) }],
       };
       if ((await retryUntilKnown(kv, () => kv.txn(create))).response.succeeded) return;
     }

@@ -72,7 +72,7 @@ export function eventTasks(store: LogStore, name: string): EventTasks {
  * the lookup needs no compare.
  */
 function createTasksWork({ kv }: LogStore, tasks: EventTask): BatchWork {
-  const { records } = new Layout(tasks.prefix);
+  const { recordPrefix } = new Layout(tasks.prefix);
   let taken = new Set<string>();
   return {
     kv,
@@ -85,7 +85,7 @@ function createTasksWork({ kv }: LogStore, tasks: EventTask): BatchWork {
         ids.length === 0
           ? []
           : await kv.getMany(
-              ids.map((id) => records + id),
+              ids.map((id) => recordPrefix + id),
               { signal },
             );
       taken = new Set(ids.filter((_, at) => found[at] !== undefined));

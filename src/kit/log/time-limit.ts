@@ -6,21 +6,21 @@ import type { Kvorum } from '../../client/index.js';
 export interface TimeLimit {
   readonly clock: Kvorum['clock'];
   /** Names the function in the error. */
-  readonly what: string;
+  readonly label: string;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
-const timeouts = new WeakSet<object>();
+const timeoutErrors = new WeakSet<object>();
 
 /** Tells the TIMEOUT of `runWithTimeLimit` from one that the function threw. */
 export function isOverTimeLimit(error: unknown): boolean {
-  return error instanceof KvorumError && timeouts.has(error);
+  return error instanceof KvorumError && timeoutErrors.has(error);
 }
 
 /** Calls `fn`, and stops waiting for it at the time limit or when `signal` aborts. */
 export async function runWithTimeLimit(
-  { clock, what, timeoutMs, signal }: TimeLimit,
+  { clock, label, timeoutMs, signal }: TimeLimit,
   fn: (controller: AbortController) => unknown,
 ): Promise<void> {
   signal.throwIfAborted();
@@ -36,9 +36,9 @@ export async function runWithTimeLimit(
   });
   const onAbort = (): void => fail(signal.reason);
   const cancel = clock.setTimer(timeoutMs, () => {
-    const message = `${what} did not finish within ${timeoutMs} ms`;
+    const message = `${label} did not finish within ${timeoutMs} ms`;
     const error = new KvorumError('TIMEOUT', message, { details: { timeoutMs } });
-    timeouts.add(error);
+    timeoutErrors.add(error);
     fail(error);
   });
   signal.addEventListener('abort', onAbort);

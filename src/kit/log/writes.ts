@@ -9,7 +9,7 @@ import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilKnown } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { readPages } from '../common/pages.js';
-import { stampAfter, stampOf } from '../common/stamps.js';
+import { stampAfter, extractStamp } from '../common/stamps.js';
 import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import { startTrimming } from './retention.js';
 import type { LogStore } from './store.js';
@@ -21,13 +21,13 @@ export async function publish(store: LogStore, event: unknown): ReturnType<Log['
   const { id, value } = preparePublish(store, event);
   await store.writable();
   startTrimming(store);
-  const { results } = await store.kv.txn({ success: [{ putStamped: store.keys.events, value }] });
-  return { id, position: stampOf(defined(results[0]?.entry, 'the published event').keyText) };
+  const { results } = await store.kv.txn({ success: [{ putStamped: store.keys.eventsPrefix, value }] });
+  return { id, position: extractStamp(defined(results[0]?.entry, 'the published event').keyText) };
 }
 
 export function publishInScope(store: LogStore, tx: TransactionScope, event: unknown): ReturnType<LogScope['publish']> {
   const { id, value } = preparePublish(store, event, tx);
-  tx.putStamped(store.keys.events, value);
+  tx.putStamped(store.keys.eventsPrefix, value);
   requireScopeControl(tx).waitFor(store.writable().then(() => startTrimming(store)));
   return { id };
 }
@@ -100,11 +100,11 @@ export async function append(store: LogStore, ...given: AppendArguments): Return
   if (lastKey !== undefined) compare.push({ key: lastKey, exists: true });
   const success = records.flatMap(({ key, value, header }) => [
     { put: key, value },
-    { putStamped: keys.events, value: header },
+    { putStamped: keys.eventsPrefix, value: header },
   ]);
   const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn({ compare, success }));
   const position = response.succeeded
-    ? stampOf(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
+    ? extractStamp(defined(response.results.at(-1)?.entry, 'the appended event').keyText)
     : isRepeat && (await positionOfEarlierCopy(store, prepared).catch(throwUnknownOutcome));
   if (typeof position === 'string') return { version, position, ids };
   const newest = { prefix: keys.stream(prepared.stream), reverse: true, limit: 1, keysOnly: true };
@@ -119,10 +119,10 @@ async function positionOfEarlierCopy({ kv, keys }: LogStore, sent: Append): Prom
   if (entry === undefined || parseEvent(entry).header.id !== id) return undefined;
   // An event's position starts with the revision of its commit. That is normally `createRevision`, but a
   // restore renumbers the key to a higher revision, so search backwards from there.
-  const range = { start: keys.events, end: keys.events + stampAfter(entry.createRevision), reverse: true };
+  const range = { start: keys.eventsPrefix, end: keys.eventsPrefix + stampAfter(entry.createRevision), reverse: true };
   for await (const page of readPages(kv, range)) {
     const found = page.find((stored) => parseEvent(stored).header.id === id);
-    if (found !== undefined) return stampOf(found.keyText);
+    if (found !== undefined) return extractStamp(found.keyText);
   }
   return undefined;
 }
@@ -156,7 +156,7 @@ export async function appendInScope(
   }
   for (const { key, value, header } of records) {
     tx.put(key, value);
-    tx.putStamped(store.keys.events, header);
+    tx.putStamped(store.keys.eventsPrefix, header);
   }
   return { version, ids };
 }

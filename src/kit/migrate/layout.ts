@@ -7,7 +7,7 @@ import { parseRecord } from '../common/json-record.js';
 export class MigrationKeys {
   readonly prefix: string;
   /** Followed by the index in the list: an `AppliedMigration`. */
-  readonly applied: string;
+  readonly appliedPrefix: string;
   /** The `Progress` of the next migration. */
   readonly progress: string;
   /** The `MigrationFailure` of the next migration. */
@@ -16,14 +16,14 @@ export class MigrationKeys {
 
   constructor(prefix: string) {
     this.prefix = prefix;
-    this.applied = `${prefix}applied/`;
+    this.appliedPrefix = `${prefix}applied/`;
     this.progress = `${prefix}progress`;
     this.failure = `${prefix}failure`;
     this.lock = `${prefix}lock`;
   }
 
-  appliedAt(index: number): string {
-    return this.applied + index.toString(16).padStart(8, '0');
+  appliedKey(index: number): string {
+    return this.appliedPrefix + index.toString(16).padStart(8, '0');
   }
 }
 
@@ -78,7 +78,7 @@ export async function migrationStatus(kv: Kvorum, prefix: string, call: CallOpti
   const { entry: progress, revision } = await kv.getWithRevision(keys.progress, call);
   if (revision === 0) return { applied: [], progress: undefined, failure: undefined, isRunning: false };
   const [applied, failure, contenders] = await Promise.all([
-    kv.range({ prefix: keys.applied, revision, ...call }).all(),
+    kv.range({ prefix: keys.appliedPrefix, revision, ...call }).all(),
     kv.get(keys.failure, { revision, ...call }),
     kv.count({ prefix: `${keys.lock}/`, revision, ...call }),
   ]);

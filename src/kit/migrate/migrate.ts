@@ -87,7 +87,7 @@ async function lockUnlessApplied(
   signal?.addEventListener('abort', onAbort);
   if (signal?.aborted === true) onAbort();
   let isRecorded = false;
-  void untilExists(kv, keys.appliedAt(list.length - 1), waiting.signal).then((exists) => {
+  void untilExists(kv, keys.appliedKey(list.length - 1), waiting.signal).then((exists) => {
     isRecorded = exists;
     if (exists) waiting.abort();
   });
@@ -117,7 +117,7 @@ async function untilExists(kv: Kvorum, key: string, signal: AbortSignal): Promis
   }
 }
 
-interface Holder {
+interface MigrationLockContext {
   readonly kv: Kvorum;
   readonly keys: MigrationKeys;
   readonly lock: Lock;
@@ -125,7 +125,11 @@ interface Holder {
 }
 
 /** Adds to `applied` the migrations whose commit has succeeded, or may have. */
-async function applyPending(holder: Holder, list: readonly Migration[], applied: Set<string>): Promise<void> {
+async function applyPending(
+  holder: MigrationLockContext,
+  list: readonly Migration[],
+  applied: Set<string>,
+): Promise<void> {
   const { kv, keys, lock } = holder;
   const stop = new AbortController();
   const sources = holder.signal === undefined ? [lock.signal] : [lock.signal, holder.signal];
@@ -156,7 +160,7 @@ function isInterruption(error: unknown, lock: Lock): boolean {
 }
 
 /** The record is only for operators, so the caller gets the migration's error even if this write fails. */
-async function recordFailure({ kv, keys, lock }: Holder, id: string, error: unknown): Promise<void> {
+async function recordFailure({ kv, keys, lock }: MigrationLockContext, id: string, error: unknown): Promise<void> {
   const failure: MigrationFailure = {
     id,
     error: toErrorRecord(error),

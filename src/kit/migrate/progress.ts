@@ -15,16 +15,21 @@ export interface CallIdentity {
   readonly index: number;
   readonly range: RangeSelection;
   /** A hash of the ranges of the earlier calls, in order; empty for the first call. */
-  readonly before: string;
+  readonly rangesHashBefore: string;
   /** The same hash, including this call. */
-  readonly through: string;
+  readonly rangesHashAfter: string;
 }
 
 /** Throws INVALID_ARGUMENT for an invalid range. Two spellings of the same range are equal. */
 export function identifyCall(range: RangeSelection, previous: CallIdentity | undefined): CallIdentity {
   const { start, end } = parseRangeStep(range, 'the range of each');
-  const before = previous?.through ?? '';
-  return { index: (previous?.index ?? -1) + 1, range, before, through: fingerprint([before, start, end]) };
+  const rangesHashBefore = previous?.rangesHashAfter ?? '';
+  return {
+    index: (previous?.index ?? -1) + 1,
+    range,
+    rangesHashBefore,
+    rangesHashAfter: fingerprint([rangesHashBefore, start, end]),
+  };
 }
 
 /** Whether the finished calls are those of this run, which has made as many and reached the hash `hash`. */
@@ -34,9 +39,9 @@ export function hasSameFinishedCalls({ finished }: Progress, hash: string): bool
 
 /** Whether `call`, the first that is not finished, may continue from the stored progress. */
 export function canContinue(progress: Progress, call: CallIdentity): boolean {
-  if (!hasSameFinishedCalls(progress, call.before)) return false;
+  if (!hasSameFinishedCalls(progress, call.rangesHashBefore)) return false;
   if (progress.after === undefined) return true;
-  if (progress.begun !== undefined) return progress.begun === call.through;
+  if (progress.begun !== undefined) return progress.begun === call.rangesHashAfter;
   // Release 0.2.0 recorded no ranges, so the cursor itself is the only evidence.
   const { start, end } = parseRangeStep(call.range, 'the range of each');
   const key = toByteString(Buffer.from(progress.after, 'hex'));

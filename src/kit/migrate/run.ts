@@ -39,7 +39,7 @@ export class MigrationRun {
   readonly #options: TransactOptions & { readonly signal: AbortSignal };
   #attempt = 0;
   /** The scope of the page that `each` is working on. */
-  #page: TransactionScope | undefined;
+  #pageScope: TransactionScope | undefined;
   #isInEach = false;
   /** The latest call of `each` in this run of `up`. */
   #lastCall: CallIdentity | undefined;
@@ -74,7 +74,7 @@ export class MigrationRun {
   async #apply(index: number): Promise<void> {
     const { id, checksum } = this.#migration;
     const keys = this.#keys;
-    const key = keys.appliedAt(index);
+    const key = keys.appliedKey(index);
     await this.#kv.transact(async (own) => {
       // A read would fix the transaction's snapshot now. An expectation lets the first read in `up` fix it.
       own.expect({ key, exists: false });
@@ -92,7 +92,7 @@ export class MigrationRun {
     const id = this.#keys.prefix + this.#migration.id;
     // Inside `each()`, the migration's `tx` forwards to the current page's transaction. A write buffered for
     // the final commit would be lost if the migration resumed after a crash.
-    const tx = new ForwardingScope(() => this.#page ?? own);
+    const tx = new ForwardingScope(() => this.#pageScope ?? own);
     deriveIdsFrom(tx, id);
     this.#lastCall = undefined;
     this.#skippingProgress = undefined;
@@ -121,7 +121,7 @@ export class MigrationRun {
   #verifySkippedCalls(): void {
     const [progress, call] = [this.#skippingProgress, this.#lastCall];
     if (progress === undefined || call === undefined) return;
-    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.through)) this.#refuse();
+    if (progress.calls !== call.index + 1 || !hasSameFinishedCalls(progress, call.rangesHashAfter)) this.#refuse();
   }
 
   #refuse(): never {
@@ -169,7 +169,7 @@ export class MigrationRun {
     const page = rest === undefined ? [] : await tx.range({ ...rest, limit });
     let { entries } = progress;
     let last: Entry | undefined;
-    this.#page = tx;
+    this.#pageScope = tx;
     try {
       for (last of page) {
         if (last.keyText.startsWith(keys.prefix)) continue;
@@ -177,23 +177,23 @@ export class MigrationRun {
         deriveIdsFrom(outer, entryId);
         await call.fn(last, { tx: outer, id: entryId, attempt: this.#attempt, signal: this.#options.signal });
         entries++;
-        const { operations, bytes, expectations } = requireScopeControl(tx).size();
-        if (operations >= pageOperationsMax || bytes >= pageBytesMax || expectations > 0) break;
+        const { operationCount, bytes, expectationCount } = requireScopeControl(tx).size();
+        if (operationCount >= pageOperationsMax || bytes >= pageBytesMax || expectationCount > 0) break;
       }
     } finally {
-      this.#page = undefined;
+      this.#pageScope = undefined;
     }
     const isDone = page.length < limit && last === page.at(-1);
     const next: Progress =
       isDone || last === undefined
-        ? { id, calls: call.index + 1, entries, finished: call.through }
+        ? { id, calls: call.index + 1, entries, finished: call.rangesHashAfter }
         : {
             id,
             calls: call.index,
             after: toHex(last.key),
             entries,
-            finished: call.before,
-            begun: call.through,
+            finished: call.rangesHashBefore,
+            begun: call.rangesHashAfter,
           };
     tx.put(keys.progress, JSON.stringify({ ...next, checksum }));
     return isDone;

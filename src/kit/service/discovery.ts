@@ -15,9 +15,9 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
   /** By key. */
   readonly #instancesByKey = new Map<string, Instance<Meta>>();
   /** For each key that a resync has not confirmed, cancels its removal. */
-  readonly #removals = new Map<string, () => void>();
+  readonly #cancelRemovalByKey = new Map<string, () => void>();
   #instances: readonly Instance<Meta>[] = [];
-  #next: number;
+  #roundRobinIndex: number;
   #end: { readonly error: unknown } | undefined;
   /** The readers of `changes` that are waiting. */
   readonly #waiters = new Set<() => void>();
@@ -27,7 +27,7 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
     this.#kv = kv;
     this.#prefix = prefix;
     // Start the round-robin at a random index, or all new clients would call the same instance first.
-    this.#next = Math.floor(kv.clock.random() * 2 ** 30);
+    this.#roundRobinIndex = Math.floor(kv.clock.random() * 2 ** 30);
     for (const entry of entries) this.#set(entry.keyText, entry);
     this.#publish();
     this.#watch = kv.watch({ prefix, startRevision: revision + 1 });
@@ -51,7 +51,7 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
   }
 
   pick(): Instance<Meta> | undefined {
-    return this.#instances[this.#next++ % Math.max(1, this.size)];
+    return this.#instances[this.#roundRobinIndex++ % Math.max(1, this.size)];
   }
 
   async *changes(): AsyncGenerator<readonly Instance<Meta>[], void> {
@@ -83,7 +83,8 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
 
   #apply({ kind, isFirst, events, more }: WatchBatch): void {
     if (kind === 'resync' && isFirst) {
-      for (const [key, { ttlMs }] of this.#instancesByKey) if (!this.#removals.has(key)) this.#removeLater(key, ttlMs);
+      for (const [key, { ttlMs }] of this.#instancesByKey)
+        if (!this.#cancelRemovalByKey.has(key)) this.#removeLater(key, ttlMs);
     }
     for (const { keyText, entry } of events) this.#set(keyText, entry);
     if (!more) this.#publish();
@@ -95,12 +96,12 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
       this.#set(key, undefined);
       this.#publish();
     });
-    this.#removals.set(key, cancel);
+    this.#cancelRemovalByKey.set(key, cancel);
   }
 
   #set(key: string, entry: Entry | undefined): void {
-    this.#removals.get(key)?.();
-    this.#removals.delete(key);
+    this.#cancelRemovalByKey.get(key)?.();
+    this.#cancelRemovalByKey.delete(key);
     const found = entry && parseInstance(entry);
     if (found?.service !== this.#prefix) {
       this.#instancesByKey.delete(key);
@@ -121,8 +122,8 @@ export class OpenDiscovery<Meta> implements Discovery<Meta> {
 
   #finish(error: unknown): void {
     this.#end ??= { error };
-    for (const cancel of this.#removals.values()) cancel();
-    this.#removals.clear();
+    for (const cancel of this.#cancelRemovalByKey.values()) cancel();
+    this.#cancelRemovalByKey.clear();
     this.#wake();
   }
 

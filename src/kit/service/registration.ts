@@ -20,7 +20,7 @@ export class OpenRegistration implements ServiceRegistration {
   readonly #kv: Kvorum;
   readonly #record: InstanceRecord;
   readonly #intervalMs: number;
-  readonly #stop = new AbortController();
+  readonly #stopController = new AbortController();
   #registration: Registration | undefined;
   #isHealthy = true;
 
@@ -46,7 +46,7 @@ export class OpenRegistration implements ServiceRegistration {
   }
 
   async close(): Promise<void> {
-    this.#stop.abort();
+    this.#stopController.abort();
     await this.#registration?.close();
   }
 
@@ -55,7 +55,7 @@ export class OpenRegistration implements ServiceRegistration {
   }
 
   async #keepChecking(): Promise<void> {
-    while (await pause(this.#kv.clock, this.#intervalMs, this.#stop.signal)) {
+    while (await pause(this.#kv.clock, this.#intervalMs, this.#stopController.signal)) {
       this.#isHealthy = await this.#check();
       // A failed write is repeated after the next check.
       await this.#reconcile().catch(() => undefined);
@@ -65,7 +65,7 @@ export class OpenRegistration implements ServiceRegistration {
   /** Reads the key every time, because a write with an unknown outcome may take effect late. */
   async #reconcile(): Promise<void> {
     const { key, value, ttlMs } = this.#record;
-    const call = { signal: this.#stop.signal, timeoutMs: Math.min(ttlMs, 10_000) };
+    const call = { signal: this.#stopController.signal, timeoutMs: Math.min(ttlMs, 10_000) };
     const isListed = (await this.#kv.get(key, call)) !== undefined;
     const lease = this.#registration?.lease;
     if (isListed && !this.#isHealthy) await this.#kv.delete(key, call);

@@ -14,8 +14,8 @@ import { hasNeverRun } from './first-run.js';
 import { currentHistory } from './history.js';
 import { firstDependentStep } from './journal.js';
 import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
-import { locate, findLocation, buildStatus, type Located, type TaskLocation, type TaskReader } from './locate.js';
-import { planRelease, toDelayed, toEnd, toReady, type Move } from './moves.js';
+import { locate, findLocation, buildStatus, type LocatedTask, type TaskLocation, type TaskReader } from './locate.js';
+import { planRelease, toDelayed, toEnd, toReady, type TaskTransition } from './moves.js';
 import { encodeStored, noPayload, parseHistoryEntry, parseRecord, type HistoryEntry } from './records.js';
 import { checkTime } from './settings.js';
 import type {
@@ -40,10 +40,10 @@ export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock' | 'a
 export type TaskCounts = Readonly<Record<TaskLocation['state'] | 'ended' | 'workers', number>>;
 
 /**
- * The next step of a retry, cancel or discard: either its result, or a transaction to commit (`Move`).
+ * The next step of a retry, cancel or discard: either its result, or a transaction to commit (`TaskTransition`).
  * `isLast` is set if that transaction completes the operation.
  */
-type AdminStep = boolean | (Move & { readonly isLast: boolean });
+type AdminStep = boolean | (TaskTransition & { readonly isLast: boolean });
 
 /** How many records `list` reads at once. */
 const pageSize = 32;
@@ -125,7 +125,7 @@ export class TaskAdmin {
 
   cancel(id: string): Promise<boolean> {
     const layout = this.#layout;
-    const request = { put: layout.cancels + id, value: '' };
+    const request = { put: layout.cancelPrefix + id, value: '' };
     return this.#apply(id, async ({ record, location }) => {
       if (location === undefined) return record.header.outcome === 'cancelled';
       if (location.state === 'dead' || record.header.decision === 'confirm') return false;
@@ -150,7 +150,7 @@ export class TaskAdmin {
   async reschedule(id: string, at: Date | number): Promise<boolean> {
     const layout = this.#layout;
     const dueMs = checkTime(at);
-    const plan = ({ record, location }: Located): AdminStep => {
+    const plan = ({ record, location }: LocatedTask): AdminStep => {
       if (location?.state !== 'delayed' || !hasNeverRun(location.ticket, record.header)) return false;
       if (location.key === timedKey(layout.delayed, dueMs, id)) return true;
       const success = [{ delete: location.key }, ...toDelayed(layout, location.ticket, record, dueMs)];
@@ -160,7 +160,7 @@ export class TaskAdmin {
   }
 
   #retry(id: string, steps: RetryTaskOptions['steps'], applies: (place: TaskLocation) => boolean): Promise<boolean> {
-    const plan = ({ record, location }: Located): AdminStep | Promise<AdminStep> => {
+    const plan = ({ record, location }: LocatedTask): AdminStep | Promise<AdminStep> => {
       if (location === undefined || !applies(location)) return false;
       if (location.state === 'dead') return this.#planRetry(record, location, steps);
       if (location.state !== 'delayed') return true;
@@ -172,7 +172,7 @@ export class TaskAdmin {
 
   /** Plans the next round of a dead letter. */
   async #planRetry(
-    record: Located['record'],
+    record: LocatedTask['record'],
     place: TaskLocation,
     steps: RetryTaskOptions['steps'],
   ): Promise<AdminStep> {
@@ -187,7 +187,7 @@ export class TaskAdmin {
     const success = [
       { delete: place.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
-      { put: layout.records + id, value: encodeStored(header, record.payload) },
+      { put: layout.recordPrefix + id, value: encodeStored(header, record.payload) },
       toReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
     ];
     return { compare: [], success, isLast: true };
@@ -224,7 +224,7 @@ export class TaskAdmin {
    * steps `ifDeferred` to it.
    */
   async #end(
-    record: Located['record'],
+    record: LocatedTask['record'],
     { state, key, ticket }: TaskLocation,
     outcome: 'cancelled' | 'discarded',
     ifDeferred: readonly Step[],
@@ -242,11 +242,11 @@ export class TaskAdmin {
     const release = await planRelease(this.#kv, layout, ticket);
     const success: Step[] = [
       { delete: key },
-      { delete: layout.cancels + ticket.id },
+      { delete: layout.cancelPrefix + ticket.id },
       ...toEnd(layout, ticket, { header: record.header, payload: noPayload }, outcome, nowMs),
       ...release.success,
     ];
-    if (state === 'waiting') success.push({ increment: `${layout.keys}${ticket.key}`, by: -1 });
+    if (state === 'waiting') success.push({ increment: `${layout.orderingKeyPrefix}${ticket.key}`, by: -1 });
     if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalPrefix(ticket.id) } });
     if (currentHistory(layout, ticket.id, record.header, unwrap(record).envelope) !== undefined) {
       success.push({ delete: { prefix: layout.historiesPrefix(ticket.id) } });
@@ -261,8 +261,8 @@ export class TaskAdmin {
    */
   async #apply(
     id: string,
-    plan: (found: Located) => AdminStep | Promise<AdminStep>,
-    showsEffect: (found: Located) => boolean = () => false,
+    plan: (found: LocatedTask) => AdminStep | Promise<AdminStep>,
+    showsEffect: (found: LocatedTask) => boolean = () => false,
   ): Promise<boolean> {
     let isUncertain = false;
     for (let races = 0; races < conflictRetriesMax; races++) {
@@ -272,7 +272,7 @@ export class TaskAdmin {
       const move = await plan(found);
       if (typeof move === 'boolean' || found.location === undefined) return move === true;
       const compare = [
-        { key: this.#layout.records + id, modRevision: found.recordRevision },
+        { key: this.#layout.recordPrefix + id, modRevision: found.recordRevision },
         { key: found.location.key, modRevision: found.location.modRevision },
         ...move.compare,
       ];
@@ -302,13 +302,13 @@ export class TaskAdmin {
     }
   }
 
-  async #describe(page: readonly Entry[], source: Source, state: TaskState): Promise<TaskStatus[]> {
+  async #describe(page: readonly Entry[], source: TaskIndexName, state: TaskState): Promise<TaskStatus[]> {
     const layout = this.#layout;
     const describe = async (entry: Entry): Promise<TaskStatus[]> => {
       const place = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
       if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
       const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
-      const record = await this.#kv.get(layout.records + id);
+      const record = await this.#kv.get(layout.recordPrefix + id);
       return record === undefined ? [] : [buildStatus(id, parseRecord(record), place)];
     };
     return (await Promise.all(page.map(describe))).flat();
@@ -323,9 +323,9 @@ function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
   throw invalid(`steps must be 'keep' or 'repeat', not ${describeArgument(steps)}`);
 }
 
-type Source = TaskLocation['state'] | 'ended';
+type TaskIndexName = TaskLocation['state'] | 'ended';
 
-function sourcesForState(state: TaskState): readonly Source[] {
+function sourcesForState(state: TaskState): readonly TaskIndexName[] {
   if (state === 'stuck') return ['delayed', 'ready', 'running'];
   return state === 'succeeded' || state === 'cancelled' || state === 'discarded' ? ['ended'] : [state];
 }

@@ -14,7 +14,7 @@ import { interruptedError } from './errors.js';
 import { currentHistory, historyWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import type { Members } from './members.js';
-import { planRelease, releaseIfNoWaiters, toDelayed, toEnd, toReady, type Move } from './moves.js';
+import { planRelease, releaseIfNoWaiters, toDelayed, toEnd, toReady, type TaskTransition } from './moves.js';
 import {
   encodeStored,
   noPayload,
@@ -22,7 +22,7 @@ import {
   parseJournalEntry,
   type Failure,
   type JournalEntry,
-  type Stored,
+  type StoredRecord,
   type TaskRecord,
   type Ticket,
 } from './records.js';
@@ -39,13 +39,13 @@ const incompatibleDelayMs = 5_000;
 const probeTimeoutMs = 1_000;
 
 /** What a worker learns from the transaction that claims a task. */
-export interface Claimed {
+export interface ClaimedTask {
   /**
    * The value of the task's key in run/. Its `attempt` counts this claim; the other fields are as they were
    * in the ready queue.
    */
   readonly ticket: Ticket & { readonly attempt: number };
-  readonly record: Stored<TaskRecord>;
+  readonly record: StoredRecord<TaskRecord>;
   /** The `modRevision` of its key in run/. */
   readonly revision: number;
   readonly isCancelled: boolean;
@@ -55,7 +55,7 @@ export interface Claimed {
   readonly corruption?: unknown;
 }
 
-interface Write extends Move {
+interface ClaimWrite extends TaskTransition {
   /** The reads and writes of a handler or step, to commit in the same transaction. */
   readonly draft?: DetachedCommit | undefined;
   /** Fail if a cancellation request exists. */
@@ -69,7 +69,7 @@ interface Write extends Move {
  * claim is lost or they find a cancellation request, after setting `isLost` or `isCancelled`.
  */
 export class Claim {
-  readonly ticket: Claimed['ticket'];
+  readonly ticket: ClaimedTask['ticket'];
   readonly revision: number;
   /** The input without its envelope. */
   readonly input: Uint8Array;
@@ -89,7 +89,7 @@ export class Claim {
   /** The write of the envelope while it is under way. Other writes wait for it. */
   #envelopeWrite: Promise<void> | undefined;
 
-  constructor(queue: Queue, members: Members, claimed: Claimed, signal: AbortSignal) {
+  constructor(queue: Queue, members: Members, claimed: ClaimedTask, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
     const { envelope, input } = unwrap(record);
     this.corruption = claimed.corruption;
@@ -113,7 +113,7 @@ export class Claim {
   }
 
   /** The `code` that the task runs with. */
-  get code(): number {
+  get codeVersion(): number {
     if (this.#envelope !== undefined) return this.#envelope.code ?? 1;
     // A task with a higher code gets its envelope before it runs, so these steps were recorded under code 1.
     if (this.journal.length > 0) return 1;
@@ -165,7 +165,7 @@ export class Claim {
     const written = this.#commit({
       // A copy of this write that arrives late must not overwrite the record's decision.
       compare: [{ key: layout.journalEntry(id, this.journal.length), exists: false }],
-      success: [{ put: layout.records + id, value: encodeStored(this.record, this.#payload) }],
+      success: [{ put: layout.recordPrefix + id, value: encodeStored(this.record, this.#payload) }],
       unlessCancelled: false,
     });
     const wrapping = written.then(() => void (this.#envelopeWrite = undefined));
@@ -206,7 +206,7 @@ export class Claim {
   async decide(decision: 'confirm' | 'undo', payload: Uint8Array, error: Failure | undefined): Promise<void> {
     const record = { ...this.record, decision, error };
     const write = {
-      put: this.#queue.layout.records + this.ticket.id,
+      put: this.#queue.layout.recordPrefix + this.ticket.id,
       value: encodeStored(record, this.#payload),
     };
     await this.append({ kind: 'decision' }, payload, undefined, [write], decision === 'confirm');
@@ -223,7 +223,7 @@ export class Claim {
 
   /** Makes the task a dead letter, which keeps its input and its ordering key, and `steps` as its history. */
   async moveToDeadLetters(error: Failure | undefined, steps: readonly StepState[]): Promise<void> {
-    const { layout, time } = this.#queue;
+    const { layout, clusterClock } = this.#queue;
     const { id } = this.ticket;
     const { createdMs, round = 0 } = this.record;
     const batches = historyWrites(layout, layout.history(id, createdMs, round), steps);
@@ -236,7 +236,7 @@ export class Claim {
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
     const ticket = { ...this.#nextTicket(true), isResumed: undefined };
-    await this.#releaseWith([...toEnd(layout, ticket, record, 'dead', time.wallMs()), ...success], true);
+    await this.#releaseWith([...toEnd(layout, ticket, record, 'dead', clusterClock.wallMs()), ...success], true);
   }
 
   /** Schedules the next attempt. The task keeps its ordering key. */
@@ -268,12 +268,12 @@ export class Claim {
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
   async #wait(ticket: Ticket, error: Failure, delayMs: number | undefined): Promise<void> {
-    const { layout, time } = this.#queue;
+    const { layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const steps =
       delayMs === undefined
-        ? [{ put: layout.records + ticket.id, value: encodeStored(header, payload) }, toReady(layout, ticket)]
-        : toDelayed(layout, ticket, { header, payload }, time.wallMs() + 1 + delayMs);
+        ? [{ put: layout.recordPrefix + ticket.id, value: encodeStored(header, payload) }, toReady(layout, ticket)]
+        : toDelayed(layout, ticket, { header, payload }, clusterClock.wallMs() + 1 + delayMs);
     await this.#releaseWith(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
@@ -283,12 +283,12 @@ export class Claim {
 
   #nextTicket(isCounted: boolean): Ticket {
     const attempt = this.ticket.attempt - (isCounted ? 0 : 1);
-    const code = this.#isLegacy ? undefined : this.code;
+    const code = this.#isLegacy ? undefined : this.codeVersion;
     return { ...this.ticket, attempt, code, isResumed: true, isOrphan: undefined, declinedBy: undefined };
   }
 
   #setEnvelope(history: number | undefined): void {
-    this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.code, history };
+    this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.codeVersion, history };
     this.#payload = wrap({ header: this.record, payload: this.input }, this.#envelope);
   }
 
@@ -306,16 +306,16 @@ export class Claim {
 
   async #end(
     outcome: 'succeeded' | 'cancelled',
-    { header, payload }: Stored<TaskRecord>,
+    { header, payload }: StoredRecord<TaskRecord>,
     draft?: DetachedCommit,
   ): Promise<boolean> {
-    const { kv, layout, time, keepMs } = this.#queue;
+    const { kv, layout, clusterClock, keepMs } = this.#queue;
     const { ticket } = this;
     const hasHistory = this.#envelope?.history !== undefined;
     const steps = [
       { delete: layout.running + ticket.id },
-      ...(outcome === 'cancelled' ? [{ delete: layout.cancels + ticket.id }] : []),
-      ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, time.wallMs()),
+      ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + ticket.id }] : []),
+      ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
       ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(ticket.id) } }] : []),
       ...this.#journalDeletes(),
     ];
@@ -331,10 +331,10 @@ export class Claim {
     }
   }
 
-  async #commit({ compare, success, draft, unlessCancelled, marker }: Write): Promise<boolean> {
+  async #commit({ compare, success, draft, unlessCancelled, marker }: ClaimWrite): Promise<boolean> {
     const { kv, layout } = this.#queue;
     if (this.#envelopeWrite !== undefined) await this.#envelopeWrite;
-    const [claimKey, cancelKey] = [layout.running + this.ticket.id, layout.cancels + this.ticket.id];
+    const [claimKey, cancelKey] = [layout.running + this.ticket.id, layout.cancelPrefix + this.ticket.id];
     const transaction = {
       compare: [
         { key: claimKey, modRevision: this.revision },

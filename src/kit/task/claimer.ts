@@ -4,11 +4,11 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Step, StepResult, TransactionOutcome } from '../../client/index.js';
-import type { Claimed } from './claim.js';
+import type { ClaimedTask } from './claim.js';
 import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
 import { hasNeverRun, isUnclaimed } from './first-run.js';
-import { allLanes, Lanes, needsKey, type Claimable } from './lanes.js';
+import { allLanes, Lanes, needsKey, type ClaimableTask } from './lanes.js';
 import type { Members } from './members.js';
 import { batchMax } from './moves.js';
 import { encodeTicket, noPayload, parseRecord, type Ticket } from './records.js';
@@ -30,30 +30,30 @@ export interface ClaimerHost {
   readonly members: Members;
   readonly slots: Slots;
   readonly report: (error: unknown) => void;
-  readonly onClaimed: (claimed: Claimed, isAlone: boolean) => void;
+  readonly onClaimed: (claimed: ClaimedTask, isAlone: boolean) => void;
   /** Ends the worker's session (its lease). */
   readonly fail: (error: unknown) => void;
 }
 
 export class Claimer {
   readonly lanes: Lanes;
-  readonly deferred: DeferredTasks;
+  readonly deferredTasks: DeferredTasks;
   /** The ids of claims with an unknown outcome. The session ends, and gives back those that were applied. */
-  readonly uncertain = new Set<string>();
+  readonly uncertainTaskIds = new Set<string>();
   readonly #host: ClaimerHost;
   #ownLanes = allLanes;
   /** The most tasks in one transaction. It is lowered while their inputs are large. */
-  #countMax = batchMax;
+  #tasksPerClaimMax = batchMax;
   #idleSinceMs: number | undefined;
   #nextScanAtMs = 0;
   #haveMembersChanged = false;
   /** The cancellation requests that arrive during a claim, which the claim itself may not have seen. */
-  #cancelled: Map<string, number> | undefined;
+  #cancelRevisionsById: Map<string, number> | undefined;
 
   constructor(host: ClaimerHost) {
     this.#host = host;
     this.lanes = new Lanes(host.queue, host.report, (ticket) => host.members.accepts(ticket));
-    this.deferred = new DeferredTasks(host.queue, host.members);
+    this.deferredTasks = new DeferredTasks(host.queue, host.members);
   }
 
   noteMembers(): void {
@@ -64,24 +64,24 @@ export class Claimer {
   }
 
   noteCancel(id: string, revision: number): void {
-    this.#cancelled?.set(id, revision);
+    this.#cancelRevisionsById?.set(id, revision);
   }
 
   /** Claims one batch. Returns how long to wait before the next call, or `undefined` to wait for an event. */
   async claimNext(): Promise<number | undefined> {
     const { slots, queue } = this.#host;
-    if (slots.free <= 0) return undefined;
+    if (slots.freeCount <= 0) return undefined;
     if (this.#haveMembersChanged) this.lanes.rewind();
     this.#haveMembersChanged = false;
-    if (!this.deferred.isEmpty) {
-      const deferred = await this.deferred.take(slots.free);
+    if (!this.deferredTasks.isEmpty) {
+      const deferred = await this.deferredTasks.take(slots.freeCount);
       await this.#claimAll(
         deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
         false,
       );
     }
-    const waitMs = slots.free > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
-    return this.deferred.isEmpty ? waitMs : 0;
+    const waitMs = slots.freeCount > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
+    return this.deferredTasks.isEmpty ? waitMs : 0;
   }
 
   async #claimReady(nowMs: number): Promise<number | undefined> {
@@ -99,15 +99,15 @@ export class Claimer {
       return undefined;
     }
     await this.lanes.refill(lanes);
-    const batch = this.lanes.peek(lanes, Math.min(slots.free, transactionsMax * this.#countMax));
+    const batch = this.lanes.peek(lanes, Math.min(slots.freeCount, transactionsMax * this.#tasksPerClaimMax));
     const [first] = batch;
     if (first === undefined) return 0;
     // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
-    const isSelective = ({ ticket }: Claimable): boolean =>
+    const isSelective = ({ ticket }: ClaimableTask): boolean =>
       ticket.declinedBy !== undefined || (ticket.code ?? 1) > this.#host.members.lowestCodeVersion;
     if (lanes === allLanes && batch.some(isSelective)) this.#nextScanAtMs = 0;
     const suspectAt = batch.findIndex(({ ticket }) => this.#mustRunAlone(ticket));
-    if (suspectAt === 0 && slots.active.size > 0) {
+    if (suspectAt === 0 && slots.activeExecutions.size > 0) {
       this.lanes.reread(first);
       return allLanesScanIntervalMs;
     }
@@ -123,11 +123,11 @@ export class Claimer {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }
 
-  async #claimAll(entries: readonly Claimable[], isAlone: boolean): Promise<void> {
-    const batches = splitClaims(entries, this.#countMax);
-    this.#cancelled = new Map();
+  async #claimAll(entries: readonly ClaimableTask[], isAlone: boolean): Promise<void> {
+    const batches = splitClaims(entries, this.#tasksPerClaimMax);
+    this.#cancelRevisionsById = new Map();
     const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone)));
-    this.#cancelled = undefined;
+    this.#cancelRevisionsById = undefined;
     const lost = claims.flatMap((claim) => (claim.status === 'fulfilled' ? claim.value : []));
     for (const entry of lost) this.lanes.reread(entry);
     if (lost.length > 0) this.#idleSinceMs = undefined;
@@ -135,10 +135,10 @@ export class Claimer {
   }
 
   /** Returns the entries that another worker has taken. */
-  async #claim(batch: readonly Claimable[], isAlone: boolean): Promise<Claimable[]> {
+  async #claim(batch: readonly ClaimableTask[], isAlone: boolean): Promise<ClaimableTask[]> {
     const { queue, members, fail } = this.#host;
     const workerId = members.ownId;
-    const followers = batch.map((entry) => this.lanes.followers(entry));
+    const followers = batch.map((entry) => this.lanes.tasksQueuedBehind(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
         compare: [{ key: queue.layout.workers + workerId, exists: true }],
@@ -148,7 +148,7 @@ export class Claimer {
         fail(leaseLostError());
         return [];
       }
-      this.#countMax = Math.min(batchMax, this.#countMax + 1);
+      this.#tasksPerClaimMax = Math.min(batchMax, this.#tasksPerClaimMax + 1);
       return batch.filter((entry, at) => {
         const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
         const hasMoved = outcome?.succeeded === true || wasParked(outcome);
@@ -156,19 +156,19 @@ export class Claimer {
         if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) this.lanes.remove(gone);
         if (outcome?.succeeded !== true) return !hasMoved;
         const claimed = this.#toClaimed(entry.ticket, outcome.results, revision);
-        const isCancelled = claimed.isCancelled || (this.#cancelled?.get(entry.ticket.id) ?? 0) > revision;
+        const isCancelled = claimed.isCancelled || (this.#cancelRevisionsById?.get(entry.ticket.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
         return false;
       });
     } catch (error) {
       if (!KvorumError.is(error) || error.outcome !== 'none') {
-        for (const { ticket } of batch) this.uncertain.add(ticket.id);
+        for (const { ticket } of batch) this.uncertainTaskIds.add(ticket.id);
         fail(error);
         return [];
       }
       // The inputs of the batch exceed what one transaction may read.
       if (error.code !== 'TOO_LARGE' || batch.length === 1) throw error;
-      this.#countMax = Math.min(this.#countMax, batch.length >> 1);
+      this.#tasksPerClaimMax = Math.min(this.#tasksPerClaimMax, batch.length >> 1);
       return [];
     }
   }
@@ -178,15 +178,15 @@ export class Claimer {
    * the step parks the task instead: it moves it to the wait queue of that key. Either way it parks the
    * `followers`, so that a long run of one key leaves its lane in a few round trips.
    */
-  #buildClaimStep({ key, ticket }: Claimable, followers: readonly Claimable[]): Step {
+  #buildClaimStep({ key, ticket }: ClaimableTask, followers: readonly ClaimableTask[]): Step {
     const { queue, members } = this.#host;
     const { layout } = queue;
     const isQueued = { key, exists: true };
     const claim = [
-      { get: layout.records + ticket.id },
+      { get: layout.recordPrefix + ticket.id },
       // Cancelling a ready task normally ends it at once. A cancellation request can be pending only if the
       // task has run before or holds its ordering key, so only then is it read.
-      ...(ticket.isResumed === true || ticket.holdsKey === true ? [{ get: layout.cancels + ticket.id }] : []),
+      ...(ticket.isResumed === true || ticket.holdsKey === true ? [{ get: layout.cancelPrefix + ticket.id }] : []),
       { delete: key },
       {
         put: layout.running + ticket.id,
@@ -194,9 +194,9 @@ export class Claimer {
       },
     ];
     if (!needsKey(ticket)) return { transaction: { compare: [isQueued], success: claim } };
-    const counter = layout.keys + ticket.key;
+    const counter = layout.orderingKeyPrefix + ticket.key;
     const waiters = layout.waitersPrefix(ticket.key);
-    const toWaiters = (entries: readonly Claimable[]): Step[] =>
+    const toWaiters = (entries: readonly ClaimableTask[]): Step[] =>
       entries.flatMap((entry) => [{ delete: entry.key }, { putStamped: waiters, value: encodeTicket(entry.ticket) }]);
     const count = followers.length + 1;
     const areQueued = [isQueued, ...followers.map((entry) => ({ key: entry.key, exists: true }))];
@@ -210,7 +210,7 @@ export class Claimer {
     };
   }
 
-  #toClaimed(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): Claimed {
+  #toClaimed(ticket: Ticket, [stored, cancel]: readonly StepResult[], revision: number): ClaimedTask {
     const { code, layout } = this.#host.queue;
     const claimed = {
       ticket: claimedTicket(ticket, code),
@@ -218,7 +218,7 @@ export class Claimer {
       isCancelled: cancel?.entry !== undefined,
     };
     try {
-      const record = parseRecord(stored?.entry ?? { keyText: layout.records + ticket.id, value: noPayload });
+      const record = parseRecord(stored?.entry ?? { keyText: layout.recordPrefix + ticket.id, value: noPayload });
       return { ...claimed, record, isFirstRun: hasNeverRun(ticket, record.header) };
     } catch (corruption) {
       const header = { hash: '', key: ticket.key, createdMs: 0 };
@@ -228,8 +228,8 @@ export class Claimer {
 }
 
 /** Splits entries into batches that fit the limit of nested transactions. */
-function splitClaims(entries: readonly Claimable[], countMax: number): Claimable[][] {
-  const batches: Claimable[][] = [];
+function splitClaims(entries: readonly ClaimableTask[], countMax: number): ClaimableTask[][] {
+  const batches: ClaimableTask[][] = [];
   let nested = 0;
   for (const entry of entries) {
     // An entry that needs its key uses a second nested transaction.
@@ -244,7 +244,7 @@ function splitClaims(entries: readonly Claimable[], countMax: number): Claimable
 }
 
 /** The attempt is counted at the claim, so that a task that kills its process runs out of attempts too. */
-function claimedTicket(ticket: Ticket, ownCodeVersion: number): Claimed['ticket'] {
+function claimedTicket(ticket: Ticket, ownCodeVersion: number): ClaimedTask['ticket'] {
   return {
     ...ticket,
     attempt: (ticket.attempt ?? 0) + 1,

@@ -28,7 +28,7 @@ export async function readDeadLetters(
   for (let at = 0; at < page.length; at += concurrency) {
     const described = page.slice(at, at + concurrency).map(async (entry) => {
       const place = await findLocation(kv, layout, 'dead', entry);
-      const stored = await kv.get(layout.records + place.ticket.id);
+      const stored = await kv.get(layout.recordPrefix + place.ticket.id);
       const record = stored && parseRecord(stored);
       return record?.header.outcome === 'dead' ? [buildStatus(place.ticket.id, record, place)] : [];
     });

@@ -2,7 +2,7 @@
 // again each time that they return to its lanes, so a newer worker claims them while they are delayed.
 
 import { needsOtherCodeVersion } from './first-run.js';
-import type { Claimable } from './lanes.js';
+import type { ClaimableTask } from './lanes.js';
 import type { Members } from './members.js';
 import { parseRecord, parseTicket } from './records.js';
 import type { Queue } from './settings.js';
@@ -14,7 +14,7 @@ const readsMax = 32;
 export class DeferredTasks {
   readonly #queue: Queue;
   readonly #members: Members;
-  readonly #keys = new Set<string>();
+  readonly #deferredKeys = new Set<string>();
 
   constructor(queue: Queue, members: Members) {
     this.#queue = queue;
@@ -22,23 +22,23 @@ export class DeferredTasks {
   }
 
   get isEmpty(): boolean {
-    return this.#keys.size === 0;
+    return this.#deferredKeys.size === 0;
   }
 
   onDelayed(key: string): void {
-    if (this.#members.hasLegacyWorker && this.#keys.size < keysMax) this.#keys.add(key);
+    if (this.#members.hasLegacyWorker && this.#deferredKeys.size < keysMax) this.#deferredKeys.add(key);
   }
 
   /** Examines up to `countMax` of the noted keys, and returns those that this worker should claim. */
-  async take(countMax: number): Promise<Claimable[]> {
+  async take(countMax: number): Promise<ClaimableTask[]> {
     const { kv, layout } = this.#queue;
-    const keys = [...this.#keys].slice(0, Math.min(countMax, readsMax));
-    for (const key of keys) this.#keys.delete(key);
-    const examined = (await kv.getMany(keys)).map(async (entry): Promise<Claimable[]> => {
+    const keys = [...this.#deferredKeys].slice(0, Math.min(countMax, readsMax));
+    for (const key of keys) this.#deferredKeys.delete(key);
+    const examined = (await kv.getMany(keys)).map(async (entry): Promise<ClaimableTask[]> => {
       if (entry === undefined) return [];
       const ticket = parseTicket(entry);
       if (ticket.isResumed !== true || ticket.declinedBy?.includes(this.#members.ownId) === true) return [];
-      const record = this.#members.accepts(ticket) ? await kv.get(layout.records + ticket.id) : undefined;
+      const record = this.#members.accepts(ticket) ? await kv.get(layout.recordPrefix + ticket.id) : undefined;
       return record && needsOtherCodeVersion(parseRecord(record).header) ? [{ key: entry.keyText, ticket }] : [];
     });
     return (await Promise.all(examined)).flat();

@@ -8,7 +8,7 @@ import { unwrap, valueOffset } from './envelope.js';
 import { currentHistory } from './history.js';
 import { Journal, stepId } from './journal.js';
 import type { Layout } from './layout.js';
-import { locate, buildStatus, type Located, type TaskReader } from './locate.js';
+import { locate, buildStatus, type LocatedTask, type TaskReader } from './locate.js';
 import { parseHistoryEntry, parseJournalEntry } from './records.js';
 import type { InspectOptions, StepReport, TaskDetails, ValuePreview } from './types.js';
 
@@ -47,7 +47,7 @@ async function readSteps(
   kv: TaskReader,
   layout: Layout,
   id: string,
-  { record, revision }: Located,
+  { record, revision }: LocatedTask,
 ): Promise<StepReport[]> {
   const journal = new Journal<ValuePreview | undefined>(record.header);
   const shorten = (bytes: Uint8Array): ValuePreview | undefined =>

@@ -4,7 +4,7 @@
 
 import { concatBytes, toBytes } from '../../base/bytes.js';
 import { tryParseRecord } from '../common/json-record.js';
-import type { Stored, TaskRecord } from './records.js';
+import type { StoredRecord, TaskRecord } from './records.js';
 
 /** The highest format of envelopes and journals that this release can run. */
 export const taskFormat = 1;
@@ -30,12 +30,12 @@ const newline = 10;
  * Where the encoded value begins. A task of `log.on`, which has no fingerprint, stores the event's header line
  * first, and 0.2.0 looks for the version after that line.
  */
-export function valueOffset({ header, payload }: Stored<TaskRecord>): number {
+export function valueOffset({ header, payload }: StoredRecord<TaskRecord>): number {
   return header.hash === '' ? payload.indexOf(newline) + 1 : 0;
 }
 
 /** An envelope that cannot be parsed counts as one of a later format. */
-export function unwrap(record: Stored<TaskRecord>): EnvelopeContent {
+export function unwrap(record: StoredRecord<TaskRecord>): EnvelopeContent {
   const { payload } = record;
   const start = valueOffset(record);
   if (marker.some((byte, at) => payload[start + at] !== byte)) return { envelope: undefined, input: payload };
@@ -47,7 +47,7 @@ export function unwrap(record: Stored<TaskRecord>): EnvelopeContent {
 }
 
 /** Returns the payload for a record whose payload is the bare input. */
-export function wrap(record: Stored<TaskRecord>, envelope: Envelope): Uint8Array {
+export function wrap(record: StoredRecord<TaskRecord>, envelope: Envelope): Uint8Array {
   const { payload } = record;
   const start = valueOffset(record);
   const line = toBytes(`${JSON.stringify(envelope)}\n`);

@@ -68,9 +68,9 @@ export class Execution {
     const { claim } = this;
     try {
       if (claim.mayHaveSteps) await claim.loadJournal();
-      if (claim.hasNewerFormat || claim.code > this.#host.queue.code) return await this.#declineNewerTask();
+      if (claim.hasNewerFormat || claim.codeVersion > this.#host.queue.code) return await this.#declineNewerTask();
       if (claim.record.decision === undefined && !(await this.#advance())) return;
-      await this.#settle();
+      await this.#applyDecision();
     } catch (error) {
       if (!claim.isLost) throw error;
     }
@@ -85,7 +85,7 @@ export class Execution {
       if (this.#hasNewerInput()) return await this.#declineNewerInput().then(() => false);
       if (claim.attempt > this.#host.queue.attempts) return await this.#giveUp(this.#attemptsExhaustedError());
       // Workers of 0.2.0 know no `code`, so only the envelope keeps them from continuing the task.
-      if (claim.code > 1) await claim.ensureEnvelope();
+      if (claim.codeVersion > 1) await claim.ensureEnvelope();
       return await this.#runForward().catch((error: unknown) => this.#afterFailure(error));
     } catch (error) {
       // The last transaction found a cancellation request.
@@ -102,15 +102,15 @@ export class Execution {
     const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
       steps.checkReturn();
       const result = this.#encodeResult(value, isContinued);
-      if (steps.reached.length === 0) {
+      if (steps.reachedSteps.length === 0) {
         const succeeded = claim.succeed(result, draft);
         // Free the worker's capacity early, unless more work may follow: after a conflict the handler runs
         // again, and handing over an ordering key may take a read first.
         if (!canConflict && claim.ticket.key === undefined) this.#calls.finish();
         return succeeded;
       }
-      this.#steps = steps.reached;
-      if (steps.reached.every(({ confirm }) => confirm === undefined)) return claim.succeed(result);
+      this.#steps = steps.reachedSteps;
+      if (steps.reachedSteps.every(({ confirm }) => confirm === undefined)) return claim.succeed(result);
       await claim.decide('confirm', result, undefined);
       return true;
     };
@@ -126,7 +126,7 @@ export class Execution {
       // Code that fits a saga passes its recorded steps, so a failure before that is no reason to undo them.
       if (!steps.coversJournal) throw mismatchUnlessRetry(error);
       if (error instanceof JournalMismatch) this.#steps = undefined;
-      else if (hasNoNextStep || steps.endsInOpenStep) this.#steps = steps.reached;
+      else if (hasNoNextStep || steps.endsInOpenStep) this.#steps = steps.reachedSteps;
       throw error;
     } finally {
       run.stopTimer();
@@ -150,12 +150,12 @@ export class Execution {
   #callHandler(tx: TransactionScope, run: Run, steps: Steps): unknown {
     const { queue, handler } = this.#host;
     const input = checkOrFatal(() => queue.input.decode(this.#id, this.claim.input));
-    const { code, ticket } = this.claim;
+    const { codeVersion, ticket } = this.claim;
     return handler(input, {
       tx,
       id: this.#id,
       attempt: ticket.attempt,
-      code,
+      code: codeVersion,
       signal: run.signal,
       step: steps.bind(tx),
     });
@@ -200,7 +200,7 @@ export class Execution {
   }
 
   /** Carries out the decision of a saga. A failure only delays it. */
-  async #settle(): Promise<void> {
+  async #applyDecision(): Promise<void> {
     const { claim } = this;
     const { attempts } = this.#host.queue;
     if (this.#hasNewerInput()) return this.#declineNewerInput();
@@ -256,7 +256,7 @@ export class Execution {
       run.stopTimer();
       await steps.close();
     }
-    return steps.reached;
+    return steps.reachedSteps;
   }
 
   async #settleStep(kind: 'undo' | 'confirm', index: number, step: ReachedStep): Promise<void> {
@@ -319,7 +319,7 @@ export class Execution {
     const { claim } = this;
     const message = claim.hasNewerFormat
       ? 'the task was written by a later release of kvorum; it waits for a worker of that release'
-      : `the task needs code ${claim.code}, but this worker has ${this.#host.queue.code}; it waits for a newer worker`;
+      : `the task needs code ${claim.codeVersion}, but this worker has ${this.#host.queue.code}; it waits for a newer worker`;
     const reason = this.#report(new KvorumError('INVALID_VALUE', message));
     await claim.decline(reason, false).catch((error: unknown) => {
       // The write found a cancellation request, which is left to the newer worker too.

@@ -48,13 +48,19 @@ export function historyWrites(layout: Layout, history: string, steps: readonly S
 
 /** Deletes the histories of tasks that have ended or are gone. A `discard` or `retry` of 0.2.0 leaves them. */
 export async function sweepHistories(kv: Kvorum, layout: Layout, signal: AbortSignal): Promise<void> {
-  const range = { start: layout.histories, end: prefixRangeEnd(layout.histories), keysOnly: true, limit: 64, signal };
+  const range = {
+    start: layout.allHistoriesPrefix,
+    end: prefixRangeEnd(layout.allHistoriesPrefix),
+    keysOnly: true,
+    limit: 64,
+    signal,
+  };
   for await (const page of readPages(kv, range)) {
     const keys = page.map(({ keyText }) => keyText).filter((key) => key.includes('\0'));
-    const ids = [...new Set(keys.map((key) => key.slice(layout.histories.length, key.indexOf('\0'))))];
+    const ids = [...new Set(keys.map((key) => key.slice(layout.allHistoriesPrefix.length, key.indexOf('\0'))))];
     const deadLetters = ids.length === 0 ? [] : await kv.getMany(ids.map((id) => layout.dead + id));
     for (const id of ids.filter((_, at) => deadLetters[at] === undefined)) {
-      const key = layout.records + id;
+      const key = layout.recordPrefix + id;
       const record = await kv.get(key);
       if (record !== undefined && (parseRecord(record).header.outcome ?? 'dead') === 'dead') continue;
       await kv.txn({

@@ -13,8 +13,8 @@ const busyKeyBacklogMin = 8;
 interface Lane {
   readonly prefix: string;
   /** The first key that has not been read. */
-  from: string;
-  buffer: Queued[];
+  nextReadKey: string;
+  buffer: ReadyTask[];
   /** The lane may have entries from `from` on. */
   mayHaveMore: boolean;
   /** The first key that was passed over because its task is left to other workers. */
@@ -22,14 +22,14 @@ interface Lane {
 }
 
 /** A task, and the key from which a claim takes it. */
-export interface Claimable {
+export interface ClaimableTask {
   readonly key: string;
   readonly ticket: Ticket;
   readonly lane?: Lane;
 }
 
 /** A ready task. */
-export interface Queued extends Claimable {
+export interface ReadyTask extends ClaimableTask {
   readonly stamp: string;
   readonly lane: Lane;
 }
@@ -53,14 +53,14 @@ export class Lanes {
     this.#report = report;
     this.#lanes = allLanes.map((index) => {
       const prefix = queue.layout.lane(index);
-      return { prefix, from: prefix, buffer: [], mayHaveMore: true };
+      return { prefix, nextReadKey: prefix, buffer: [], mayHaveMore: true };
     });
   }
 
   /** Notes that a key was added to a lane or, without a key, that any may have been. */
   noteAdded(key?: string): void {
     for (const lane of this.#lanes) {
-      if (key === undefined || (key.startsWith(lane.prefix) && key >= lane.from)) lane.mayHaveMore = true;
+      if (key === undefined || (key.startsWith(lane.prefix) && key >= lane.nextReadKey)) lane.mayHaveMore = true;
     }
   }
 
@@ -85,9 +85,9 @@ export class Lanes {
    * writes, so only the first entry of each ordering key is taken. The same holds for each task: one that
    * another worker has claimed and given back can be buffered twice.
    */
-  peek(indexes: readonly number[], countMax: number): Queued[] {
+  peek(indexes: readonly number[], countMax: number): ReadyTask[] {
     const heads = this.#select(indexes).map(({ buffer }) => ({ buffer, at: 0 }));
-    const [batch, keys]: [Queued[], Set<string>] = [[], new Set()];
+    const [batch, keys]: [ReadyTask[], Set<string>] = [[], new Set()];
     const ids = new Set<string>();
     while (batch.length < countMax) {
       const entry = takeOldest(heads);
@@ -104,7 +104,7 @@ export class Lanes {
   }
 
   /** The buffered entries that wait behind `entry` for its ordering key, if that key is busy. */
-  followers({ key, ticket, lane }: Claimable): Queued[] {
+  tasksQueuedBehind({ key, ticket, lane }: ClaimableTask): ReadyTask[] {
     if (lane === undefined || !needsKey(ticket)) return [];
     const later = lane.buffer.filter(
       (other) => other.ticket.key === ticket.key && needsKey(other.ticket) && other.key > key,
@@ -113,7 +113,7 @@ export class Lanes {
   }
 
   /** Forgets an entry that has left its lane. */
-  remove({ key, lane }: Claimable): void {
+  remove({ key, lane }: ClaimableTask): void {
     const at = lane?.buffer.findIndex((entry) => entry.key === key) ?? -1;
     if (at >= 0) lane?.buffer.splice(at, 1);
   }
@@ -122,8 +122,8 @@ export class Lanes {
   rewind(): void {
     for (const lane of this.#lanes) {
       if (lane.firstSkippedKey === undefined) continue;
-      const first = lane.buffer[0]?.key ?? lane.from;
-      lane.from = first < lane.firstSkippedKey ? first : lane.firstSkippedKey;
+      const first = lane.buffer[0]?.key ?? lane.nextReadKey;
+      lane.nextReadKey = first < lane.firstSkippedKey ? first : lane.firstSkippedKey;
       lane.buffer = [];
       lane.mayHaveMore = true;
       lane.firstSkippedKey = undefined;
@@ -131,11 +131,11 @@ export class Lanes {
   }
 
   /** Drops the buffer of an entry's lane because another worker takes from it, and reads that part again. */
-  reread({ lane }: Claimable): void {
+  reread({ lane }: ClaimableTask): void {
     if (lane === undefined) return;
     const [first] = lane.buffer;
     if (first === undefined) return;
-    lane.from = first.key;
+    lane.nextReadKey = first.key;
     lane.buffer = [];
     lane.mayHaveMore = true;
   }
@@ -146,7 +146,7 @@ export class Lanes {
 
   async #read(lane: Lane): Promise<void> {
     lane.mayHaveMore = false;
-    const range = this.#queue.kv.range({ start: lane.from, end: prefixRangeEnd(lane.prefix), limit: pageSize });
+    const range = this.#queue.kv.range({ start: lane.nextReadKey, end: prefixRangeEnd(lane.prefix), limit: pageSize });
     const entries = await range.all().catch((error: unknown) => {
       lane.mayHaveMore = true;
       throw error;
@@ -166,7 +166,7 @@ export class Lanes {
         this.#report(error);
       }
     }
-    if (last !== undefined) lane.from = `${last}\0`;
+    if (last !== undefined) lane.nextReadKey = `${last}\0`;
   }
 }
 
@@ -174,8 +174,8 @@ export class Lanes {
  * One step of merging the lanes' buffers in commit order (by `stamp`). Returns the oldest next entry of any
  * buffer, and advances that buffer's index `at`.
  */
-function takeOldest(heads: readonly { readonly buffer: readonly Queued[]; at: number }[]): Queued | undefined {
-  let [oldest, source]: [Queued?, { at: number }?] = [];
+function takeOldest(heads: readonly { readonly buffer: readonly ReadyTask[]; at: number }[]): ReadyTask | undefined {
+  let [oldest, source]: [ReadyTask?, { at: number }?] = [];
   for (const head of heads) {
     const entry = head.buffer[head.at];
     if (entry === undefined || (oldest !== undefined && oldest.stamp < entry.stamp)) continue;

@@ -42,7 +42,7 @@ const hex = (value: number, digits: number): string => value.toString(16).padSta
  * The smallest stamp of a revision. A stamp is the suffix of a sequential key (`putStamped`), and starts with
  * the revision of the commit.
  */
-export function firstStampOf(revision: number): string {
+export function firstStampAt(revision: number): string {
   return hex(revision, stampDigits - 4).padEnd(stampDigits, '0');
 }
 
@@ -64,30 +64,30 @@ export function parseTimedKey(directory: string, key: string): { timeMs: number;
 /** The fields are directories: an id, key or worker id completes them. */
 export class Layout {
   readonly prefix: string;
-  readonly records: string;
+  readonly recordPrefix: string;
   readonly ready: string;
   readonly delayed: string;
   readonly waiting: string;
   readonly running: string;
   readonly dead: string;
   readonly ended: string;
-  readonly histories: string;
-  readonly cancels: string;
-  readonly keys: string;
+  readonly allHistoriesPrefix: string;
+  readonly cancelPrefix: string;
+  readonly orderingKeyPrefix: string;
   readonly workers: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
-    this.records = `${prefix}t/`;
+    this.recordPrefix = `${prefix}t/`;
     this.ready = `${prefix}q/`;
     this.delayed = `${prefix}at/`;
     this.waiting = `${prefix}kw/`;
     this.running = `${prefix}run/`;
     this.dead = `${prefix}dead/`;
     this.ended = `${prefix}x/`;
-    this.histories = `${prefix}h/`;
-    this.cancels = `${prefix}cancel/`;
-    this.keys = `${prefix}k/`;
+    this.allHistoriesPrefix = `${prefix}h/`;
+    this.cancelPrefix = `${prefix}cancel/`;
+    this.orderingKeyPrefix = `${prefix}k/`;
     this.workers = `${prefix}w/`;
   }
 
@@ -117,7 +117,7 @@ export class Layout {
 
   /** The prefix of every history under an id. */
   historiesPrefix(id: string): string {
-    return `${this.histories}${id}\0`;
+    return `${this.allHistoriesPrefix}${id}\0`;
   }
 
   /** The prefix of one round's history. The creation time separates tasks that have had the same id. */

@@ -5,8 +5,8 @@ import type { Entry, Kvorum } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
 import { unwrap } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
-import { prefixRangeEnd, firstStampOf, timedKey, type Layout } from './layout.js';
-import { parseRecord, parseTicket, type Stored, type TaskRecord, type Ticket } from './records.js';
+import { prefixRangeEnd, firstStampAt, timedKey, type Layout } from './layout.js';
+import { parseRecord, parseTicket, type StoredRecord, type TaskRecord, type Ticket } from './records.js';
 import type { TaskStatus } from './types.js';
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
@@ -20,8 +20,8 @@ export interface TaskLocation {
   readonly isStuck: boolean;
 }
 
-export interface Located {
-  readonly record: Stored<TaskRecord>;
+export interface LocatedTask {
+  readonly record: StoredRecord<TaskRecord>;
   readonly recordRevision: number;
   /** The revision of the reads. */
   readonly revision: number;
@@ -30,8 +30,8 @@ export interface Located {
 }
 
 /** Reads the record and the place at one revision. Returns `undefined` for an unknown id. */
-export async function locate(kv: TaskReader, layout: Layout, id: string): Promise<Located | undefined> {
-  const { entry, revision } = await kv.getWithRevision(layout.records + id);
+export async function locate(kv: TaskReader, layout: Layout, id: string): Promise<LocatedTask | undefined> {
+  const { entry, revision } = await kv.getWithRevision(layout.recordPrefix + id);
   if (entry === undefined) return undefined;
   const record = parseRecord(entry);
   const { outcome, dueMs, key } = record.header;
@@ -66,7 +66,7 @@ function spansToSearch(
   revision: number,
 ): [TaskLocation['state'], string, string][] {
   const lane = layout.laneOf({ id, key });
-  const [written, later] = [lane + firstStampOf(revision), lane + firstStampOf(revision + 1)];
+  const [written, later] = [lane + firstStampAt(revision), lane + firstStampAt(revision + 1)];
   const waiters = key === undefined ? [] : [layout.waitersPrefix(key)];
   return [
     ['ready', written, later],
@@ -88,7 +88,7 @@ export async function findLocation(
   return { state, key: entry.keyText, modRevision: entry.modRevision, ticket, isStuck };
 }
 
-export function buildStatus(id: string, stored: Stored<TaskRecord>, place: TaskLocation | undefined): TaskStatus {
+export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place: TaskLocation | undefined): TaskStatus {
   const record = stored.header;
   const { key, createdMs, endedMs, decision, error } = record;
   const optional = {
@@ -110,6 +110,6 @@ export function buildStatus(id: string, stored: Stored<TaskRecord>, place: TaskL
   };
 }
 
-function taskCodeVersion(record: Stored<TaskRecord>, ticket: Ticket): number | undefined {
+function taskCodeVersion(record: StoredRecord<TaskRecord>, ticket: Ticket): number | undefined {
   return unwrap(record).envelope?.code ?? ticket.code ?? (hasNeverRun(ticket, record.header) ? undefined : 1);
 }

@@ -42,7 +42,7 @@ export class Members {
   #lowestCodeVersion = 1;
   #all: readonly Member[] = [];
   /** Those that claim tasks. */
-  #claiming: readonly Member[] = [];
+  #claimingMembers: readonly Member[] = [];
 
   constructor(ownId: string, ownCodeVersion: number) {
     this.ownId = ownId;
@@ -51,15 +51,15 @@ export class Members {
 
   update(workers: readonly Member[]): void {
     this.#all = workers;
-    this.#claiming = workers.filter(({ registration }) => registration?.isClosing !== true);
-    const codes = this.#claiming.map(({ registration }) => registration?.code ?? 1);
+    this.#claimingMembers = workers.filter(({ registration }) => registration?.isClosing !== true);
+    const codes = this.#claimingMembers.map(({ registration }) => registration?.code ?? 1);
     this.#lowestCodeVersion = codes.reduce((a, b) => Math.min(a, b), this.#ownCodeVersion);
   }
 
   /** This worker's position among those that claim tasks, and their number. */
   get rank(): readonly [rank: number, workers: number] {
-    const rank = this.#claiming.findIndex(({ id }) => id === this.ownId);
-    return rank < 0 ? [0, 1] : [rank, this.#claiming.length];
+    const rank = this.#claimingMembers.findIndex(({ id }) => id === this.ownId);
+    return rank < 0 ? [0, 1] : [rank, this.#claimingMembers.length];
   }
 
   /**
@@ -101,6 +101,8 @@ export class Members {
   }
 
   #hasCandidate(code: number, declinedBy: readonly string[]): boolean {
-    return this.#claiming.some(({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id));
+    return this.#claimingMembers.some(
+      ({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id),
+    );
   }
 }

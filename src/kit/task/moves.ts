@@ -9,7 +9,7 @@ import {
   encodeTicket,
   parseTicket,
   type Outcome,
-  type Stored,
+  type StoredRecord,
   type TaskRecord,
   type Ticket,
 } from './records.js';
@@ -19,7 +19,7 @@ import {
  */
 export const batchMax = 63;
 
-export interface Move {
+export interface TaskTransition {
   readonly compare: readonly CompareOptions[];
   readonly success: readonly Step[];
 }
@@ -32,11 +32,11 @@ export function toReady(layout: Layout, ticket: Ticket): PutStampedStep {
 export function toDelayed(
   layout: Layout,
   ticket: Ticket,
-  { header, payload }: Stored<TaskRecord>,
+  { header, payload }: StoredRecord<TaskRecord>,
   dueMs: number,
 ): PutStep[] {
   return [
-    { put: layout.records + ticket.id, value: encodeStored({ ...header, dueMs }, payload) },
+    { put: layout.recordPrefix + ticket.id, value: encodeStored({ ...header, dueMs }, payload) },
     {
       put: timedKey(layout.delayed, dueMs, ticket.id),
       value: encodeTicket({ ...ticket, worker: undefined }),
@@ -48,7 +48,7 @@ export function toDelayed(
 export function toEnd(
   layout: Layout,
   ticket: Ticket,
-  { header, payload }: Stored<TaskRecord>,
+  { header, payload }: StoredRecord<TaskRecord>,
   outcome: Outcome,
   endedMs: number,
 ): PutStep[] {
@@ -58,18 +58,18 @@ export function toEnd(
     outcome === 'dead'
       ? { put: layout.dead + id, value: encodeTicket({ ...ticket, worker: undefined, stuckAt: undefined }) }
       : { put: timedKey(layout.ended, endedMs, id), value: outcome };
-  return [{ put: layout.records + id, value: record }, place];
+  return [{ put: layout.recordPrefix + id, value: record }, place];
 }
 
-export interface Release extends Move {
+export interface KeyRelease extends TaskTransition {
   /** Identifies the state that the compare expects. */
   readonly expectedState: string;
 }
 
 /** Releases the task's ordering key without a read. The compare fails if another task waits for that key. */
-export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): Release {
+export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): KeyRelease {
   if (key === undefined || holdsKey !== true) return { compare: [], success: [], expectedState: '' };
-  const counter = layout.keys + key;
+  const counter = layout.orderingKeyPrefix + key;
   return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], expectedState: '' };
 }
 
@@ -77,10 +77,10 @@ export function releaseIfNoWaiters(layout: Layout, { key, holdsKey }: Ticket): R
  * Releases the ticket's ordering key, or hands it to the first waiter. Tasks that start to wait meanwhile sort
  * after that waiter, so they do not invalidate the move.
  */
-export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticket: Ticket): Promise<Release> {
+export async function planRelease(kv: Pick<Kvorum, 'txn'>, layout: Layout, ticket: Ticket): Promise<KeyRelease> {
   const { key, holdsKey, waitedAt = '' } = ticket;
   if (key === undefined || holdsKey !== true) return releaseIfNoWaiters(layout, ticket);
-  const [counter, waiters] = [layout.keys + key, layout.waitersPrefix(key)];
+  const [counter, waiters] = [layout.orderingKeyPrefix + key, layout.waitersPrefix(key)];
   const { results } = await kv.txn({
     success: [{ get: counter }, { range: { start: waiters + waitedAt, end: prefixRangeEnd(waiters), limit: 1 } }],
   });

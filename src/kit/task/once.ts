@@ -63,7 +63,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     fn: TransactionFunction<unknown>,
   ): Promise<Uint8Array> {
     // The deadline and signal of the transaction end this wait too.
-    const [entry] = await Promise.all([tx.get(layout.records + id), time.sync()]);
+    const [entry] = await Promise.all([tx.get(layout.recordPrefix + id), time.sync()]);
     if (entry !== undefined) {
       const { header, payload } = parseRecord(entry);
       const expiredKey = expiredIndexKey(layout, id, header, time.wallMs() - keepMs);
@@ -89,7 +89,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
     const { response } = await retryUntilKnown(kv, send, given?.signal);
     sweepIfDue();
-    return schemalessFormat.decode(layout.records + id, response) as Result;
+    return schemalessFormat.decode(layout.recordPrefix + id, response) as Result;
   };
 }
 

@@ -90,7 +90,7 @@ export interface HistoryEntry {
   readonly round: number;
 }
 
-export interface Stored<Header> {
+export interface StoredRecord<Header> {
   readonly header: Header;
   readonly payload: Uint8Array;
 }
@@ -129,19 +129,19 @@ export function parseTicket(entry: StoredEntry): Ticket {
   return parse<Ticket>(entry, 'id').header;
 }
 
-export function parseRecord(entry: StoredEntry): Stored<TaskRecord> {
+export function parseRecord(entry: StoredEntry): StoredRecord<TaskRecord> {
   return parse(entry, 'hash');
 }
 
-export function parseJournalEntry(entry: StoredEntry): Stored<JournalEntry> {
+export function parseJournalEntry(entry: StoredEntry): StoredRecord<JournalEntry> {
   return parse(entry, 'kind');
 }
 
-export function parseHistoryEntry(entry: StoredEntry): Stored<HistoryEntry> {
+export function parseHistoryEntry(entry: StoredEntry): StoredRecord<HistoryEntry> {
   return parse(entry, 'state');
 }
 
-function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): Stored<Header> {
+function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): StoredRecord<Header> {
   const end = value.indexOf(newline);
   let cause: unknown;
   try {

@@ -61,7 +61,7 @@ export class Results {
     const { kv, layout, output } = this.#queue;
     for (;;) {
       const entry = await scope.race(
-        kv.get(layout.records + id).catch((error: unknown) => {
+        kv.get(layout.recordPrefix + id).catch((error: unknown) => {
           if (isTransient(error)) return 'unavailable' as const;
           throw error;
         }),

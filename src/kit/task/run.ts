@@ -40,7 +40,7 @@ export class Run {
   readonly #calls: RunningCalls;
   readonly #ids: IdSource;
   readonly #controller = new AbortController();
-  #what = 'the handler';
+  #label = 'the handler';
   #deadlineMs = 0;
   #cancelTimer: (() => void) | undefined;
   /** The first reason to abort. */
@@ -69,7 +69,7 @@ export class Run {
 
   /** Gives `what` a full `timeoutMs`. */
   startTimer(what: string): void {
-    this.#what = what;
+    this.#label = what;
     this.#deadlineMs = this.#queue.kv.clock.nowMs() + this.#queue.timeoutMs;
     this.#resumeTimer();
   }
@@ -90,7 +90,7 @@ export class Run {
       this.#calls.begin();
       try {
         const result = await fn(tx);
-        return { result, draft, canConflict: control.size().reads > 0 };
+        return { result, draft, canConflict: control.size().readCount > 0 };
       } finally {
         this.#calls.end();
       }
@@ -130,7 +130,7 @@ export class Run {
     const { kv, timeoutMs } = this.#queue;
     const leftMs = Math.min(Math.max(0, this.#deadlineMs - kv.clock.nowMs()), timeoutMs);
     this.#cancelTimer = kv.clock.setTimer(leftMs, (isClosed) => {
-      const message = `${this.#what} did not finish within timeoutMs (${timeoutMs} ms)${hint}`;
+      const message = `${this.#label} did not finish within timeoutMs (${timeoutMs} ms)${hint}`;
       this.abort(isClosed ? new KvorumError('CLOSED', 'the client was closed') : new KvorumError('TIMEOUT', message));
     });
   }

@@ -27,9 +27,9 @@ export class Scheduler {
 
   /** Moves one batch. Returns how long to wait before the next call. */
   async moveDue(): Promise<number> {
-    await this.#queue.time.sync();
+    await this.#queue.clusterClock.sync();
     const fromMs = this.#earliestMs;
-    const nowMs = this.#queue.time.wallMs();
+    const nowMs = this.#queue.clusterClock.wallMs();
     if (fromMs > nowMs) return Math.min(fromMs - nowMs, waitMsMax);
     // Reset it before the await, so that `noteAdded` can lower it for keys that are added meanwhile.
     this.#earliestMs = Infinity;

@@ -30,7 +30,7 @@ const clockSyncIntervalMs = 10_000;
 const historySweepIntervalMs = 3_600_000;
 
 /** Does some work, and returns how long to wait before the next call; `undefined` waits for a wakeup. */
-type Job = () => Promise<number | undefined> | undefined;
+type LoopIteration = () => Promise<number | undefined> | undefined;
 
 export class Session {
   /** The session ended because the cluster was out of reach. */
@@ -43,21 +43,21 @@ export class Session {
   readonly #scheduler: Scheduler;
   readonly #wakeups: Readonly<Record<'claim' | 'members' | 'schedule' | 'sweep' | 'histories' | 'clock', Wakeup>>;
   /** Aborts when the session stops claiming. */
-  readonly #draining = new AbortController();
+  readonly #drainController = new AbortController();
   /** Aborts when the session begins to end. */
-  readonly #ending = new AbortController();
+  readonly #endingController = new AbortController();
   /** Aborts when claims may no longer retry their writes. */
-  readonly #ended = new AbortController();
+  readonly #endedController = new AbortController();
   /** Aborts when the worker or its client is closed, which limits the wait for the cluster. */
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
   /** The monotonic time before which it requeues no tasks of other workers. */
   readonly #recoverAtMs: number;
   /** The claiming loop, the only one that the end of the session waits for. */
-  #claiming: Promise<void> | undefined;
+  #claimLoop: Promise<void> | undefined;
   #needsRecovery = false;
   /** How many times the queue's watch has started. Before each start it may have missed a cancellation request. */
-  #watchStarts = 0;
-  #watchStartsChecked = 0;
+  #watchStartCount = 0;
+  #checkedWatchStartCount = 0;
 
   constructor(host: ExecutionHost, slots: Slots, lease: Lease, recoveryDelayMs: number) {
     const { queue, report } = host;
@@ -85,30 +85,30 @@ export class Session {
       report,
       fail,
       onClaimed: (claimed, isAlone) => {
-        const claim = new Claim(queue, members, claimed, this.#ended.signal);
-        slots.start(claim, { isAlone, isStopped: this.#draining.signal.aborted }, fail);
+        const claim = new Claim(queue, members, claimed, this.#endedController.signal);
+        slots.start(claim, { isAlone, isStopped: this.#drainController.signal.aborted }, fail);
       },
     });
   }
 
   /** Stops claiming, and ends the session with `reason` once its tasks have left. The lease is still renewed. */
   drain(reason: unknown): void {
-    this.#closing.abort();
-    if (this.#draining.signal.aborted) return;
-    this.#draining.abort();
+    this.#closeController.abort();
+    if (this.#drainController.signal.aborted) return;
+    this.#drainController.abort();
     this.#wakeups.claim.notify();
-    for (const execution of this.#slots.active.keys()) execution.drain();
+    for (const execution of this.#slots.activeExecutions.keys()) execution.drain();
     // The other workers take over its lanes. Without this write they only do so a little later.
-    if (this.#slots.taken > 0) this.#register(true).catch(() => undefined);
+    if (this.#slots.takenCount > 0) this.#register(true).catch(() => undefined);
     void this.#untilIdle().then(() => this.end(reason));
   }
 
   /** Ends the session, and aborts its handlers. The first reason becomes the result of `run`. */
   end(reason: unknown): void {
-    if (KvorumError.is(reason, 'CLOSED')) this.#closing.abort();
-    if (this.#ending.signal.aborted) return;
-    this.#draining.abort();
-    this.#ending.abort(reason);
+    if (KvorumError.is(reason, 'CLOSED')) this.#closeController.abort();
+    if (this.#endingController.signal.aborted) return;
+    this.#drainController.abort();
+    this.#endingController.abort(reason);
     for (const wakeup of Object.values(this.#wakeups)) wakeup.notify();
   }
 
@@ -119,23 +119,23 @@ export class Session {
     void untilAborted(lease.signal).then(() =>
       this.end(KvorumError.is(lease.signal.reason, 'CLOSED') ? lease.signal.reason : leaseLostError()),
     );
-    revokeAfter(lease, untilAborted(this.#ended.signal));
+    revokeAfter(lease, untilAborted(this.#endedController.signal));
     this.#slots.onChange = () => this.#wakeups.claim.notify();
     try {
       await this.#register(false);
       onWorking();
       this.#startLoops();
-      await untilAborted(this.#ending.signal);
+      await untilAborted(this.#endingController.signal);
     } catch (error) {
       this.end(error);
     }
-    const reason: unknown = this.#ending.signal.reason;
+    const reason: unknown = this.#endingController.signal.reason;
     const isLeaseLost = !lease.isAlive && !KvorumError.is(lease.signal.reason, 'CLOSED');
     // After a stall the tasks stay claimed, and their attempts count as they do when a worker dies.
     const isAbandoned = isLeaseLost && stalls.hasStalled;
     stalls.stop();
     this.hasLostContact = !isAbandoned && (isLeaseLost || isTransient(reason));
-    for (const execution of this.#slots.active.keys()) {
+    for (const execution of this.#slots.activeExecutions.keys()) {
       execution.claim.isLost ||= isAbandoned;
       execution.stop(isLeaseLost ? 'the worker lost its lease' : undefined);
     }
@@ -152,16 +152,16 @@ export class Session {
       keepMs,
       isClosing: isClosing || undefined,
     };
-    const options = { lease: this.#lease, signal: this.#ending.signal };
+    const options = { lease: this.#lease, signal: this.#endingController.signal };
     await kv.put(layout.workers + this.#members.ownId, JSON.stringify(registration), options);
   }
 
   #startLoops(): void {
-    const { kv, layout, keepMs, time } = this.#host.queue;
+    const { kv, layout, keepMs, clusterClock } = this.#host.queue;
     const { claim, members, schedule, sweep, histories, clock } = this.#wakeups;
     const watches = [
       {
-        prefixes: [layout.ready, layout.delayed, layout.cancels],
+        prefixes: [layout.ready, layout.delayed, layout.cancelPrefix],
         filter: 'puts' as const,
         onStart: () => this.#onQueueGap(),
         onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
@@ -173,15 +173,15 @@ export class Session {
       },
     ];
     for (const wanted of watches) {
-      watchKeys(kv, wanted, this.#ending.signal).catch((error: unknown) => this.end(error));
+      watchKeys(kv, wanted, this.#endingController.signal).catch((error: unknown) => this.end(error));
     }
     const sweeper = new Sweeper(kv, layout, () => this.#members.keepMs ?? keepMs);
     const ifFirst =
-      (job: Job): Job =>
+      (job: LoopIteration): LoopIteration =>
       () =>
         this.#members.isFirst ? job() : undefined;
     void this.#repeat(members, () => this.#updateMembers());
-    void this.#repeat(clock, () => time.sync().then(() => clockSyncIntervalMs));
+    void this.#repeat(clock, () => clusterClock.sync().then(() => clockSyncIntervalMs));
     void this.#repeat(
       schedule,
       ifFirst(() => this.#scheduler.moveDue()),
@@ -192,13 +192,13 @@ export class Session {
     );
     void this.#repeat(
       histories,
-      ifFirst(() => sweepHistories(kv, layout, this.#ending.signal).then(() => historySweepIntervalMs)),
+      ifFirst(() => sweepHistories(kv, layout, this.#endingController.signal).then(() => historySweepIntervalMs)),
     );
-    const claimNext: Job = () => (this.#watchStarts > 0 ? this.#claimNext() : undefined);
-    this.#claiming = this.#repeat(claim, claimNext, this.#draining.signal);
+    const claimNext: LoopIteration = () => (this.#watchStartCount > 0 ? this.#claimNext() : undefined);
+    this.#claimLoop = this.#repeat(claim, claimNext, this.#drainController.signal);
   }
 
-  async #repeat(wakeup: Wakeup, job: Job, signal = this.#ending.signal): Promise<void> {
+  async #repeat(wakeup: Wakeup, job: LoopIteration, signal = this.#endingController.signal): Promise<void> {
     const { clock } = this.#host.queue.kv;
     for (let failures = 0; !signal.aborted;) {
       try {
@@ -214,7 +214,7 @@ export class Session {
   }
 
   #onQueueGap(): void {
-    this.#watchStarts++;
+    this.#watchStartCount++;
     this.#claimer.lanes.noteAdded();
     this.#scheduler.noteAdded();
     this.#wakeups.claim.notify();
@@ -222,23 +222,23 @@ export class Session {
   }
 
   #onQueueEvent({ keyText, revision }: WatchEvent): void {
-    const { ready, delayed, cancels } = this.#host.queue.layout;
+    const { ready, delayed, cancelPrefix } = this.#host.queue.layout;
     if (keyText.startsWith(ready)) {
       this.#claimer.lanes.noteAdded(keyText);
       this.#wakeups.claim.notify();
     } else if (keyText.startsWith(delayed)) {
       this.#scheduler.noteAdded(keyText);
       this.#wakeups.schedule.notify();
-      this.#claimer.deferred.onDelayed(keyText);
-      if (!this.#claimer.deferred.isEmpty) this.#wakeups.claim.notify();
+      this.#claimer.deferredTasks.onDelayed(keyText);
+      if (!this.#claimer.deferredTasks.isEmpty) this.#wakeups.claim.notify();
     } else {
-      this.#onCancel(keyText.slice(cancels.length), revision);
+      this.#onCancel(keyText.slice(cancelPrefix.length), revision);
     }
   }
 
   #onCancel(id: string, revision: number): void {
     this.#claimer.noteCancel(id, revision);
-    for (const execution of this.#slots.active.keys()) {
+    for (const execution of this.#slots.activeExecutions.keys()) {
       // An older request was seen by the claim, or was meant for an earlier task with this id.
       if (execution.claim.ticket.id === id && revision > execution.claim.revision) execution.cancel();
     }
@@ -251,14 +251,14 @@ export class Session {
 
   async #claimNext(): Promise<number | undefined> {
     const { kv, layout } = this.#host.queue;
-    const gaps = this.#watchStarts;
-    if (this.#watchStartsChecked < gaps && this.#slots.active.size > 0) {
-      const requests = await kv.range({ prefix: layout.cancels, keysOnly: true }).all();
+    const gaps = this.#watchStartCount;
+    if (this.#checkedWatchStartCount < gaps && this.#slots.activeExecutions.size > 0) {
+      const requests = await kv.range({ prefix: layout.cancelPrefix, keysOnly: true }).all();
       for (const { keyText, modRevision } of requests) {
-        this.#onCancel(keyText.slice(layout.cancels.length), modRevision);
+        this.#onCancel(keyText.slice(layout.cancelPrefix.length), modRevision);
       }
     }
-    this.#watchStartsChecked = gaps;
+    this.#checkedWatchStartCount = gaps;
     return this.#claimer.claimNext();
   }
 
@@ -286,8 +286,8 @@ export class Session {
   }
 
   async #untilIdle(): Promise<void> {
-    await this.#claiming;
-    await Promise.all(this.#slots.active.values());
+    await this.#claimLoop;
+    await Promise.all(this.#slots.activeExecutions.values());
   }
 
   /**
@@ -296,26 +296,28 @@ export class Session {
    */
   async #requeue(reason: unknown): Promise<void> {
     const { queue, report } = this.#host;
-    const { signal } = this.#ended;
+    const { signal } = this.#endedController;
     const requeued = this.#untilIdle().then(() => this.#releaseUnknownClaims());
     const cancelReport = queue.kv.clock.setTimer(requeueTimeoutMs, (isClosed) => {
-      if (!isClosed && !this.#closing.signal.aborted) report(reason);
+      if (!isClosed && !this.#closeController.signal.aborted) report(reason);
     });
-    const timeUp = untilAborted(this.#closing.signal).then(() => queue.kv.clock.sleep(requeueTimeoutMs, { signal }));
+    const timeUp = untilAborted(this.#closeController.signal).then(() =>
+      queue.kv.clock.sleep(requeueTimeoutMs, { signal }),
+    );
     await Promise.race([requeued, timeUp.catch(() => undefined)]);
     cancelReport();
-    this.#ended.abort();
+    this.#endedController.abort();
   }
 
   async #releaseUnknownClaims(): Promise<void> {
     const { queue } = this.#host;
     do {
       try {
-        return await releaseUnknownClaims(queue, this.#members.ownId, this.#claimer.uncertain);
+        return await releaseUnknownClaims(queue, this.#members.ownId, this.#claimer.uncertainTaskIds);
       } catch (error) {
         if (!isTransient(error)) return;
       }
-    } while (await pause(queue.kv.clock, 100, this.#ended.signal));
+    } while (await pause(queue.kv.clock, 100, this.#endedController.signal));
   }
 }
 

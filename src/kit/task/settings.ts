@@ -22,7 +22,7 @@ export interface Queue extends Formats, RetrySettings {
   readonly layout: Layout;
   readonly code: number;
   /** The clock of every time that is stored or compared with a stored one. */
-  readonly time: ClusterClock;
+  readonly clusterClock: ClusterClock;
 }
 
 export const retryOptionNames = ['attempts', 'timeoutMs', 'backoffMs', 'keepMs'] as const;
@@ -45,7 +45,7 @@ export function parseWorkOptions({ parallel = 1, ttlMs = 10_000 }: WorkOptions):
   };
 }
 
-export function checkCode(code: unknown = 1): number {
+export function checkCodeVersion(code: unknown = 1): number {
   return checkInteger(code, 'code', 1, 1_000_000_000);
 }
 

@@ -13,28 +13,28 @@ const overdueReportMs = 10_000;
 
 export class Slots {
   /** The tasks that this worker has claimed, and the promise of each one's execution. */
-  readonly active = new Map<Execution, Promise<void>>();
+  readonly activeExecutions = new Map<Execution, Promise<void>>();
   /** Called when a slot is freed or a task leaves. */
   onChange: () => void = () => undefined;
   readonly #host: ExecutionHost;
-  readonly #parallel: number;
+  readonly #capacity: number;
   /** Tasks that have left while their user code still runs, and since when. */
   readonly #overdue = new Map<Execution, number>();
   /** Active tasks that have freed their slot early. At most `parallel`. */
-  readonly #finishing = new Set<Execution>();
+  readonly #finishingExecutions = new Set<Execution>();
   #exclusiveExecution: Execution | undefined;
 
   constructor(host: ExecutionHost, parallel: number) {
     this.#host = host;
-    this.#parallel = parallel;
+    this.#capacity = parallel;
   }
 
-  get taken(): number {
-    return this.active.size - this.#finishing.size + this.#overdue.size;
+  get takenCount(): number {
+    return this.activeExecutions.size - this.#finishingExecutions.size + this.#overdue.size;
   }
 
-  get free(): number {
-    return this.#exclusiveExecution === undefined ? this.#parallel - this.taken : 0;
+  get freeCount(): number {
+    return this.#exclusiveExecution === undefined ? this.#capacity - this.takenCount : 0;
   }
 
   get overdue(): WorkerStatus['overdue'] {
@@ -57,21 +57,21 @@ export class Slots {
         this.onChange();
       },
       finish: () => {
-        if (this.#finishing.size >= this.#parallel) return;
-        this.#finishing.add(execution);
+        if (this.#finishingExecutions.size >= this.#capacity) return;
+        this.#finishingExecutions.add(execution);
         this.onChange();
       },
     });
     if (isAlone) this.#exclusiveExecution = execution;
     if (isStopped) execution.stop();
     const left = (): void => {
-      this.active.delete(execution);
-      this.#finishing.delete(execution);
+      this.activeExecutions.delete(execution);
+      this.#finishingExecutions.delete(execution);
       if (this.#exclusiveExecution === execution) this.#exclusiveExecution = undefined;
       if (calls > 0) cancelReport = this.#markOverdue(execution);
       this.onChange();
     };
-    this.active.set(execution, execution.execute().catch(onError).then(left));
+    this.activeExecutions.set(execution, execution.execute().catch(onError).then(left));
   }
 
   #markOverdue(execution: Execution): () => void {

@@ -7,20 +7,20 @@ import type { Kvorum } from '../../client/index.js';
 export class StallDetector {
   readonly #clock: Kvorum['clock'];
   readonly #ttlMs: number;
-  #tickMs: number;
-  #stalledMs = -Infinity;
+  #lastTickAtMs: number;
+  #lastStallAtMs = -Infinity;
   #cancel: () => void;
 
   constructor(clock: Kvorum['clock'], ttlMs: number) {
     this.#clock = clock;
     this.#ttlMs = ttlMs;
-    this.#tickMs = clock.nowMs();
+    this.#lastTickAtMs = clock.nowMs();
     this.#cancel = this.#schedule();
   }
 
   /** Whether a stall within the last TTL was long enough to endanger the lease. */
   get hasStalled(): boolean {
-    return this.#observe() - this.#stalledMs < this.#ttlMs;
+    return this.#observe() - this.#lastStallAtMs < this.#ttlMs;
   }
 
   stop(): void {
@@ -29,8 +29,8 @@ export class StallDetector {
 
   #observe(): number {
     const nowMs = this.#clock.nowMs();
-    if (nowMs - this.#tickMs > this.#ttlMs / 2) this.#stalledMs = nowMs;
-    return (this.#tickMs = nowMs);
+    if (nowMs - this.#lastTickAtMs > this.#ttlMs / 2) this.#lastStallAtMs = nowMs;
+    return (this.#lastTickAtMs = nowMs);
   }
 
   #schedule(): () => void {

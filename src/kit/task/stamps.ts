@@ -1,9 +1,9 @@
 // Rejects a task queue that was copied to a cluster with lower revisions. Tasks are ordered by the revision
 // that created them, so new ones would sort before the workers' read positions and never run.
 
-import { checkNotAhead, stampOf } from '../common/stamps.js';
+import { checkNotAhead, extractStamp } from '../common/stamps.js';
 import { allLanes } from './lanes.js';
-import { prefixRangeEnd, firstStampOf } from './layout.js';
+import { prefixRangeEnd, firstStampAt } from './layout.js';
 import type { Queue } from './settings.js';
 
 /** Fails with FUTURE_REVISION. */
@@ -11,13 +11,13 @@ export async function checkStamps({ kv, layout }: Queue, signal?: AbortSignal): 
   const before = await kv.getWithRevision(layout.ready, { signal });
   const newest = allLanes.map((index) => {
     const lane = layout.lane(index);
-    const start = lane + firstStampOf(before.revision + 1);
+    const start = lane + firstStampAt(before.revision + 1);
     // Skip keys that are not tasks. A task's key in a partition (lane) of the ready queue starts with a zero,
     // because it starts with a revision, which has at most 53 bits.
     return { range: { start, end: prefixRangeEnd(`${lane}0`), reverse: true, limit: 1, keysOnly: true } };
   });
   const { results, revision } = await kv.txn({ success: newest }, { signal });
   for (const { keyText } of results.flatMap(({ entries = [] }) => entries)) {
-    checkNotAhead(`task ${layout.prefix}`, stampOf(keyText), revision);
+    checkNotAhead(`task ${layout.prefix}`, extractStamp(keyText), revision);
   }
 }

@@ -29,7 +29,7 @@ const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>
 
 export class Starter {
   readonly #queue: Queue;
-  #stampsChecked: Promise<void> | undefined;
+  #stampCheck: Promise<void> | undefined;
 
   constructor(queue: Queue) {
     this.#queue = queue;
@@ -53,7 +53,7 @@ export class Starter {
   async start(task: NewTask): Promise<boolean> {
     const { kv, layout } = this.#queue;
     await this.#prepareStart(task);
-    const key = layout.records + task.id;
+    const key = layout.recordPrefix + task.id;
     let replaced: { modRevision: number; endedKey: string } | undefined;
     for (;;) {
       const createdMs = Math.floor(kv.clock.wallMs());
@@ -76,7 +76,7 @@ export class Starter {
   }
 
   startIn(tx: TransactionScope, task: NewTask): Promise<boolean> {
-    const key = this.#queue.layout.records + task.id;
+    const key = this.#queue.layout.recordPrefix + task.id;
     const starts = startsInScope.get(tx) ?? { keys: new Set(), last: Promise.resolve() };
     startsInScope.set(tx, starts);
     // A second start of the same id must read after the first has written.
@@ -113,11 +113,11 @@ export class Starter {
    * record is live and has other input.
    */
   async #expiredIndexKey({ id, hash }: NewTask, existing: Entry): Promise<string | undefined> {
-    const { kv, layout, time } = this.#queue;
+    const { kv, layout, clusterClock } = this.#queue;
     const { header } = parseRecord(existing);
-    if (header.endedMs !== undefined) await time.sync();
+    if (header.endedMs !== undefined) await clusterClock.sync();
     const expiredKeyAfter = (keepMs: number): string | undefined =>
-      expiredIndexKey(layout, id, header, time.wallMs() - keepMs);
+      expiredIndexKey(layout, id, header, clusterClock.wallMs() - keepMs);
     if (expiredKeyAfter(Math.min(kitLimits.keepMsMin, this.#queue.keepMs)) !== undefined) {
       // The workers' `keepMs` applies. This process's own serves only if no worker has left one.
       const keepMs = longestKeepMs(await readWorkers(kv, layout)) ?? header.keepMs ?? this.#queue.keepMs;
@@ -130,22 +130,22 @@ export class Starter {
   }
 
   #buildStartSteps({ id, key, dueMs, input, hash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
-    const { layout, time } = this.#queue;
+    const { layout, clusterClock } = this.#queue;
     const header = { hash, key, createdMs };
-    if (dueMs !== undefined && dueMs > time.wallMs()) {
+    if (dueMs !== undefined && dueMs > clusterClock.wallMs()) {
       return toDelayed(layout, { id, key }, { header, payload: input }, dueMs);
     }
-    return [{ put: layout.records + id, value: encodeStored(header, input) }, toReady(layout, { id, key })];
+    return [{ put: layout.recordPrefix + id, value: encodeStored(header, input) }, toReady(layout, { id, key })];
   }
 
   #prepareStart({ dueMs }: NewTask): Promise<unknown> {
     const checked = this.#checkStamps();
-    return dueMs === undefined ? checked : Promise.all([checked, this.#queue.time.sync()]);
+    return dueMs === undefined ? checked : Promise.all([checked, this.#queue.clusterClock.sync()]);
   }
 
   #checkStamps(): Promise<void> {
-    return (this.#stampsChecked ??= checkStamps(this.#queue).catch((error: unknown) => {
-      this.#stampsChecked = undefined;
+    return (this.#stampCheck ??= checkStamps(this.#queue).catch((error: unknown) => {
+      this.#stampCheck = undefined;
       throw error;
     }));
   }

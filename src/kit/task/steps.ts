@@ -34,13 +34,13 @@ export function checkOrFatal<T>(check: () => T): T {
 }
 
 export class Steps {
-  readonly reached: ReachedStep[] = [];
+  readonly reachedSteps: ReachedStep[] = [];
   readonly #claim: Claim;
   readonly #run: Run;
   readonly #taskId: string;
   readonly #beforeStep: () => void;
   #handlerTx: TransactionScope | undefined;
-  #pending: Promise<unknown> | undefined;
+  #runningStep: Promise<unknown> | undefined;
   #isClosed = false;
 
   /** `taskId` is the `id` of the handler's context. `beforeStep` throws if no further step may run. */
@@ -64,41 +64,41 @@ export class Steps {
 
   /** Throws unless the handler, which has just returned, followed the rules for steps. */
   checkReturn(): void {
-    if (this.#pending !== undefined) throw new Fatal('the handler returned while a step ran; await every step');
-    if (this.reached.length > 0) this.#checkHandlerTx();
-    const count = this.reached.length;
+    if (this.#runningStep !== undefined) throw new Fatal('the handler returned while a step ran; await every step');
+    if (this.reachedSteps.length > 0) this.#checkHandlerTx();
+    const count = this.reachedSteps.length;
     if (!this.coversJournal) throw JournalMismatch.forStepNames(count, this.#claim.journal.nameAt(count), undefined);
   }
 
   /** Whether the handler has reached every step that the journal requires. */
   get coversJournal(): boolean {
-    return !this.#claim.journal.requiresMoreThan(this.reached.length);
+    return !this.#claim.journal.requiresMoreThan(this.reachedSteps.length);
   }
 
   /** Whether the last step that the handler has reached has no result. */
   get endsInOpenStep(): boolean {
-    return this.reached.length > 0 && this.#resultAt(this.reached.length - 1) === undefined;
+    return this.reachedSteps.length > 0 && this.#resultAt(this.reachedSteps.length - 1) === undefined;
   }
 
   /** Rejects further steps, and waits for a commit in flight, so that the claim's journal is up to date. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#pending?.catch(() => undefined);
+    await this.#runningStep?.catch(() => undefined);
   }
 
   async #step(name: string, definition: StepDefinition<unknown>): Promise<unknown> {
     this.#run.throwIfAborted();
     if (this.#isClosed) throw new Fatal('step() was called after the handler had returned; await every step');
     try {
-      const index = this.reached.length;
+      const index = this.reachedSteps.length;
       const step = this.#reachStep(name, definition);
       if (this.#resultAt(index) === undefined) {
         if (this.#claim.record.decision !== undefined) throw interruptedError('the task is being undone');
         this.#beforeStep();
         // Set before `run` is called, so that a step inside it is rejected.
-        this.#pending = Promise.resolve().then(() => this.#execute(index, step));
-        await this.#pending;
-        this.#pending = undefined;
+        this.#runningStep = Promise.resolve().then(() => this.#execute(index, step));
+        await this.#runningStep;
+        this.#runningStep = undefined;
       }
       // Even the first run gets the stored result, so that every run sees the same value.
       return schemalessFormat.decode(step.id, this.#resultAt(index) ?? noPayload);
@@ -109,8 +109,8 @@ export class Steps {
   }
 
   #reachStep(name: string, definition: StepDefinition<unknown>): ReachedStep {
-    const index = this.reached.length;
-    if (this.#pending !== undefined) {
+    const index = this.reachedSteps.length;
+    if (this.#runningStep !== undefined) {
       throw new Fatal('steps run one at a time: await each step before the next, and do not nest them');
     }
     if (index >= stepsMax) throw new Fatal(`a task may have ${stepsMax} steps; split the work into several tasks`);
@@ -128,7 +128,7 @@ export class Steps {
       name,
       id: stepId(this.#taskId, index, { name, round: journal.roundAt(index) }),
     };
-    this.reached.push(step);
+    this.reachedSteps.push(step);
     return step;
   }
 
@@ -158,7 +158,7 @@ export class Steps {
   }
 
   #checkHandlerTx(): void {
-    if (this.#handlerTx === undefined || requireScopeControl(this.#handlerTx).size().operations === 0) return;
+    if (this.#handlerTx === undefined || requireScopeControl(this.#handlerTx).size().operationCount === 0) return;
     throw new Fatal('a handler with steps may use tx only inside them; use the tx that run receives');
   }
 }

@@ -38,7 +38,7 @@ export class Sweeper {
 
   /** Deletes one batch. Returns how long to wait before the next call. */
   async sweep(): Promise<number> {
-    const { ended, records } = this.#layout;
+    const { ended, recordPrefix } = this.#layout;
     const { clock } = this.#kv;
     if (clock.nowMs() >= this.#restartAtMs) [this.#fromMs, this.#restartAtMs] = [0, clock.nowMs() + restartIntervalMs];
     const time = ClusterClock.for(this.#kv);
@@ -63,7 +63,7 @@ export class Sweeper {
       // The compare protects a new task that has taken the id since another sweeper deleted the old one.
       const { succeeded } = await this.#kv.txn({
         compare: expired.map(({ key }) => ({ key, exists: true })),
-        success: expired.flatMap(({ key, id }) => [{ delete: key }, { delete: records + id }]),
+        success: expired.flatMap(({ key, id }) => [{ delete: key }, { delete: recordPrefix + id }]),
       });
       if (!succeeded) return waitMsMin;
       this.#fromMs = expired.at(-1)?.timeMs ?? 0;

@@ -11,7 +11,7 @@ import { Layout } from './layout.js';
 import { parseRecord } from './records.js';
 import { Results } from './results.js';
 import {
-  checkCode,
+  checkCodeVersion,
   retryOptionNames,
   parseRetryOptions,
   workOptionNames,
@@ -94,8 +94,8 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
     this.#queue = {
       kv,
       layout: new Layout(prefix),
-      code: checkCode(code),
-      time: ClusterClock.for(kv),
+      code: checkCodeVersion(code),
+      clusterClock: ClusterClock.for(kv),
       ...formats,
       ...settings,
     };
@@ -170,7 +170,7 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
 
   async #readInput(id: string): Promise<Value | undefined> {
     const { kv, layout, input } = this.#queue;
-    const entry = await kv.get(layout.records + id);
+    const entry = await kv.get(layout.recordPrefix + id);
     const record = entry && parseRecord(entry);
     if (record === undefined || (record.header.outcome ?? 'dead') !== 'dead') return undefined;
     return input.decode(layout.prefix + id, unwrap(record).input) as Value;

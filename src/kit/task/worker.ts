@@ -19,8 +19,8 @@ export class Worker implements Running<WorkerStatus> {
   readonly #host: ExecutionHost;
   readonly #slots: Slots;
   readonly #errors: ErrorListeners;
-  readonly #closing = new AbortController();
-  readonly #closed = new Promise((resolve) => this.#closing.signal.addEventListener('abort', resolve));
+  readonly #closeController = new AbortController();
+  readonly #closeRequested = new Promise((resolve) => this.#closeController.signal.addEventListener('abort', resolve));
   readonly #done: Promise<void>;
   #session: Session | undefined;
   #state: WorkerStatus['state'] = 'connecting';
@@ -37,7 +37,7 @@ export class Worker implements Running<WorkerStatus> {
     const { kv, layout } = this.#host.queue;
     const count = (prefix: string): Promise<number> => kv.count({ prefix });
     const [ready, waiting, dead] = await Promise.all([count(layout.ready), count(layout.waiting), count(layout.dead)]);
-    const { taken: running, overdue } = this.#slots;
+    const { takenCount: running, overdue } = this.#slots;
     const blocked = this.#blocked === undefined ? {} : { blocked: this.#blocked };
     return { state: this.#state, lag: ready + waiting, dead, running, overdue, ...blocked };
   }
@@ -57,7 +57,7 @@ export class Worker implements Running<WorkerStatus> {
     const reason = new KvorumError('CLOSED', 'the worker was closed');
     const grace = new AbortController();
     const end = (): void => this.#session?.end(reason);
-    this.#closing.abort();
+    this.#closeController.abort();
     this.#session?.drain(reason);
     this.#host.queue.kv.clock.sleep(graceMs, { signal: grace.signal }).then(end, end);
     await this.#done;
@@ -76,7 +76,7 @@ export class Worker implements Running<WorkerStatus> {
       this.#state = 'connecting';
       if (clock.nowMs() - startedMs > 60_000) failures = 1;
       // Closing the client revokes the lease first, so the reason is reported only if the client stays open.
-      if (!(await pause(clock, backoffMs(clock, failures, 100, 5_000), this.#closing.signal))) break;
+      if (!(await pause(clock, backoffMs(clock, failures, 100, 5_000), this.#closeController.signal))) break;
       if (KvorumError.is(reason, 'CLOSED')) break;
       const sinceMs = this.#blocked?.sinceMs ?? Math.floor(clock.wallMs());
       this.#blocked = { error: toErrorRecord(reason), sinceMs };
@@ -87,9 +87,9 @@ export class Worker implements Running<WorkerStatus> {
 
   async #runSession(ttlMs: number): Promise<unknown> {
     const { queue } = this.#host;
-    const { signal } = this.#closing;
+    const { signal } = this.#closeController;
     await checkStamps(queue, signal);
-    await Promise.race([queue.time.sync(), this.#closed]);
+    await Promise.race([queue.clusterClock.sync(), this.#closeRequested]);
     const lease = await queue.kv.lease({ ttlMs, signal });
     if (signal.aborted) return lease[Symbol.asyncDispose]();
     const recoveryDelayMs = this.#session?.hasLostContact === true ? Math.min(ttlMs, reconnectMsMax) : 0;

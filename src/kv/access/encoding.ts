@@ -123,13 +123,13 @@ export class AccessWriter {
 /** Reads and validates values. Throws `PROTOCOL` for malformed bytes and `INVALID_ARGUMENT` for invalid values. */
 export class AccessReader {
   /** The offset of the next field. */
-  at: number;
+  offset: number;
   private readonly bytes: Buffer;
   private readonly end: number;
 
   constructor(bytes: Buffer, at: number, end: number) {
     this.bytes = bytes;
-    this.at = at;
+    this.offset = at;
     this.end = end;
   }
 
@@ -141,7 +141,7 @@ export class AccessReader {
   }
 
   fixed(length: number): ByteString {
-    return this.bytes.toString('latin1', this.take(length), this.at);
+    return this.bytes.toString('latin1', this.take(length), this.offset);
   }
 
   user(): Omit<User, 'passwordHash'> {
@@ -233,9 +233,9 @@ export class AccessReader {
 
   /** Returns the offset of the taken bytes. */
   private take(length: number): number {
-    if (this.at + length > this.end) malformed('it ends too early');
-    this.at += length;
-    return this.at - length;
+    if (this.offset + length > this.end) malformed('it ends too early');
+    this.offset += length;
+    return this.offset - length;
   }
 }
 

@@ -42,7 +42,7 @@ export class Intervals {
   /** Sorted. No interval overlaps or touches the next. */
   private readonly starts: ByteString[] = [];
   private readonly ends: (ByteString | undefined)[] = [];
-  private lastMatch = -1;
+  private lastMatchIndex = -1;
 
   /** Reorders `spans`. */
   constructor(spans: KeySpan[]) {
@@ -82,9 +82,9 @@ export class Intervals {
   /** Like `covers` for the range of one key. */
   has(key: ByteString): boolean {
     // A service's keys mostly lie in one interval, so the last match usually saves the search.
-    if (this.containsAt(this.lastMatch, key)) return true;
-    this.lastMatch = this.lastStartingBy(key);
-    return this.containsAt(this.lastMatch, key) || key === '';
+    if (this.containsAt(this.lastMatchIndex, key)) return true;
+    this.lastMatchIndex = this.lastStartingBy(key);
+    return this.containsAt(this.lastMatchIndex, key) || key === '';
   }
 
   private containsAt(at: number, key: ByteString): boolean {

@@ -14,7 +14,7 @@ export interface UserPermissions {
   readonly write: Intervals;
 }
 
-interface Compiled extends UserPermissions {
+interface CompiledPermissions extends UserPermissions {
   /** The stored roles that it was compiled from. */
   readonly roles: readonly Role[];
   /** The last version of the access table at which these permissions were known to be current. */
@@ -25,20 +25,20 @@ interface Compiled extends UserPermissions {
 const cachedIntervalsMax = 2_000_000;
 
 /** The principal with which a node removes old request records. No certificate or token yields it. */
-const requestSweeper = 'kvorum://system/requests';
-const requestRecords = new Intervals([{ start: 'kvorum/requests/', end: 'kvorum/requests0' }]);
+const requestSweeperPrincipal = 'kvorum://system/requests';
+const requestRecordIntervals = new Intervals([{ start: 'kvorum/requests/', end: 'kvorum/requests0' }]);
 const sweeperPermissions: UserPermissions = {
-  user: { name: requestSweeper, roles: [], passwordHash: undefined, limits: {} },
+  user: { name: requestSweeperPrincipal, roles: [], passwordHash: undefined, limits: {} },
   isRoot: false,
   verbs: new Set(),
-  read: requestRecords,
-  write: requestRecords,
+  read: requestRecordIntervals,
+  write: requestRecordIntervals,
 };
 
 export class Permissions {
   private readonly table: AccessView;
-  private readonly cache = new Map<PrincipalName | undefined, Compiled>();
-  private cachedIntervals = 0;
+  private readonly cache = new Map<PrincipalName | undefined, CompiledPermissions>();
+  private cachedIntervalCount = 0;
 
   constructor(table: AccessView) {
     this.table = table;
@@ -49,7 +49,7 @@ export class Permissions {
     const { version } = this.table.state;
     const cached = this.cache.get(principal);
     if (cached?.version === version) return cached;
-    if (principal === requestSweeper) return sweeperPermissions;
+    if (principal === requestSweeperPrincipal) return sweeperPermissions;
     const user = this.table.users.get(userNameOf(principal) ?? '');
     // Users and roles are immutable objects, so comparing them by identity shows whether the cached
     // permissions still hold. A change to another user or role then causes no recompilation.
@@ -61,7 +61,7 @@ export class Permissions {
       cached.version = version;
       return cached;
     }
-    if (cached !== undefined) this.cachedIntervals -= cached.read.size + cached.write.size;
+    if (cached !== undefined) this.cachedIntervalCount -= cached.read.size + cached.write.size;
     this.cache.delete(principal);
     return user === undefined ? undefined : this.remember(principal, this.compile(user));
   }
@@ -72,7 +72,7 @@ export class Permissions {
     return this.of(`/user/${user.name}`) ?? this.compile(user);
   }
 
-  private compile(user: User): Compiled {
+  private compile(user: User): CompiledPermissions {
     const roles = user.roles.flatMap((name) => this.table.roles.get(name) ?? []);
     const isRoot = user.roles.includes(rootRole);
     const intervalsOf = (right: 'read' | 'write'): Intervals => {
@@ -86,13 +86,13 @@ export class Permissions {
     return { user, isRoot, verbs, read: intervalsOf('read'), write: intervalsOf('write'), roles, version };
   }
 
-  private remember(principal: PrincipalName | undefined, compiled: Compiled): Compiled {
-    if (this.cachedIntervals >= cachedIntervalsMax || this.cache.size >= 2 * accessLimits.usersMax) {
+  private remember(principal: PrincipalName | undefined, compiled: CompiledPermissions): CompiledPermissions {
+    if (this.cachedIntervalCount >= cachedIntervalsMax || this.cache.size >= 2 * accessLimits.usersMax) {
       this.cache.clear();
-      this.cachedIntervals = 0;
+      this.cachedIntervalCount = 0;
     }
     this.cache.set(principal, compiled);
-    this.cachedIntervals += compiled.read.size + compiled.write.size;
+    this.cachedIntervalCount += compiled.read.size + compiled.write.size;
     return compiled;
   }
 }

@@ -11,7 +11,7 @@ import { recordKinds } from '../record-kinds.js';
 import {
   accessPrefix,
   prefixRange,
-  historyPage,
+  historyPageRange,
   revisionTimePrefix,
   versionKey,
   type AppliedRecord,
@@ -38,14 +38,14 @@ const revisionTimePageRecords = 1_024;
 /** The tables that a `BackupStateReader` needs in its view. */
 export const backupTables: readonly ByteString[] = [accessPrefix, revisionTimePrefix];
 
-type PartRead = (error: Error | undefined, part: SavedPart | undefined) => void;
+type PartCallback = (error: Error | undefined, part: SavedPart | undefined) => void;
 
 export class BackupStateReader {
   private readonly view: StoreView;
   private readonly currentOnly: boolean;
   private revision: number | undefined;
   /** Set once the revision is known, if only current versions are wanted. */
-  private current: CurrentVersions | undefined;
+  private currentVersions: CurrentVersions | undefined;
   /** The access items that have not been returned yet. */
   private accessPages: SavedAccess['pages'] = [];
   private part: 'versions' | 'revisionTimes' | 'done' = 'versions';
@@ -66,7 +66,7 @@ export class BackupStateReader {
     readViewState(this.view, (error, found) => {
       if (found === undefined) return done(error, undefined);
       this.revision = found.applied.revision;
-      if (this.currentOnly) this.current = new CurrentVersions(this.view, this.revision);
+      if (this.currentOnly) this.currentVersions = new CurrentVersions(this.view, this.revision);
       let state: SavedState | undefined;
       const failure = catchKvorumError(() => {
         state = toSavedState(
@@ -81,7 +81,7 @@ export class BackupStateReader {
   }
 
   /** Reads the next part, which may be empty. `undefined` marks the end. Fails like `readState`. */
-  next(done: PartRead): void {
+  next(done: PartCallback): void {
     const { part, revision, view } = this;
     assert(
       revision !== undefined && part !== 'done',
@@ -96,7 +96,7 @@ export class BackupStateReader {
     }
     const range =
       part === 'versions'
-        ? historyPage(this.position, revision)
+        ? historyPageRange(this.position, revision)
         : prefixRange(revisionTimePrefix, this.lastRevisionTimeKey, revisionTimePageRecords);
     const limit = this.currentOnly ? currentPageRecords : range.limit;
     view.fetchRange({ ...range, limit }, (error, records) => {
@@ -120,7 +120,7 @@ export class BackupStateReader {
    * look like a corrupt gap in history.
    */
   private compactedRevisionToSave(applied: AppliedRecord, gcProgress: GcProgress): Revision {
-    const compacted = Math.max(applied.compactedRevision, gcProgress.startedThrough);
+    const compacted = Math.max(applied.compactedRevision, gcProgress.startedThroughRevision);
     if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdLevel) return compacted;
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
   }
@@ -134,7 +134,7 @@ export class BackupStateReader {
     });
   }
 
-  private readVersions(records: readonly StoreRecord[], done: PartRead): void {
+  private readVersions(records: readonly StoreRecord[], done: PartCallback): void {
     let versions: Version[] = [];
     const failure = catchKvorumError(() => {
       versions = records.map(({ key, value }) => recordKinds.version.decode(key, value));
@@ -146,8 +146,8 @@ export class BackupStateReader {
     if (this.part === 'done') return done(undefined, undefined);
     const deliver = (error: Error | undefined, kept: readonly Version[]): void =>
       done(error, error === undefined ? { kind: 'versions', versions: kept.map(toSavedVersion) } : undefined);
-    if (this.current === undefined) deliver(undefined, versions);
-    else this.current.select(versions, deliver);
+    if (this.currentVersions === undefined) deliver(undefined, versions);
+    else this.currentVersions.select(versions, deliver);
   }
 
   private decodeRevisionTimes(records: readonly StoreRecord[]): SavedPart | undefined {
@@ -165,7 +165,7 @@ export class BackupStateReader {
 }
 
 function toSavedState(applied: AppliedRecord, compacted: Revision, currentOnly: boolean): SavedState {
-  const { appliedIndex: index, term, revision, contentHigh, contentLow } = applied;
+  const { appliedIndex: index, term, revision, contentHashHigh, contentHashLow } = applied;
   const { formatLevel, clusterTimeMs, wallTimeMs, supersededBytes } = applied;
   return {
     index,
@@ -175,7 +175,7 @@ function toSavedState(applied: AppliedRecord, compacted: Revision, currentOnly: 
     formatLevel,
     clusterTimeMs,
     wallTimeMs,
-    contentHash: hashHex(contentHigh, contentLow),
+    contentHash: hashHex(contentHashHigh, contentHashLow),
     supersededBytes,
     ...(applied.hasLargeValues === true ? { hasLargeValues: true } : {}),
   };

@@ -10,7 +10,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
 import { kvLimits, type LeaseId, type Revision } from '../commands.js';
 import { headGrowth } from '../data-size.js';
-import { checkKnownLevel, type Software } from '../format-level.js';
+import { checkKnownLevel, type FormatSupport } from '../format-level.js';
 import { putSize } from '../records/size-record.js';
 import { noSkipLinks, skipLinksFor } from '../records/skip-list.js';
 import {
@@ -27,7 +27,7 @@ import {
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, encodeVersion, withHeadLinks } from '../records/version-record.js';
-import { revisionMarginMin, revisionMarginAfterLoss, revisionStep } from '../revision-gaps.js';
+import { revisionMarginMin, revisionMarginAfterLoss, revisionBumpUnit } from '../revision-gaps.js';
 import { pushHead, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation } from '../store.js';
@@ -42,12 +42,12 @@ import type { SavedPart, SavedVersion } from './types.js';
  * The minimum amount that a restore adds to every revision. No cluster writes this many revisions after its
  * last backup.
  */
-export const revisionsRaisedByMin = revisionMarginMin;
+export const revisionBumpMin = revisionMarginMin;
 /**
  * The amount that a restore adds to revisions is a multiple of this number, which is more revisions than a
  * cluster can write in a second.
  */
-export const revisionRaiseUnit = revisionStep;
+export const revisionBumpStep = revisionBumpUnit;
 /**
  * How far a restore advances cluster time. The jump exceeds a session's TTL plus the time by which a
  * session's creation may be ahead of cluster time, so all old sessions expire.
@@ -78,12 +78,12 @@ export class RestoreWriter {
   private revision: Revision;
   private lastRevision: Revision = 0;
   /** Content hashes of the live keys, with the new and with the original revisions. */
-  private readonly content = new ContentHash();
-  private readonly savedContent = new ContentHash();
-  private readonly tables = new ContentHash();
+  private readonly contentHash = new ContentHash();
+  private readonly savedContentHash = new ContentHash();
+  private readonly tablesHash = new ContentHash();
   private supersededBytes: number;
   /** The keys of each lease, which are deleted at the end. */
-  private readonly leased = new Map<LeaseId, Set<ByteString>>();
+  private readonly keysByLease = new Map<LeaseId, Set<ByteString>>();
   private lastAccessKey: ByteString = '';
   private isComplete = false;
   private hasTombstones = false;
@@ -97,7 +97,7 @@ export class RestoreWriter {
    * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
    * backup's format level is unsupported.
    */
-  constructor(store: Pick<OrderedStore, 'getSync'>, saved: SavedState, wallTimeMs: number, software: Software) {
+  constructor(store: Pick<OrderedStore, 'getSync'>, saved: SavedState, wallTimeMs: number, software: FormatSupport) {
     checkKnownLevel(saved.formatLevel, software, 'the backup has');
     this.store = store;
     this.saved = saved;
@@ -157,42 +157,42 @@ export class RestoreWriter {
   /** Deletes leased keys, using one revision per lease. Returns false when none remain. */
   endLeases(): boolean {
     if (!this.isComplete) this.endVersions();
-    for (const id of [...this.leased.keys()].sort((a, b) => a - b)) {
-      const keys = [...(this.leased.get(id) ?? [])].sort((a, b) => (a < b ? -1 : 1));
+    for (const id of [...this.keysByLease.keys()].sort((a, b) => a - b)) {
+      const keys = [...(this.keysByLease.get(id) ?? [])].sort((a, b) => (a < b ? -1 : 1));
       this.revision++;
-      for (const [sub, key] of keys.entries()) this.write({ ...deletion, revision: this.revision, sub, key });
+      for (const [sub, key] of keys.entries()) this.write({ ...tombstoneFields, revision: this.revision, sub, key });
       if (this.operations.length >= kvLimits.commandKeysMax) break;
     }
-    return this.leased.size > 0;
+    return this.keysByLease.size > 0;
   }
 
   /** Finishes the restore. Once the last batch is written, a node can start on the store. */
   end(): RestoredState {
     const { index, term } = this.saved;
     const { revision, formatLevel, clusterTimeMs, wallTimeMs, compactedRevision } = this;
-    const { content, tables, supersededBytes } = this;
-    const state = new Hash64(content.high, content.low).number(revision).number(index).words();
+    const { contentHash, tablesHash, supersededBytes } = this;
+    const state = new Hash64(contentHash.high, contentHash.low).number(revision).number(index).words();
     const applied = encodeApplied({
       appliedIndex: index,
       term,
-      stateHigh: state[0],
-      stateLow: state[1],
-      contentHigh: content.high,
-      contentLow: content.low,
+      stateHashHigh: state[0],
+      stateHashLow: state[1],
+      contentHashHigh: contentHash.high,
+      contentHashLow: contentHash.low,
       revision,
       clusterTimeMs,
       wallTimeMs,
       formatLevel,
-      tablesHigh: tables.high,
-      tablesLow: tables.low,
+      tablesHashHigh: tablesHash.high,
+      tablesHashLow: tablesHash.low,
       compactedRevision,
       supersededBytes,
       hasLargeValues: this.saved.hasLargeValues === true,
     });
     // Some compacted history may still be present. The node's normal garbage collection removes it.
-    const gcProgress = encodeGcProgress({ startedThrough: compactedRevision, doneThrough: 0 });
+    const gcProgress = encodeGcProgress({ startedThroughRevision: compactedRevision, doneThroughRevision: 0 });
     this.operations.push({ type: 'put', key: gcProgressKey, value: gcProgress });
-    this.operations.push(putSize(this.dataBytes, content));
+    this.operations.push(putSize(this.dataBytes, contentHash));
     this.operations.push({ type: 'put', key: appliedKey, value: applied });
     return { index, term, revision, formatLevel, clusterTimeMs };
   }
@@ -219,11 +219,11 @@ export class RestoreWriter {
    * Makes the version the head (latest state) of its key. `savedHash` is the version's hash in the original
    * cluster.
    */
-  private write(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = none): void {
+  private write(saved: SavedVersion, savedHash: RestoredChange['savedHash'] = zeroHash): void {
     const { key, deleted, value, revision, sub, createRevision, version, leaseId } = saved;
     const known = this.changes.get(key);
-    const before = known === undefined ? this.storedHead(saved) : known.before;
-    const replaced = known === undefined ? before : known.head;
+    const previousHead = known === undefined ? this.storedHead(saved) : known.previousHead;
+    const replaced = known === undefined ? previousHead : known.head;
     if (!followsVersion(saved, replaced, this.compactedRevision))
       throw incompleteBackup(`a version of key ${formatKey(key)} is missing`);
     if (replaced?.deleted === false) this.replace(key, replaced, known?.savedHash);
@@ -252,24 +252,24 @@ export class RestoreWriter {
       skipLinks: skipLinksFor(historyLength, headLinks),
     };
     if (!deleted) {
-      this.content.add(hashHigh, hashLow);
-      this.savedContent.add(...savedHash);
+      this.contentHash.add(hashHigh, hashLow);
+      this.savedContentHash.add(...savedHash);
       if (leaseId !== 0) this.attach(leaseId, key);
     }
     this.dataBytes += headGrowth(key, replaced, next);
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
     this.bytes += record.length + key.length;
-    this.changes.set(key, { before, head: withHeadLinks(next, headLinks), savedHash });
+    this.changes.set(key, { previousHead, head: withHeadLinks(next, headLinks), savedHash });
   }
 
   /** Removes a superseded head from the content hashes and from its lease. */
   private replace(key: ByteString, head: Head, knownHash: RestoredChange['savedHash'] | undefined): void {
-    this.content.subtract(head.hashHigh, head.hashLow);
-    if (!this.isComplete) this.savedContent.subtract(...(knownHash ?? this.originalHash(key, head)));
-    const keys = this.leased.get(head.leaseId);
+    this.contentHash.subtract(head.hashHigh, head.hashLow);
+    if (!this.isComplete) this.savedContentHash.subtract(...(knownHash ?? this.originalHash(key, head)));
+    const keys = this.keysByLease.get(head.leaseId);
     keys?.delete(key);
-    if (keys?.size === 0) this.leased.delete(head.leaseId);
+    if (keys?.size === 0) this.keysByLease.delete(head.leaseId);
   }
 
   private originalHash(key: ByteString, head: Head): RestoredChange['savedHash'] {
@@ -286,8 +286,8 @@ export class RestoreWriter {
   }
 
   private attach(id: LeaseId, key: ByteString): void {
-    const keys = this.leased.get(id) ?? new Set();
-    this.leased.set(id, keys.add(key));
+    const keys = this.keysByLease.get(id) ?? new Set();
+    this.keysByLease.set(id, keys.add(key));
   }
 
   /** The state of a key before the batch. */
@@ -307,23 +307,23 @@ export class RestoreWriter {
   }
 
   private addTableRecord(key: ByteString, value: Uint8Array): void {
-    this.tables.add(...hashTableRecord(key, value));
+    this.tablesHash.add(...hashTableRecord(key, value));
     this.operations.push({ type: 'put', key, value });
     this.bytes += key.length + value.length;
   }
 
   /** Verifies the backup's revision and content hash after its last part. */
   private endVersions(): void {
-    const { saved, savedContent, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
-    checkContent(saved, lastRevision, savedContent);
+    const { saved, savedContentHash, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
+    checkContent(saved, lastRevision, savedContentHash);
     this.isComplete = true;
     // The revisions that delete leased keys get the time of the restore.
-    if (this.leased.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
+    if (this.keysByLease.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
   }
 }
 
-const none = [0, 0] as const;
-const deletion = {
+const zeroHash = [0, 0] as const;
+const tombstoneFields = {
   deleted: true,
   value: new Uint8Array(0),
   createRevision: 0,

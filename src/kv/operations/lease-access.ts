@@ -8,7 +8,7 @@ import type { ApplyContext } from '../apply-context.js';
 import type { LeaseId, PrincipalName } from '../commands.js';
 import type { Tables } from '../tables/index.js';
 import type { Lease, LeaseTable } from '../tables/leases.js';
-import { isOwner, isShared, mayUse } from '../tables/owner.js';
+import { isOwner, isSharedOwner, mayUse } from '../tables/owner.js';
 
 /**
  * Returns the lease check that one command uses to attach keys. While access control is on, it also checks
@@ -42,6 +42,6 @@ export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteSt
 }
 
 function mayControlLease(access: Tables['access'], lease: Lease, principal: PrincipalName | undefined): boolean {
-  if (!isShared(lease.owner)) return isOwner(lease.owner, principal);
+  if (!isSharedOwner(lease.owner)) return isOwner(lease.owner, principal);
   return coversKeys(access.permissions.of(principal)?.write, lease.keys);
 }

@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { WriteTxn } from '../write-txn.js';
 import type { ClientOperation, CachedResult, LeaderCommand } from '../commands.js';
-import type { Software } from '../format-level.js';
+import type { FormatSupport } from '../format-level.js';
 import type { Memtables } from '../memtables.js';
 import type { ApplyContext } from '../apply-context.js';
 import type { PendingNeed } from './prefetch.js';
@@ -17,7 +17,7 @@ export interface Scope {
   /** Already started for the current command. */
   readonly txn: WriteTxn;
   readonly tables: Tables;
-  readonly software: Software;
+  readonly software: FormatSupport;
 }
 
 export type Access = 'read' | 'write';

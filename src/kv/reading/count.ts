@@ -13,7 +13,7 @@ import { firstLinkBack, nextLinkBack } from '../records/version-record.js';
 import { recordsBytes, type StoreRecord } from '../store.js';
 import { wasCompactedDuringRead, sliceKeysMax } from './pages.js';
 import { revisionError } from './reads.js';
-import { isEmpty, isOneKey, scan, type Pace, type ScanSource } from './scan.js';
+import { isEmpty, isOneKey, scan, type Throttle, type ScanSource } from './scan.js';
 
 export interface CountQuery {
   readonly start: ByteString;
@@ -24,7 +24,7 @@ export interface CountQuery {
 }
 
 /** The number of keys at a revision. */
-export interface Counted {
+export interface CountResult {
   readonly revision: Revision;
   readonly count: number;
 }
@@ -38,8 +38,8 @@ const scanBatchBytes = 1_048_576;
 export function countKeys(
   source: ScanSource,
   query: CountQuery,
-  pace: Pace,
-  done: (error: Error | undefined, counted: Counted) => void,
+  pace: Throttle,
+  done: (error: Error | undefined, counted: CountResult) => void,
 ): void {
   const revision = query.revision === 0 ? source.newestRevision() : query.revision;
   const counter: KeyCounter = new KeyCounter(source, revision, pace, (error) => {
@@ -53,10 +53,10 @@ class KeyCounter {
   count = 0;
   private readonly source: ScanSource;
   private readonly revision: Revision;
-  private readonly pace: Pace;
+  private readonly pace: Throttle;
   private readonly done: Done;
 
-  constructor(source: ScanSource, revision: Revision, pace: Pace, done: Done) {
+  constructor(source: ScanSource, revision: Revision, pace: Throttle, done: Done) {
     this.source = source;
     this.revision = revision;
     this.pace = pace;

@@ -8,11 +8,11 @@ import type { ChangeRecord, KeySpan, Revision } from '../commands.js';
 import { isInSpan } from '../operations/transactions/walk.js';
 import { catchKvorumError } from '../records/failure.js';
 import { oldestLinkAfter, type SkipLink } from '../records/skip-list.js';
-import { subMax, type HistoryPosition, type Version } from '../records/schema.js';
-import { firstLinkBack, toRecord } from '../records/version-record.js';
+import { subRevisionMax, type HistoryPosition, type Version } from '../records/schema.js';
+import { firstLinkBack, toKeyRecord } from '../records/version-record.js';
 import { revisionError } from './reads.js';
 import { readSlice } from './revisions.js';
-import type { Pace, ScanSource } from './scan.js';
+import type { Throttle, ScanSource } from './scan.js';
 
 export interface KeyHistoryQuery {
   readonly key: ByteString;
@@ -50,7 +50,7 @@ const stepsMax = 16;
 const sliceBytes = 65_536;
 
 /** The changes of one key, the newest first. `done` is never called before this returns. */
-export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace: Pace, done: Done): void {
+export function readKeyHistory(source: ScanSource, query: KeyHistoryQuery, pace: Throttle, done: Done): void {
   const page = new Page(source, query);
   let last: Version | undefined;
   let nextBytes = 0;
@@ -107,19 +107,19 @@ function positionBefore(version: Version, revision: Revision, compacted: Revisio
 }
 
 /** The changes of a span, the oldest first. `done` is never called before this returns. */
-export function readChanges(source: ScanSource, query: ChangesQuery, pace: Pace, done: Done): void {
+export function readChanges(source: ScanSource, query: ChangesQuery, pace: Throttle, done: Done): void {
   const page = new Page(source, query);
   let position = query.after;
   const take = (version: Version): boolean => !isInSpan(version.key, query) || page.add(version);
   const proceed = (error: Error | undefined): void => {
     const { revision, sub } = query.after;
     // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.
-    const failure = error ?? page.rejection(sub === subMax ? revision : revision - 1);
+    const failure = error ?? page.rejection(sub === subRevisionMax ? revision : revision - 1);
     if (failure !== undefined || page.isOver) return page.finish(failure, done);
-    readSlice(source, position, page.revision, (rejection, { versions, reached }) => {
+    readSlice(source, position, page.revision, (rejection, { versions, endPosition }) => {
       if (rejection !== undefined) return page.finish(rejection, done);
-      position = reached;
-      if (versions.every(take) && isPastRevision(reached, page.revision)) page.end();
+      position = endPosition;
+      if (versions.every(take) && isPastRevision(endPosition, page.revision)) page.end();
       pace(proceed, query.bytesMax);
     });
   };
@@ -128,7 +128,7 @@ export function readChanges(source: ScanSource, query: ChangesQuery, pace: Pace,
 
 /** Whether the position is at or past the end of `revision`. */
 function isPastRevision({ revision: reached, sub }: HistoryPosition, revision: Revision): boolean {
-  return reached > revision || (reached === revision && sub === subMax);
+  return reached > revision || (reached === revision && sub === subRevisionMax);
 }
 
 class Page {
@@ -157,7 +157,7 @@ class Page {
       return false;
     }
     this.bytes += bytes;
-    this.changes.push({ ...toRecord(version), sub: version.sub, deleted: version.deleted });
+    this.changes.push({ ...toKeyRecord(version), sub: version.sub, deleted: version.deleted });
     return true;
   }
 

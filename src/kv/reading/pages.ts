@@ -5,8 +5,8 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import { toKeyOnly } from './reads.js';
-import { toRecord } from '../records/version-record.js';
-import { scan, type Pace, type ScanPlan, type ScanSource, type Visit } from './scan.js';
+import { toKeyRecord } from '../records/version-record.js';
+import { scan, type Throttle, type ScanPlan, type ScanSource, type Visit } from './scan.js';
 import type { Head, Version } from '../records/schema.js';
 
 export interface RangeQuery {
@@ -43,7 +43,7 @@ export const sliceKeysMax = 500;
 export function readPage(
   source: ScanSource,
   query: RangeQuery,
-  pace: Pace,
+  pace: Throttle,
   done: (error: Error | undefined, page: RangePage) => void,
 ): void {
   const page = new Page(source, query);
@@ -78,7 +78,7 @@ class Page {
     this.recordsMax = Math.min(query.limit, query.pageRecordsMax);
   }
 
-  plan(pace: Pace): ScanPlan {
+  plan(pace: Throttle): ScanPlan {
     const { start, end, reverse, keysOnly, pageBytesMax } = this.query;
     return {
       span: { start, end },
@@ -102,7 +102,7 @@ class Page {
       return false;
     }
     this.bytes += recordBytes;
-    this.records.push(keysOnly || version === undefined ? toKeyOnly(key, head) : toRecord(version));
+    this.records.push(keysOnly || version === undefined ? toKeyOnly(key, head) : toKeyRecord(version));
     return true;
   };
 

@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
 import type { Head } from '../records/schema.js';
-import { firstLinkBack, nextLinkBack, toRecord } from '../records/version-record.js';
+import { firstLinkBack, nextLinkBack, toKeyRecord } from '../records/version-record.js';
 
 const noBytes = new Uint8Array(0);
 
@@ -19,14 +19,14 @@ export function readAt(memtables: Memtables, key: ByteString, revision: Revision
   let position = firstLinkBack(head, revision);
   while (position.revision !== 0) {
     const version = memtables.version(key, position.revision, position.sub);
-    if (version.modRevision <= revision) return version.deleted ? undefined : toRecord(version);
+    if (version.modRevision <= revision) return version.deleted ? undefined : toKeyRecord(version);
     position = nextLinkBack(version, revision);
   }
   return undefined;
 }
 
 /** Marks a read that is too expensive to run synchronously. It must be scheduled and run in slices. */
-export type Heavy = 'heavy';
+export type HeavyRead = 'heavy';
 
 /** The number of versions that a synchronous read of a past revision may visit. */
 const stepsMax = 9;
@@ -40,7 +40,7 @@ export function readWithinBudget(
   key: ByteString,
   revision: Revision,
   bytesMax: number,
-): KeyRecord | undefined | Heavy {
+): KeyRecord | undefined | HeavyRead {
   const head = memtables.head(key);
   if (head === undefined) return undefined;
   if (head.modRevision <= revision) {
@@ -54,7 +54,7 @@ export function readWithinBudget(
     bytes += position.valueBytes;
     if (bytes > bytesMax) return 'heavy';
     const version = memtables.version(key, position.revision, position.sub);
-    if (version.modRevision <= revision) return version.deleted ? undefined : toRecord(version);
+    if (version.modRevision <= revision) return version.deleted ? undefined : toKeyRecord(version);
     position = nextLinkBack(version, revision);
   }
   return 'heavy';

@@ -4,22 +4,28 @@
 
 import type { KeyRecord, Revision } from '../commands.js';
 import { catchKvorumError } from '../records/failure.js';
-import { historyPage, parseHistoryKey, subMax, type HistoryPosition, type Version } from '../records/schema.js';
-import { decodeVersion, toRecord } from '../records/version-record.js';
+import {
+  historyPageRange,
+  parseHistoryKey,
+  subRevisionMax,
+  type HistoryPosition,
+  type Version,
+} from '../records/schema.js';
+import { decodeVersion, toKeyRecord } from '../records/version-record.js';
 import type { Memtables } from '../memtables.js';
 import { revisionError } from './reads.js';
 import type { ScanSource } from './scan.js';
 
 /** All versions after some position, through revision `through`. */
-export interface Revisions {
+export interface RevisionBatch {
   readonly versions: readonly Version[];
-  readonly through: Revision;
+  readonly throughRevision: Revision;
 }
 
 export interface HistorySlice {
   readonly versions: readonly Version[];
   /** The slice is complete up to this position. */
-  readonly reached: HistoryPosition;
+  readonly endPosition: HistoryPosition;
 }
 
 /** The number of in-memory versions read per slice. */
@@ -37,13 +43,13 @@ export function readSlice(
 ): void {
   // The memtables start at a revision boundary, and all earlier revisions are durable in the store.
   const inStore = Math.min(through, (memtables.historyFrom ?? Infinity) - 1);
-  if (position.revision > inStore || (position.revision === inStore && position.sub === subMax)) {
+  if (position.revision > inStore || (position.revision === inStore && position.sub === subRevisionMax)) {
     const versions = memtables.versionsAfterPosition(position, through, sliceRecords);
-    const reached = versions.length < sliceRecords ? revisionEnd(through) : lastPosition(versions, position);
-    store.fetchMany([], (error) => done(error, { versions, reached }));
+    const endPosition = versions.length < sliceRecords ? revisionEnd(through) : lastPosition(versions, position);
+    store.fetchMany([], (error) => done(error, { versions, endPosition }));
     return;
   }
-  store.fetchRange(historyPage(position, inStore), (error, records) => {
+  store.fetchRange(historyPageRange(position, inStore), (error, records) => {
     let versions: Version[] = [];
     const corruption = catchKvorumError(() => {
       versions = records.map(({ key, value }) => {
@@ -51,8 +57,8 @@ export function readSlice(
         return decodeVersion(value, undefined, revision, sub);
       });
     });
-    const reached = records.length === 0 ? revisionEnd(inStore) : lastPosition(versions, position);
-    done(error ?? corruption, { versions, reached });
+    const endPosition = records.length === 0 ? revisionEnd(inStore) : lastPosition(versions, position);
+    done(error ?? corruption, { versions, endPosition });
   });
 }
 
@@ -64,16 +70,16 @@ export function readRevisions(
   source: ScanSource,
   position: HistoryPosition,
   through: Revision,
-  done: (error: Error | undefined, found: Revisions) => void,
+  done: (error: Error | undefined, found: RevisionBatch) => void,
 ): void {
   const found: Version[] = [];
   const read = (from: HistoryPosition): void => {
-    readSlice(source, from, through, (error, { versions, reached }) => {
+    readSlice(source, from, through, (error, { versions, endPosition }) => {
       const failure = error ?? compactedSince(source, position);
-      if (failure !== undefined) return done(failure, { versions: [], through: position.revision });
+      if (failure !== undefined) return done(failure, { versions: [], throughRevision: position.revision });
       for (const version of versions) found.push(version);
-      const complete = completeRevisions(found, reached);
-      if (complete === undefined) read(reached);
+      const complete = completeRevisions(found, endPosition);
+      if (complete === undefined) read(endPosition);
       else done(undefined, complete);
     });
   };
@@ -81,7 +87,7 @@ export function readRevisions(
 }
 
 /** The next revisions after `after`, up to about one slice, or `undefined` if they are not in memory. */
-export function revisionsInMemory(memtables: Memtables, after: Revision, through: Revision): Revisions | undefined {
+export function revisionsInMemory(memtables: Memtables, after: Revision, through: Revision): RevisionBatch | undefined {
   if (after < through && after + 1 < (memtables.historyFrom ?? Infinity)) return undefined;
   for (let limit = sliceRecords; ; limit *= 2) {
     const versions = memtables.versionsAfterPosition(revisionEnd(after), through, limit);
@@ -96,14 +102,14 @@ export function previousRecord(memtables: Memtables, version: Version): KeyRecor
   const { key, deleted, createRevision, modRevision, previousRevision, previousSub } = version;
   // A creation is preceded by nothing, or by a tombstone that may be gone.
   if (!deleted && createRevision === modRevision) return undefined;
-  return toRecord(memtables.version(key, previousRevision, previousSub));
+  return toKeyRecord(memtables.version(key, previousRevision, previousSub));
 }
 
 /** Drops the last revision if it may be incomplete. Returns `undefined` if no complete revision remains. */
-function completeRevisions(versions: readonly Version[], reached: HistoryPosition): Revisions | undefined {
-  if (reached.sub === subMax) return { versions, through: reached.revision };
+function completeRevisions(versions: readonly Version[], reached: HistoryPosition): RevisionBatch | undefined {
+  if (reached.sub === subRevisionMax) return { versions, throughRevision: reached.revision };
   const first = versions.findIndex(({ modRevision }) => modRevision === reached.revision);
-  return first <= 0 ? undefined : { versions: versions.slice(0, first), through: reached.revision - 1 };
+  return first <= 0 ? undefined : { versions: versions.slice(0, first), throughRevision: reached.revision - 1 };
 }
 
 /**
@@ -112,12 +118,12 @@ function completeRevisions(versions: readonly Version[], reached: HistoryPositio
  * inside it.
  */
 function compactedSince(source: ScanSource, { revision, sub }: HistoryPosition): Error | undefined {
-  const from = sub === subMax ? revision : revision - 1;
+  const from = sub === subRevisionMax ? revision : revision - 1;
   return revisionError(from, source.newestRevision(), source.prunedRevision());
 }
 
 function revisionEnd(revision: Revision): HistoryPosition {
-  return { revision, sub: subMax };
+  return { revision, sub: subRevisionMax };
 }
 
 function lastPosition(versions: readonly Version[], otherwise: HistoryPosition): HistoryPosition {

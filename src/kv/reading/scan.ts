@@ -3,7 +3,7 @@
 // following each key's history; the size of each version is known before it is read.
 //
 // A scan holds at most one slice in memory, pins a memtable only for the merge that needs it, and continues
-// only when its `Pace` callback allows.
+// only when its `Throttle` callback allows.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Done } from '../../base/env.js';
@@ -21,7 +21,7 @@ import { revisionError } from './reads.js';
  * next slice reads. It must call `proceed` exactly once and asynchronously: without an error to continue, or
  * with one to abort the read.
  */
-export type Pace = (proceed: Done, bytes: number) => void;
+export type Throttle = (proceed: Done, bytes: number) => void;
 
 export interface ScanPlan {
   readonly span: KeySpan;
@@ -33,7 +33,7 @@ export interface ScanPlan {
   readonly sliceKeys: number;
   /** Key and value bytes to read per slice. A single larger version is allowed. */
   readonly batchBytes: number;
-  readonly pace: Pace;
+  readonly pace: Throttle;
 }
 
 /** What a scan needs from the state machine. */
@@ -55,7 +55,7 @@ export interface ScanSource {
 export type Visit = (key: ByteString, head: Head, version: Version | undefined) => boolean;
 
 /** The progress of resolving one key to its version at the plan's revision. */
-interface Step {
+interface KeyResolution {
   readonly key: ByteString;
   readonly head: Head;
   /**
@@ -67,7 +67,7 @@ interface Step {
   nextValueBytes: number;
   version: Version | undefined;
   /** The key did not exist at the revision. */
-  absent: boolean;
+  isAbsent: boolean;
 }
 
 /** Keys resolved at a time. */
@@ -95,7 +95,7 @@ class Scan {
   private readonly visit: Visit;
   private readonly done: Done;
   /** The part of the span that remains to be fetched. */
-  private remaining: KeySpan;
+  private remainingSpan: KeySpan;
   private candidates: readonly Candidate[] = [];
   private position = 0;
   private finished = false;
@@ -105,35 +105,35 @@ class Scan {
     this.plan = plan;
     this.visit = visit;
     this.done = done;
-    this.remaining = plan.span;
+    this.remainingSpan = plan.span;
   }
 
   begin(): void {
     const rejection = this.rejection();
-    if (rejection !== undefined || isEmpty(this.remaining)) {
+    if (rejection !== undefined || isEmpty(this.remainingSpan)) {
       // Go through the store so that the callback is asynchronous here too.
       this.source.store.fetchMany([], (error) => this.finish(error ?? rejection));
       return;
     }
-    if (isOneKey(this.remaining)) this.pause(() => this.lookUp());
+    if (isOneKey(this.remainingSpan)) this.pause(() => this.lookUp());
     else this.fetchSlice();
   }
 
   /** Reads a single key like a point read. Its state is usually cached, and an iterator would cost more. */
   private lookUp(): void {
     const { memtables } = this.source;
-    const key = this.remaining.start;
+    const key = this.remainingSpan.start;
     const version = memtables.versionInMemory(key);
     const head = version ?? memtables.head(key);
     this.candidates = head === undefined ? [] : [{ key, head, version }];
-    this.remaining = emptySpan;
+    this.remainingSpan = emptySpan;
     this.resolveBatch();
   }
 
   private fetchSlice(): void {
     const { store, memtables } = this.source;
     const { sliceKeys, reverse, revision } = this.plan;
-    const { start, end } = this.remaining;
+    const { start, end } = this.remainingSpan;
     const hold = memtables.openHold();
     // A key that existed at the scan's revision may have been deleted since, so that the store has only its
     // tombstone. Deletions that are not flushed yet, and future ones, stay in the memtables while the hold is
@@ -159,39 +159,47 @@ class Scan {
 
   private merge(live: readonly StoreRecord[], tombstones: readonly StoreRecord[]): void {
     const { sliceKeys, reverse } = this.plan;
-    const { remaining } = this;
-    const { covered, candidates } = this.source.memtables.merge(remaining, sliceKeys, reverse, live, tombstones);
+    const { remainingSpan } = this;
+    const { coveredSpan, candidates } = this.source.memtables.merge(
+      remainingSpan,
+      sliceKeys,
+      reverse,
+      live,
+      tombstones,
+    );
     this.candidates = reverse ? candidates.reverse() : candidates;
     this.position = 0;
-    if (reverse) this.remaining = { start: remaining.start, end: covered.start };
-    else this.remaining = covered.end === undefined ? emptySpan : { start: covered.end, end: remaining.end };
+    if (reverse) this.remainingSpan = { start: remainingSpan.start, end: coveredSpan.start };
+    else
+      this.remainingSpan =
+        coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: remainingSpan.end };
   }
 
   private resolveBatch(): void {
-    const batch: Step[] = [];
+    const batch: KeyResolution[] = [];
     while (this.position < this.candidates.length && batch.length < batchKeys) {
       const step = this.firstStep(this.candidates[this.position++] as Candidate);
-      if (!step.absent) batch.push(step);
+      if (!step.isAbsent) batch.push(step);
     }
     this.walkBack(batch);
   }
 
-  private firstStep({ key, head, version }: Candidate): Step {
-    const step: Step = {
+  private firstStep({ key, head, version }: Candidate): KeyResolution {
+    const step: KeyResolution = {
       key,
       head,
       nextRevision: 0,
       nextSub: 0,
       nextValueBytes: 0,
       version: undefined,
-      absent: false,
+      isAbsent: false,
     };
     if (head.modRevision > this.plan.revision) {
       const first = firstLinkBack(head, this.plan.revision);
       if (version === undefined || first.revision !== head.modRevision) setNextRead(step, first);
       else this.take(step, version);
     } else if (head.deleted) {
-      step.absent = true;
+      step.isAbsent = true;
     } else if (version !== undefined) {
       step.version = version;
     } else if (this.plan.requiredData === 'values') {
@@ -201,19 +209,19 @@ class Scan {
   }
 
   /** Handles a version of the step's key: it is either the wanted one or points to an older one. */
-  private take(step: Step, version: Version): void {
+  private take(step: KeyResolution, version: Version): void {
     if (version.modRevision > this.plan.revision) {
       setNextRead(step, nextLinkBack(version, this.plan.revision));
-      step.absent = step.nextRevision === 0;
+      step.isAbsent = step.nextRevision === 0;
       return;
     }
     step.nextRevision = 0;
-    step.absent = version.deleted;
+    step.isAbsent = version.deleted;
     step.version = version;
   }
 
   /** Follows the history of each key in the batch back until none is newer than the plan's revision. */
-  private walkBack(batch: readonly Step[]): void {
+  private walkBack(batch: readonly KeyResolution[]): void {
     const newer = batch.filter(({ nextRevision }) => nextRevision > this.plan.revision);
     if (newer.length === 0) return this.readFrom(batch, 0);
     const chunk = newer.slice(0, this.countFitting(newer));
@@ -227,7 +235,7 @@ class Scan {
   }
 
   /** How many of the steps fit in one read; at least one. */
-  private countFitting(steps: readonly Step[]): number {
+  private countFitting(steps: readonly KeyResolution[]): number {
     let bytes = 0;
     for (const [at, step] of steps.entries()) {
       bytes += step.nextValueBytes + step.key.length;
@@ -236,7 +244,7 @@ class Scan {
     return steps.length;
   }
 
-  private readSynchronously(steps: readonly Step[], bytesMax: number): void {
+  private readSynchronously(steps: readonly KeyResolution[], bytesMax: number): void {
     let bytes = 0;
     let reads = 0;
     for (const step of steps) {
@@ -250,9 +258,9 @@ class Scan {
     }
   }
 
-  private fetchVersions(steps: readonly Step[], proceed: () => void): void {
+  private fetchVersions(steps: readonly KeyResolution[], proceed: () => void): void {
     const { store, memtables } = this.source;
-    const missing: Step[] = [];
+    const missing: KeyResolution[] = [];
     for (const step of steps) {
       const version = memtables.versionAtInMemory(step.nextRevision, step.nextSub);
       if (version === undefined) missing.push(step);
@@ -271,7 +279,7 @@ class Scan {
   }
 
   /** Only the current version can be verified against the head. Tombstones and older versions cannot. */
-  private accept(step: Step, version: Version): void {
+  private accept(step: KeyResolution, version: Version): void {
     const isCurrent = !step.head.deleted && version.modRevision === step.head.modRevision;
     this.take(step, isCurrent ? verifyAgainstHead(step.head, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
@@ -279,12 +287,12 @@ class Scan {
   }
 
   /** Reads the versions that the visitor needs, one bounded chunk at a time, and delivers them. */
-  private readFrom(batch: readonly Step[], from: number): void {
-    const wanted: Step[] = [];
+  private readFrom(batch: readonly KeyResolution[], from: number): void {
+    const wanted: KeyResolution[] = [];
     let to = from;
     let bytes = 0;
     for (; to < batch.length; to++) {
-      const step = batch[to] as Step;
+      const step = batch[to] as KeyResolution;
       if (!this.mustRead(step)) continue;
       bytes += step.nextValueBytes + step.key.length;
       if (wanted.length > 0 && bytes > this.plan.batchBytes) break;
@@ -297,16 +305,16 @@ class Scan {
     else read();
   }
 
-  private mustRead({ nextRevision, nextValueBytes, absent }: Step): boolean {
-    if (absent || nextRevision === 0) return false;
+  private mustRead({ nextRevision, nextValueBytes, isAbsent }: KeyResolution): boolean {
+    if (isAbsent || nextRevision === 0) return false;
     // A version with a non-empty value is not a tombstone, which is all that a count needs to know.
     return this.plan.requiredData !== 'nothing' || nextValueBytes === 0;
   }
 
-  private deliver(batch: readonly Step[], from: number, to: number): void {
+  private deliver(batch: readonly KeyResolution[], from: number, to: number): void {
     for (let at = from; at < to; at++) {
-      const step = batch[at] as Step;
-      if (step.absent) continue;
+      const step = batch[at] as KeyResolution;
+      if (step.isAbsent) continue;
       const { version } = step;
       // Do not retain delivered versions.
       step.version = undefined;
@@ -314,7 +322,7 @@ class Scan {
     }
     if (to < batch.length) return this.readFrom(batch, to);
     const isDone = this.position >= this.candidates.length;
-    if (isDone && isEmpty(this.remaining)) return this.finish(undefined);
+    if (isDone && isEmpty(this.remainingSpan)) return this.finish(undefined);
     this.pause(() => (isDone ? this.fetchSlice() : this.resolveBatch()));
   }
 
@@ -361,14 +369,14 @@ class Scan {
   }
 }
 
-function setNextRead(step: Step, { revision, sub, valueBytes }: SkipLink): void {
+function setNextRead(step: KeyResolution, { revision, sub, valueBytes }: SkipLink): void {
   step.nextRevision = revision;
   step.nextSub = sub;
   step.nextValueBytes = valueBytes;
 }
 
 /** The number of bytes needed to read the next version of each step. */
-function bytesToRead(steps: readonly Step[]): number {
+function bytesToRead(steps: readonly KeyResolution[]): number {
   return steps.reduce((bytes, { key, nextValueBytes }) => bytes + key.length + nextValueBytes, 0);
 }
 

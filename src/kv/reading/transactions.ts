@@ -21,7 +21,7 @@ import { KeyCount } from '../operations/transactions/key-count.js';
 import { sequentialKey } from '../operations/transactions/sequential-keys.js';
 import { isSpan, isInSpan, executedSteps, writesValue, type PlainStep } from '../operations/transactions/walk.js';
 import type { RangePage, RangeQuery } from './pages.js';
-import type { Heavy } from './reads.js';
+import type { HeavyRead } from './reads.js';
 
 /** The result of any step other than a plain put or `readable`. */
 export interface StepResult {
@@ -37,7 +37,7 @@ export interface StepResult {
 export type ReadCoroutine<T> = Generator<RangeQuery, T, RangePage>;
 
 /** Reads a key synchronously at a revision of 1 or more, or returns `'heavy'`. */
-export type SyncRead = (key: ByteString, revision: Revision) => KeyRecord | undefined | Heavy;
+export type SyncRead = (key: ByteString, revision: Revision) => KeyRecord | undefined | HeavyRead;
 
 const pageRecordsMax = 1_000;
 
@@ -57,7 +57,7 @@ export function* readStepResults(
   // The revision before the transaction is normally `revision - 1`. It is `revision` itself if the
   // transaction wrote nothing, or if the result has no path and so belongs to another kind of write.
   const before = count === 0 || path === undefined ? revision : revision - 1;
-  const results = new Results(before, revision, new Reader(readNow), verifiesDeletes);
+  const results = new StepResultReader(before, revision, new Reader(readNow), verifiesDeletes);
   return yield* results.readResults(executedSteps(operation, path ?? ''));
 }
 
@@ -81,7 +81,7 @@ export function* readTransaction(
   };
   yield* reach(operation);
   budget.isReadingResults = true;
-  const results = yield* new Results(revision, revision, reader).readResults(executedSteps(operation, path));
+  const results = yield* new StepResultReader(revision, revision, reader).readResults(executedSteps(operation, path));
   return { path, results };
 }
 
@@ -102,7 +102,7 @@ function* evaluate(reader: Reader, compare: Compare, revision: Revision): ReadCo
   return true;
 }
 
-type Selection = Omit<RangeStep, 'kind'>;
+type RangeStepOptions = Omit<RangeStep, 'kind'>;
 
 /**
  * Enforces the read limits for a read-only transaction. A transaction that writes has its reads counted
@@ -119,7 +119,7 @@ class Budget {
     if (this.isReadingResults) this.count.addReturned(1);
     this.bytes += record.key.length + record.value.length;
     const { commandKeysMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
-    if (!this.count.isOver && this.bytes <= transactionReadBytesMax) return;
+    if (!this.count.isOverLimit && this.bytes <= transactionReadBytesMax) return;
     throw new KvorumError(
       'TOO_LARGE',
       `the transaction reads more than its limits of ${commandKeysMax} keys, ${transactionKeyUsesMax} uses of keys and ${transactionReadBytesMax} bytes; read less`,
@@ -151,7 +151,7 @@ class Reader {
 
   /** The first records of a span that pass `isWanted`, and whether there are more. */
   *span(
-    selection: Selection,
+    selection: RangeStepOptions,
     revision: Revision,
     isWanted: (key: ByteString, record: KeyRecord) => boolean,
   ): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
@@ -180,13 +180,13 @@ class Reader {
   }
 }
 
-class Results {
+class StepResultReader {
   private readonly previousRevision: Revision;
-  private readonly after: Revision;
+  private readonly commitRevision: Revision;
   private readonly reader: Reader;
   private readonly verifiesDeletes: boolean;
-  private readonly put = new Set<ByteString>();
-  private readonly deleted = new Set<ByteString>();
+  private readonly putKeys = new Set<ByteString>();
+  private readonly deletedKeys = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
   /** The number of keys that the steps so far have changed, which is the position of the next one. */
   private changedCount = 0;
@@ -194,7 +194,7 @@ class Results {
   constructor(before: Revision, after: Revision, reader: Reader, verifiesDeletes = false) {
     this.verifiesDeletes = verifiesDeletes;
     this.previousRevision = before;
-    this.after = after;
+    this.commitRevision = after;
     this.reader = reader;
   }
 
@@ -211,28 +211,28 @@ class Results {
   private *readStepResult(step: PlainStep): ReadCoroutine<StepResult | undefined> {
     switch (step.kind) {
       case 'put':
-        this.put.add(step.key);
+        this.putKeys.add(step.key);
         return undefined;
       case 'mutate':
-        this.put.add(step.key);
-        return { count: 0, more: false, records: yield* this.reader.key(step.key, this.after) };
+        this.putKeys.add(step.key);
+        return { count: 0, more: false, records: yield* this.reader.key(step.key, this.commitRevision) };
       case 'putStamped':
         return { count: 0, more: false, records: [this.stampedRecord(step)] };
       case 'delete': {
         const { key } = step;
         let count = this.isDeleted(key) ? 0 : (yield* this.reader.key(key, this.previousRevision, true)).length;
-        if (count > 0 && this.verifiesDeletes) count -= (yield* this.reader.key(key, this.after, true)).length;
-        this.deleted.add(key);
+        if (count > 0 && this.verifiesDeletes) count -= (yield* this.reader.key(key, this.commitRevision, true)).length;
+        this.deletedKeys.add(key);
         return { count, more: false, records: [] };
       }
       case 'deleteRange': {
         let count = yield* this.countOlderKeys(step, this.previousRevision);
-        if (count > 0 && this.verifiesDeletes) count -= yield* this.countOlderKeys(step, this.after);
+        if (count > 0 && this.verifiesDeletes) count -= yield* this.countOlderKeys(step, this.commitRevision);
         this.deletedSpans.push(step);
         return { count, more: false, records: [] };
       }
       case 'get': {
-        const revision = this.put.has(step.key) ? this.after : this.previousRevision;
+        const revision = this.putKeys.has(step.key) ? this.commitRevision : this.previousRevision;
         const records = this.isDeleted(step.key) ? [] : yield* this.reader.key(step.key, revision);
         return { count: 0, more: false, records };
       }
@@ -261,20 +261,20 @@ class Results {
    * the earlier steps, without a read.
    */
   private stampedRecord({ prefix, value, leaseId = 0 }: Extract<PlainStep, { kind: 'putStamped' }>): KeyRecord {
-    const key = sequentialKey(prefix, this.after, this.changedCount);
-    this.put.add(key);
-    return { key, value, createRevision: this.after, modRevision: this.after, version: 1, leaseId };
+    const key = sequentialKey(prefix, this.commitRevision, this.changedCount);
+    this.putKeys.add(key);
+    return { key, value, createRevision: this.commitRevision, modRevision: this.commitRevision, version: 1, leaseId };
   }
 
   /** Merges the prior records that earlier steps did not touch with the records that they put. */
   private *range(step: RangeStep): ReadCoroutine<{ records: KeyRecord[]; more: boolean }> {
     const { limit, reverse, keysOnly } = step;
-    const isOld = (key: ByteString) => !this.put.has(key) && !this.isDeleted(key);
+    const isOld = (key: ByteString) => !this.putKeys.has(key) && !this.isDeleted(key);
     const { records, more } = yield* this.reader.span(step, this.previousRevision, isOld);
-    const own = [...this.put].filter((key) => isInSpan(key, step));
+    const own = [...this.putKeys].filter((key) => isInSpan(key, step));
     if (own.length === 0) return { records, more };
     for (const key of own) {
-      for (const record of yield* this.reader.key(key, this.after)) {
+      for (const record of yield* this.reader.key(key, this.commitRevision)) {
         records.push(keysOnly ? { ...record, value: record.value.subarray(0, 0) } : record);
       }
     }
@@ -283,6 +283,6 @@ class Results {
   }
 
   private isDeleted(key: ByteString): boolean {
-    return this.deleted.has(key) || this.deletedSpans.some((span) => isInSpan(key, span));
+    return this.deletedKeys.has(key) || this.deletedSpans.some((span) => isInSpan(key, span));
   }
 }

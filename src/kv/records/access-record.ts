@@ -12,7 +12,7 @@ import { AccessReader, AccessWriter } from '../access/encoding.js';
 import type { AccessState, Role, Token, User } from '../access/model.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
 import type { RecordKind } from './record-kind.js';
-import { accessPrefix, checksumError, corrupt } from './schema.js';
+import { accessPrefix, checksumError, corruptRecordError } from './schema.js';
 
 export type AccessItem =
   | { readonly kind: 'role'; readonly role: Role }
@@ -20,14 +20,14 @@ export type AccessItem =
   | { readonly kind: 'token'; readonly token: Token }
   | { readonly kind: 'user'; readonly user: User };
 
-const keyLetters = { role: 'r', state: 's', token: 't', user: 'u' } as const;
+const keyLetterByKind = { role: 'r', state: 's', token: 't', user: 'u' } as const;
 
 /** `name` is the name of a user or role, or the id of a token. */
 export function accessKey(kind: AccessItem['kind'], name = ''): ByteString {
-  return accessPrefix + keyLetters[kind] + name;
+  return accessPrefix + keyLetterByKind[kind] + name;
 }
 
-export function keyOfItem(item: AccessItem): ByteString {
+export function itemStoreKey(item: AccessItem): ByteString {
   switch (item.kind) {
     case 'role':
       return accessKey('role', item.role.name);
@@ -42,7 +42,7 @@ export function keyOfItem(item: AccessItem): ByteString {
   }
 }
 
-function write(into: AccessWriter, item: AccessItem): AccessWriter {
+function writeItem(into: AccessWriter, item: AccessItem): AccessWriter {
   switch (item.kind) {
     case 'role':
       return into.role(item.role);
@@ -60,13 +60,13 @@ function write(into: AccessWriter, item: AccessItem): AccessWriter {
   }
 }
 
-function read(from: AccessReader, letter: string | undefined): AccessItem | undefined {
-  if (letter === keyLetters.role) return { kind: 'role', role: from.role() };
-  if (letter === keyLetters.token) return { kind: 'token', token: from.token() };
-  if (letter === keyLetters.user) {
+function readItem(from: AccessReader, letter: string | undefined): AccessItem | undefined {
+  if (letter === keyLetterByKind.role) return { kind: 'role', role: from.role() };
+  if (letter === keyLetterByKind.token) return { kind: 'token', token: from.token() };
+  if (letter === keyLetterByKind.user) {
     return { kind: 'user', user: { ...from.user(), passwordHash: from.passwordHash() } };
   }
-  if (letter !== keyLetters.state) return undefined;
+  if (letter !== keyLetterByKind.state) return undefined;
   const isEnabled = from.uint(1, 1) === 1;
   return { kind: 'state', state: { isEnabled, version: from.uint(8), accessRevision: from.uint(8) } };
 }
@@ -78,20 +78,20 @@ function decodeItem(storeKey: ByteString, record: Uint8Array): AccessItem {
   const from = new AccessReader(asBuffer(record), 0, end);
   let item: AccessItem | undefined;
   try {
-    item = read(from, storeKey[accessPrefix.length]);
+    item = readItem(from, storeKey[accessPrefix.length]);
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
-    throw corrupt(storeKey, `cannot be decoded: ${error.message}`);
+    throw corruptRecordError(storeKey, `cannot be decoded: ${error.message}`);
   }
-  if (item !== undefined && from.at === end && keyOfItem(item) === storeKey) return item;
-  throw corrupt(storeKey, 'does not hold the access item that its key names');
+  if (item !== undefined && from.offset === end && itemStoreKey(item) === storeKey) return item;
+  throw corruptRecordError(storeKey, 'does not hold the access item that its key names');
 }
 
 export const accessRecord: RecordKind<AccessItem> = {
-  keys: accessPrefix,
-  inSnapshot: 'table',
+  keyOrPrefix: accessPrefix,
+  snapshotRole: 'table',
   encode: (item) => {
-    const { bytes } = write(new AccessWriter(), item);
+    const { bytes } = writeItem(new AccessWriter(), item);
     return writeChecksum(Buffer.from(bytes + '\0'.repeat(checksumBytes), 'latin1'));
   },
   decode: decodeItem,

@@ -10,13 +10,16 @@ export type SnapshotRole = 'history' | 'table' | 'end' | 'derived' | 'local';
 
 export interface RecordKind<T> {
   /** The key of a single record or, if it ends in `/`, the prefix of all records of this kind. */
-  readonly keys: ByteString;
-  readonly inSnapshot: SnapshotRole;
+  readonly keyOrPrefix: ByteString;
+  readonly snapshotRole: SnapshotRole;
   encode(value: T): Uint8Array;
   /** Throws CORRUPT if the record is malformed or fails its checksum. */
   decode(storeKey: ByteString, record: Uint8Array): T;
 }
 
-export function isRecordOfKind({ keys }: Pick<RecordKind<unknown>, 'keys'>, storeKey: ByteString): boolean {
-  return keys.endsWith('/') ? storeKey.startsWith(keys) : storeKey === keys;
+export function isRecordOfKind(
+  { keyOrPrefix }: Pick<RecordKind<unknown>, 'keyOrPrefix'>,
+  storeKey: ByteString,
+): boolean {
+  return keyOrPrefix.endsWith('/') ? storeKey.startsWith(keyOrPrefix) : storeKey === keyOrPrefix;
 }

@@ -94,10 +94,10 @@ export interface AppliedRecord {
   readonly appliedIndex: number;
   /** The term of that entry. */
   readonly term: number;
-  readonly stateHigh: number;
-  readonly stateLow: number;
-  readonly contentHigh: number;
-  readonly contentLow: number;
+  readonly stateHashHigh: number;
+  readonly stateHashLow: number;
+  readonly contentHashHigh: number;
+  readonly contentHashLow: number;
   /** The revision of the last write; 0 before the first. */
   readonly revision: Revision;
   /** The latest timestamps of the applied entries. */
@@ -106,8 +106,8 @@ export interface AppliedRecord {
   /** The state's format level, which decides which commands take effect (format-level.ts). */
   readonly formatLevel: number;
   /** The sum of the hashes of all table records. */
-  readonly tablesHigh: number;
-  readonly tablesLow: number;
+  readonly tablesHashHigh: number;
+  readonly tablesHashLow: number;
   /** The oldest readable revision; 0 if nothing is compacted. */
   readonly compactedRevision: Revision;
   /** The estimated size of all versions and tombstones ever superseded. */
@@ -124,18 +124,18 @@ export function prunedRevisionOf({ compactedRevision, keepsCompactedChanges }: A
 }
 
 /**
- * The progress of garbage collection in a store. Tombstones and versions superseded through revision `doneThrough`
- * are gone. Those superseded after `doneThrough` and through `startedThrough` are either all gone or all present.
+ * The progress of garbage collection in a store. Tombstones and versions superseded through revision `doneThroughRevision`
+ * are gone. Those superseded after `doneThroughRevision` and through `startedThroughRevision` are either all gone or all present.
  */
 export interface GcProgress {
-  readonly startedThrough: Revision;
-  readonly doneThrough: Revision;
+  readonly startedThroughRevision: Revision;
+  readonly doneThroughRevision: Revision;
 }
 
 /** How much of a snapshot has been received, and the content hash of its live records so far. */
 export interface StagingRecord extends HistoryPosition {
-  readonly contentHigh: number;
-  readonly contentLow: number;
+  readonly contentHashHigh: number;
+  readonly contentHashLow: number;
   /** The garbage collection progress of the received history. */
   readonly gcProgress: GcProgress;
   /** A lower bound of the compacted revision at the time the received records were written. */
@@ -149,7 +149,7 @@ export interface HistoryPosition {
 }
 
 /** The largest position within a revision. */
-export const subMax = 0xffff_ffff;
+export const subRevisionMax = 0xffff_ffff;
 
 export const appliedKey: ByteString = 'M/applied';
 export const stagingKey: ByteString = 'M/staging';
@@ -173,17 +173,17 @@ const tombstoneEnd = 'T0';
 
 const prefixLength = 2;
 // Sizes without head links and checksum.
-const liveBytes = 56;
-const tombstoneBytes = 20;
+const liveRecordBytes = 56;
+const tombstoneRecordBytes = 20;
 /** The encoded size of a head link. */
 export const skipLinkBytes = 16;
 /** The length of the applied record, by its version. */
-const appliedBytes: Readonly<Record<number, number | undefined>> = {
+const appliedRecordBytesByVersion: Readonly<Record<number, number | undefined>> = {
   [plainFormatVersion]: 72 + checksumBytes,
   [storeFormatVersion]: 88 + checksumBytes,
   [flaggedFormatVersion]: 92 + checksumBytes,
 };
-const stagingBytes = 48 + checksumBytes;
+const stagingRecordBytes = 48 + checksumBytes;
 const gcProgressBytes = 16 + checksumBytes;
 const versionKeyLength = 14;
 
@@ -264,14 +264,14 @@ export function prefixRange(prefix: ByteString, after: ByteString, limit: number
 }
 
 /** History after a position, through revision `through`. */
-export function historyAfter({ revision, sub }: HistoryPosition, through: Revision, limit: number): StoreRange {
+export function historyRangeAfter({ revision, sub }: HistoryPosition, through: Revision, limit: number): StoreRange {
   const end = versionKey(through + 1, 0);
   return { start: `${versionKey(revision, sub)}\x00`, end, limit, reverse: false };
 }
 
-/** Like `historyAfter`, with a byte limit per page. Only an empty page marks the end. */
-export function historyPage(position: HistoryPosition, through: Revision): StoreRange {
-  return { ...historyAfter(position, through, historyPageRecords), bytesMax: historyPageBytes };
+/** Like `historyRangeAfter`, with a byte limit per page. Only an empty page marks the end. */
+export function historyPageRange(position: HistoryPosition, through: Revision): StoreRange {
+  return { ...historyRangeAfter(position, through, historyPageRecords), bytesMax: historyPageBytes };
 }
 
 /** Decoding one page takes about two milliseconds. */
@@ -285,7 +285,7 @@ export function historyEnd(through: HistoryPosition | undefined): StoreRange {
 }
 
 /** Finds the first record outside history, to test whether the store holds any state. */
-export const stateStart: StoreRange = { start: 'L/', end: 'V/', limit: 1, reverse: false };
+export const firstStateRecordRange: StoreRange = { start: 'L/', end: 'V/', limit: 1, reverse: false };
 
 // Record encodings. All are big endian and end with a checksum (checksum.ts).
 
@@ -301,7 +301,7 @@ export function encodeLive(head: Head): Uint8Array {
 
 /** The number of bytes that `writeHead` writes. */
 export function headBytes({ headLinks }: Head): number {
-  return liveBytes + skipLinkBytes * headLinks.length;
+  return liveRecordBytes + skipLinkBytes * headLinks.length;
 }
 
 /** Writes an `L/` record without its checksum. In memory, tombstones use the same layout with version 0. */
@@ -315,7 +315,7 @@ export function writeHead(target: Buffer, head: Head, at: number): void {
   putUint32(target, head.hashHigh, at + 40);
   putUint32(target, head.hashLow, at + 44);
   putUint64(target, head.historyLength, at + 48);
-  writeSkipLinks(target, head.headLinks, at + liveBytes);
+  writeSkipLinks(target, head.headLinks, at + liveRecordBytes);
 }
 
 /** Reads what `writeHead` wrote. It verifies nothing, so the bytes must not have left this process. */
@@ -333,14 +333,14 @@ export function readHead(source: Buffer, at: number): Head {
     hashHigh: int32At(source, at + 40),
     hashLow: int32At(source, at + 44),
     historyLength,
-    headLinks: readSkipLinks(source, headLinkCount(historyLength), at + liveBytes, livePrefix),
+    headLinks: readSkipLinks(source, headLinkCount(historyLength), at + liveRecordBytes, livePrefix),
   };
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
 export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
   const bytes = asBuffer(record);
-  const { historyLength, headLinks } = readHistory(bytes, liveBytes, storeKey);
+  const { historyLength, headLinks } = readHistory(bytes, liveRecordBytes, storeKey);
   return {
     deleted: false,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -358,18 +358,18 @@ export function decodeLive(record: Uint8Array, storeKey: ByteString): Head {
 
 /** u64 modRevision, u32 sub, u64 historyLength, head links. */
 export function encodeTombstone(head: Head): Uint8Array {
-  const bytes = Buffer.allocUnsafe(tombstoneBytes + skipLinkBytes * head.headLinks.length + checksumBytes);
+  const bytes = Buffer.allocUnsafe(tombstoneRecordBytes + skipLinkBytes * head.headLinks.length + checksumBytes);
   putUint64(bytes, head.modRevision, 0);
   bytes.writeUInt32BE(head.sub, 8);
   putUint64(bytes, head.historyLength, 12);
-  writeSkipLinks(bytes, head.headLinks, tombstoneBytes);
+  writeSkipLinks(bytes, head.headLinks, tombstoneRecordBytes);
   return writeChecksum(bytes);
 }
 
 /** Throws CORRUPT. `storeKey` is for the message. */
 export function decodeTombstone(record: Uint8Array, storeKey: ByteString): Head {
   const bytes = asBuffer(record);
-  const { historyLength, headLinks } = readHistory(bytes, tombstoneBytes, storeKey);
+  const { historyLength, headLinks } = readHistory(bytes, tombstoneRecordBytes, storeKey);
   return {
     deleted: true,
     modRevision: readNumber(bytes, 0, storeKey),
@@ -422,23 +422,23 @@ function readHistory(
 ): Pick<Head, 'historyLength' | 'headLinks'> {
   const leastBytes = fixedBytes + checksumBytes;
   if (bytes.length < leastBytes) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, not ${leastBytes} or more`);
+    throw corruptRecordError(storeKey, `has ${bytes.length} bytes, not ${leastBytes} or more`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const historyLength = readNumber(bytes, fixedBytes - 8, storeKey);
   const count = headLinkCount(historyLength);
   const recordBytes = leastBytes + skipLinkBytes * count;
   if (bytes.length !== recordBytes) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
+    throw corruptRecordError(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
   }
   return { historyLength, headLinks: readSkipLinks(bytes, count, fixedBytes, storeKey) };
 }
 
 /** u64 begun, u64 done. */
-export function encodeGcProgress({ startedThrough, doneThrough }: GcProgress): Uint8Array {
+export function encodeGcProgress({ startedThroughRevision, doneThroughRevision }: GcProgress): Uint8Array {
   const bytes = Buffer.allocUnsafe(gcProgressBytes);
-  putUint64(bytes, startedThrough, 0);
-  putUint64(bytes, doneThrough, 8);
+  putUint64(bytes, startedThroughRevision, 0);
+  putUint64(bytes, doneThroughRevision, 8);
   return writeChecksum(bytes);
 }
 
@@ -447,26 +447,29 @@ export function decodeGcProgress(record: Uint8Array | undefined): GcProgress {
   if (record === undefined) return noGcProgress;
   const bytes = asBuffer(record);
   if (bytes.length !== gcProgressBytes) {
-    throw corrupt(gcProgressKey, `has ${bytes.length} bytes, not ${gcProgressBytes}`);
+    throw corruptRecordError(gcProgressKey, `has ${bytes.length} bytes, not ${gcProgressBytes}`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(gcProgressKey);
-  return { startedThrough: readNumber(bytes, 0, gcProgressKey), doneThrough: readNumber(bytes, 8, gcProgressKey) };
+  return {
+    startedThroughRevision: readNumber(bytes, 0, gcProgressKey),
+    doneThroughRevision: readNumber(bytes, 8, gcProgressKey),
+  };
 }
 
-export const noGcProgress: GcProgress = { startedThrough: 0, doneThrough: 0 };
+export const noGcProgress: GcProgress = { startedThroughRevision: 0, doneThroughRevision: 0 };
 
 /**
- * u32 format, u64 revision, u32 sub, 2 × u32 content hash, 3 × u64: GC startedThrough, doneThrough, compactedRevision.
+ * u32 format, u64 revision, u32 sub, 2 × u32 content hash, 3 × u64: GC startedThroughRevision, doneThroughRevision, compactedRevision.
  */
 export function encodeStaging(record: StagingRecord): Uint8Array {
-  const bytes = Buffer.allocUnsafe(stagingBytes);
+  const bytes = Buffer.allocUnsafe(stagingRecordBytes);
   bytes.writeUInt32BE(storeFormatVersion, 0);
   putUint64(bytes, record.revision, 4);
   bytes.writeUInt32BE(record.sub, 12);
-  bytes.writeUInt32BE(record.contentHigh, 16);
-  bytes.writeUInt32BE(record.contentLow, 20);
-  putUint64(bytes, record.gcProgress.startedThrough, 24);
-  putUint64(bytes, record.gcProgress.doneThrough, 32);
+  bytes.writeUInt32BE(record.contentHashHigh, 16);
+  bytes.writeUInt32BE(record.contentHashLow, 20);
+  putUint64(bytes, record.gcProgress.startedThroughRevision, 24);
+  putUint64(bytes, record.gcProgress.doneThroughRevision, 32);
   putUint64(bytes, record.compactedRevision, 40);
   return writeChecksum(bytes);
 }
@@ -477,15 +480,18 @@ export function encodeStaging(record: StagingRecord): Uint8Array {
  */
 export function decodeStaging(record: Uint8Array): StagingRecord {
   const bytes = asBuffer(record);
-  if (bytes.length !== stagingBytes || bytes.readUInt32BE(0) !== storeFormatVersion || !hasValidChecksum(bytes)) {
-    throw corrupt(stagingKey, `is not a valid record of store format ${storeFormatVersion}`);
+  if (bytes.length !== stagingRecordBytes || bytes.readUInt32BE(0) !== storeFormatVersion || !hasValidChecksum(bytes)) {
+    throw corruptRecordError(stagingKey, `is not a valid record of store format ${storeFormatVersion}`);
   }
   return {
     revision: readNumber(bytes, 4, stagingKey),
     sub: bytes.readUInt32BE(12),
-    contentHigh: bytes.readUInt32BE(16),
-    contentLow: bytes.readUInt32BE(20),
-    gcProgress: { startedThrough: readNumber(bytes, 24, stagingKey), doneThrough: readNumber(bytes, 32, stagingKey) },
+    contentHashHigh: bytes.readUInt32BE(16),
+    contentHashLow: bytes.readUInt32BE(20),
+    gcProgress: {
+      startedThroughRevision: readNumber(bytes, 24, stagingKey),
+      doneThroughRevision: readNumber(bytes, 32, stagingKey),
+    },
     compactedRevision: readNumber(bytes, 40, stagingKey),
   };
 }
@@ -502,20 +508,20 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
     (record.hasLargeValues === true ? hasLargeValuesFlag : 0);
   const isPlain = record.compactedRevision === 0 && record.supersededBytes === 0 && flags === 0;
   const version = isPlain ? plainFormatVersion : flags === 0 ? storeFormatVersion : flaggedFormatVersion;
-  const bytes = Buffer.allocUnsafe(defined(appliedBytes[version], 'the length of an applied record'));
+  const bytes = Buffer.allocUnsafe(defined(appliedRecordBytesByVersion[version], 'the length of an applied record'));
   bytes.writeUInt32BE(version, 0);
   putUint64(bytes, record.appliedIndex, 4);
   putUint64(bytes, record.term, 12);
-  bytes.writeUInt32BE(record.stateHigh, 20);
-  bytes.writeUInt32BE(record.stateLow, 24);
-  bytes.writeUInt32BE(record.contentHigh, 28);
-  bytes.writeUInt32BE(record.contentLow, 32);
+  bytes.writeUInt32BE(record.stateHashHigh, 20);
+  bytes.writeUInt32BE(record.stateHashLow, 24);
+  bytes.writeUInt32BE(record.contentHashHigh, 28);
+  bytes.writeUInt32BE(record.contentHashLow, 32);
   putUint64(bytes, record.revision, 36);
   putUint64(bytes, record.clusterTimeMs, 44);
   putUint64(bytes, record.wallTimeMs, 52);
   bytes.writeUInt32BE(record.formatLevel, 60);
-  bytes.writeUInt32BE(record.tablesHigh, 64);
-  bytes.writeUInt32BE(record.tablesLow, 68);
+  bytes.writeUInt32BE(record.tablesHashHigh, 64);
+  bytes.writeUInt32BE(record.tablesHashLow, 68);
   if (!isPlain) {
     putUint64(bytes, record.compactedRevision, 72);
     putUint64(bytes, record.supersededBytes, 80);
@@ -527,7 +533,7 @@ export function encodeApplied(record: AppliedRecord): Uint8Array {
 /** Throws CORRUPT, also when a newer version of kvorum wrote it. */
 export function decodeApplied(record: Uint8Array): AppliedRecord {
   const bytes = asBuffer(record);
-  if (bytes.length < 4) throw corrupt(appliedKey, `has only ${bytes.length} bytes`);
+  if (bytes.length < 4) throw corruptRecordError(appliedKey, `has only ${bytes.length} bytes`);
   const version = bytes.readUInt32BE(0);
   // Newer versions use the same checksum. If it does not match, the version number itself is corrupt.
   if (version > flaggedFormatVersion && hasValidChecksum(bytes)) {
@@ -541,25 +547,25 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
   }
   if (!hasValidChecksum(bytes)) throw checksumError(appliedKey);
   const isPlain = version === plainFormatVersion;
-  const bytesExpected = appliedBytes[version];
-  if (bytesExpected === undefined) throw corrupt(appliedKey, `has format ${version}, which is unknown`);
+  const bytesExpected = appliedRecordBytesByVersion[version];
+  if (bytesExpected === undefined) throw corruptRecordError(appliedKey, `has format ${version}, which is unknown`);
   if (bytes.length !== bytesExpected) {
-    throw corrupt(appliedKey, `has format ${version} and ${bytes.length} bytes, not ${bytesExpected}`);
+    throw corruptRecordError(appliedKey, `has format ${version} and ${bytes.length} bytes, not ${bytesExpected}`);
   }
   const flags = version === flaggedFormatVersion ? bytes.readUInt32BE(88) : 0;
   return {
     appliedIndex: readNumber(bytes, 4, appliedKey),
     term: readNumber(bytes, 12, appliedKey),
-    stateHigh: bytes.readUInt32BE(20),
-    stateLow: bytes.readUInt32BE(24),
-    contentHigh: bytes.readUInt32BE(28),
-    contentLow: bytes.readUInt32BE(32),
+    stateHashHigh: bytes.readUInt32BE(20),
+    stateHashLow: bytes.readUInt32BE(24),
+    contentHashHigh: bytes.readUInt32BE(28),
+    contentHashLow: bytes.readUInt32BE(32),
     revision: readNumber(bytes, 36, appliedKey),
     clusterTimeMs: readNumber(bytes, 44, appliedKey),
     wallTimeMs: readNumber(bytes, 52, appliedKey),
     formatLevel: bytes.readUInt32BE(60),
-    tablesHigh: bytes.readUInt32BE(64),
-    tablesLow: bytes.readUInt32BE(68),
+    tablesHashHigh: bytes.readUInt32BE(64),
+    tablesHashLow: bytes.readUInt32BE(68),
     compactedRevision: isPlain ? 0 : readNumber(bytes, 72, appliedKey),
     supersededBytes: isPlain ? 0 : readNumber(bytes, 80, appliedKey),
     ...((flags & keepsCompactedChangesFlag) === 0 ? {} : { keepsCompactedChanges: true }),
@@ -570,20 +576,20 @@ export function decodeApplied(record: Uint8Array): AppliedRecord {
 /** Throws CORRUPT for a number of 2^53 or more. */
 export function readNumber(source: Buffer, offset: number, storeKey: ByteString): number {
   const high = source.readUInt32BE(offset);
-  if (high > 0x1f_ffff) throw corrupt(storeKey, `has a number of 2^53 or more at byte ${offset}`);
+  if (high > 0x1f_ffff) throw corruptRecordError(storeKey, `has a number of 2^53 or more at byte ${offset}`);
   return joinUint32s(high, source.readUInt32BE(offset + 4));
 }
 
 /** The error for a well-formed record whose checksum does not match. */
 export function checksumError(storeKey: ByteString): KvorumError {
-  return corrupt(storeKey, 'does not match its checksum');
+  return corruptRecordError(storeKey, 'does not match its checksum');
 }
 
 /**
  * The `CORRUPT` error for a store record. From `details.record` the server knows that the store is corrupt
  * (storage/data-dir/corruption-marker.ts), and adds recovery advice.
  */
-export function corrupt(storeKey: ByteString, what: string): KvorumError {
+export function corruptRecordError(storeKey: ByteString, what: string): KvorumError {
   const name = JSON.stringify(storeKey.slice(0, 100));
   return new KvorumError('CORRUPT', `store record ${name} ${what}`, {
     details: { record: storeKey },

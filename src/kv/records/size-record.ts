@@ -5,9 +5,9 @@ import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { StoreOperation } from '../store.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
 import type { RecordKind } from './record-kind.js';
-import { checksumError, corrupt, readNumber, type AppliedRecord } from './schema.js';
+import { checksumError, corruptRecordError, readNumber, type AppliedRecord } from './schema.js';
 
-export type ContentHashFields = Pick<AppliedRecord, 'contentHigh' | 'contentLow'>;
+export type ContentHashFields = Pick<AppliedRecord, 'contentHashHigh' | 'contentHashLow'>;
 
 export interface SizeRecord extends ContentHashFields {
   readonly dataBytes: number;
@@ -19,29 +19,30 @@ export const sizeKey: ByteString = 'M/size';
 const recordBytes = 16 + checksumBytes;
 
 export const sizeRecord: RecordKind<SizeRecord> = {
-  keys: sizeKey,
-  inSnapshot: 'local',
+  keyOrPrefix: sizeKey,
+  snapshotRole: 'local',
 
-  encode({ dataBytes, contentHigh, contentLow }) {
+  encode({ dataBytes, contentHashHigh, contentHashLow }) {
     const bytes = Buffer.allocUnsafe(recordBytes);
     putUint64(bytes, dataBytes, 0);
-    bytes.writeUInt32BE(contentHigh, 8);
-    bytes.writeUInt32BE(contentLow, 12);
+    bytes.writeUInt32BE(contentHashHigh, 8);
+    bytes.writeUInt32BE(contentHashLow, 12);
     return writeChecksum(bytes);
   },
 
   decode(storeKey, record) {
     const bytes = asBuffer(record);
-    if (bytes.length !== recordBytes) throw corrupt(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
+    if (bytes.length !== recordBytes)
+      throw corruptRecordError(storeKey, `has ${bytes.length} bytes, not ${recordBytes}`);
     if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
     const dataBytes = readNumber(bytes, 0, storeKey);
-    return { dataBytes, contentHigh: bytes.readUInt32BE(8), contentLow: bytes.readUInt32BE(12) };
+    return { dataBytes, contentHashHigh: bytes.readUInt32BE(8), contentHashLow: bytes.readUInt32BE(12) };
   },
 };
 
 /** `content` is the content hash of the keys that take `dataBytes`. */
 export function putSize(dataBytes: number, content: { high: number; low: number }): StoreOperation {
-  const value = sizeRecord.encode({ dataBytes, contentHigh: content.high, contentLow: content.low });
+  const value = sizeRecord.encode({ dataBytes, contentHashHigh: content.high, contentHashLow: content.low });
   return { type: 'put', key: sizeKey, value };
 }
 
@@ -51,6 +52,9 @@ export function readSavedSize(
   content: ContentHashFields,
 ): { readonly dataBytes: number; readonly isCurrent: boolean } | undefined {
   if (record === undefined) return undefined;
-  const { dataBytes, contentHigh, contentLow } = sizeRecord.decode(sizeKey, record);
-  return { dataBytes, isCurrent: contentHigh === content.contentHigh && contentLow === content.contentLow };
+  const { dataBytes, contentHashHigh, contentHashLow } = sizeRecord.decode(sizeKey, record);
+  return {
+    dataBytes,
+    isCurrent: contentHashHigh === content.contentHashHigh && contentHashLow === content.contentHashLow,
+  };
 }

@@ -4,7 +4,14 @@
 import { asBuffer, putUint64, putUint32, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from './checksum.js';
-import { corrupt, readNumber, checksumError, supersededPrefix, versionKey, type HistoryPosition } from './schema.js';
+import {
+  corruptRecordError,
+  readNumber,
+  checksumError,
+  supersededPrefix,
+  versionKey,
+  type HistoryPosition,
+} from './schema.js';
 
 /** A version or deletion, and the position that it superseded: (0, 0) if none. */
 export interface PredecessorLink extends HistoryPosition {
@@ -13,10 +20,10 @@ export interface PredecessorLink extends HistoryPosition {
   readonly previousSub: number;
 }
 
-/** Covers the revisions `first` through `last`. */
+/** Covers the revisions `firstRevision` through `last`. */
 export interface SupersededRecord {
-  readonly first: Revision;
-  readonly last: Revision;
+  readonly firstRevision: Revision;
+  readonly lastRevision: Revision;
   /** The deletions and the versions that superseded another, in history order. */
   readonly versions: readonly PredecessorLink[];
 }
@@ -30,10 +37,10 @@ export function supersededKey(last: Revision): ByteString {
   return supersededPrefix + versionKey(last, 0).slice(supersededPrefix.length);
 }
 
-export function encodeSuperseded({ first, last, versions }: SupersededRecord): Uint8Array {
+export function encodeSuperseded({ firstRevision, lastRevision, versions }: SupersededRecord): Uint8Array {
   const bytes = Buffer.allocUnsafe(headerBytes + versionBytes * versions.length + checksumBytes);
-  putUint64(bytes, first, 0);
-  putUint64(bytes, last, 8);
+  putUint64(bytes, firstRevision, 0);
+  putUint64(bytes, lastRevision, 8);
   let at = headerBytes;
   for (const { revision, sub, deleted, previousRevision, previousSub } of versions) {
     putUint64(bytes, revision, at);
@@ -51,7 +58,7 @@ export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): Supe
   const bytes = asBuffer(record);
   const end = bytes.length - checksumBytes;
   if (end < headerBytes || (end - headerBytes) % versionBytes !== 0) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, which is not a valid length`);
+    throw corruptRecordError(storeKey, `has ${bytes.length} bytes, which is not a valid length`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const versions: PredecessorLink[] = [];
@@ -64,7 +71,7 @@ export function decodeSuperseded(storeKey: ByteString, record: Uint8Array): Supe
       previousSub: bytes.readUInt32BE(at + 21),
     });
   }
-  return { first: readNumber(bytes, 0, storeKey), last: readNumber(bytes, 8, storeKey), versions };
+  return { firstRevision: readNumber(bytes, 0, storeKey), lastRevision: readNumber(bytes, 8, storeKey), versions };
 }
 
 /** Versions per record. A revision is never split, so a record may hold more. */
@@ -72,27 +79,27 @@ const versionsPerRecord = 4_096;
 
 /** Groups versions, given in history order, into records. */
 export class SupersededWriter {
-  private first: Revision | undefined;
-  private last: Revision = 0;
+  private firstRevision: Revision | undefined;
+  private lastRevision: Revision = 0;
   private versions: PredecessorLink[] = [];
 
   /** Adds a version. If the current record was full, returns it; it ends before this version. */
   add(version: PredecessorLink): SupersededRecord | undefined {
     const { revision, deleted, previousRevision } = version;
-    const isFull = this.versions.length >= versionsPerRecord && revision > this.last;
+    const isFull = this.versions.length >= versionsPerRecord && revision > this.lastRevision;
     const full = isFull ? this.end() : undefined;
-    this.first ??= revision;
-    this.last = revision;
+    this.firstRevision ??= revision;
+    this.lastRevision = revision;
     if (deleted || previousRevision !== 0) this.versions.push(version);
     return full;
   }
 
   /** Returns the last record, or `undefined` if nothing was added. */
   end(): SupersededRecord | undefined {
-    const { first, last, versions } = this;
-    if (first === undefined) return undefined;
-    this.first = undefined;
+    const { firstRevision, lastRevision, versions } = this;
+    if (firstRevision === undefined) return undefined;
+    this.firstRevision = undefined;
     this.versions = [];
-    return { first, last, versions };
+    return { firstRevision, lastRevision, versions };
   }
 }

@@ -18,7 +18,7 @@ import type { KeyRecord, Revision } from '../commands.js';
 import { checksumBytes, checksumOfVersion } from './checksum.js';
 import { oldestLinkAfter, headLinksAfter, noSkipLinks, skipLinkCount, type SkipLink } from './skip-list.js';
 import {
-  corrupt,
+  corruptRecordError,
   skipLinkBytes,
   readSkipLinks,
   versionKey,
@@ -121,17 +121,17 @@ export function decodeVersion(
   sub: number,
 ): Version {
   const bytes = record === undefined ? noBytes : asBuffer(record);
-  if (bytes.length < versionHeaderBytes) throw malformedVersion(record, revision, sub);
+  if (bytes.length < versionHeaderBytes) throw malformedVersionError(record, revision, sub);
   const kind = bytes[0];
   const skipsOffset = versionHeaderBytes + bytes.readUInt16BE(37);
   const historyLength = uint64At(bytes, 43);
   const skipsCount = skipLinkCount(historyLength);
   const valueOffset = skipsOffset + skipLinkBytes * skipsCount;
   const isKnown = (kind === kindPut || kind === kindDelete) && valueOffset <= bytes.length;
-  if (!isKnown) throw malformedVersion(record, revision, sub);
+  if (!isKnown) throw malformedVersionError(record, revision, sub);
   const key = bytes.toString('latin1', versionHeaderBytes, skipsOffset);
   if (soughtKey !== undefined && key !== soughtKey) {
-    throw corrupt(versionKey(revision, sub), 'belongs to a different key than the one that links to it');
+    throw corruptRecordError(versionKey(revision, sub), 'belongs to a different key than the one that links to it');
   }
   const deleted = kind === kindDelete;
   const value = bytes.length === valueOffset ? noBytes : bytes.subarray(valueOffset);
@@ -171,7 +171,7 @@ export function decodeVersion(
   const isEmpty = createRevision + version + leaseId + value.length === 0;
   if (int32At(bytes, versionChecksumOffset) !== checksumOfVersion(found) || (deleted && !isEmpty)) {
     const name = JSON.stringify(key.slice(0, 100));
-    throw corrupt(versionKey(revision, sub), `of key ${name} does not match its checksum`);
+    throw corruptRecordError(versionKey(revision, sub), `of key ${name} does not match its checksum`);
   }
   return found;
 }
@@ -186,7 +186,7 @@ export function verifyAgainstHead(head: Head, version: Version): Version {
   const { key, modRevision, hashHigh, hashLow } = version;
   if (hashHigh === head.hashHigh && hashLow === head.hashLow) return version;
   const name = JSON.stringify(key.slice(0, 100));
-  throw corrupt(
+  throw corruptRecordError(
     versionKey(modRevision, version.sub),
     `has hash ${hashHex(hashHigh, hashLow)}, but key ${name} was written with ${hashHex(head.hashHigh, head.hashLow)}`,
   );
@@ -227,7 +227,7 @@ export function nextLinkBack(version: Version, revision: Revision): SkipLink {
 const noVersion: SkipLink = { revision: 0, sub: 0, valueBytes: 0 };
 
 /** The client-visible fields of a version. */
-export function toRecord(version: Version): KeyRecord {
+export function toKeyRecord(version: Version): KeyRecord {
   return {
     key: version.key,
     value: version.value,
@@ -239,20 +239,20 @@ export function toRecord(version: Version): KeyRecord {
 }
 
 /** The error for a version record that is missing, truncated or of an unknown kind. */
-function malformedVersion(record: Uint8Array | undefined, revision: Revision, sub: number): KvorumError {
+function malformedVersionError(record: Uint8Array | undefined, revision: Revision, sub: number): KvorumError {
   const storeKey = versionKey(revision, sub);
-  if (record === undefined) return corrupt(storeKey, 'is missing');
-  if (record.length < versionHeaderBytes) return corrupt(storeKey, `has only ${record.length} bytes`);
+  if (record === undefined) return corruptRecordError(storeKey, 'is missing');
+  if (record.length < versionHeaderBytes) return corruptRecordError(storeKey, `has only ${record.length} bytes`);
   const kind = record[0];
   const isKnown = kind === kindPut || kind === kindDelete;
-  return corrupt(storeKey, isKnown ? 'is truncated inside its key' : `has unknown kind ${kind}`);
+  return corruptRecordError(storeKey, isKnown ? 'is truncated inside its key' : `has unknown kind ${kind}`);
 }
 
 /** The user key of a `V/` record. Throws CORRUPT; `storeKey` is for the message. */
-export function keyOfVersion(record: Uint8Array, storeKey: ByteString): ByteString {
+export function readVersionKey(record: Uint8Array, storeKey: ByteString): ByteString {
   const bytes = asBuffer(record);
-  if (bytes.length < versionHeaderBytes) throw corrupt(storeKey, `has only ${bytes.length} bytes`);
+  if (bytes.length < versionHeaderBytes) throw corruptRecordError(storeKey, `has only ${bytes.length} bytes`);
   const end = versionHeaderBytes + bytes.readUInt16BE(37);
-  if (end > bytes.length) throw corrupt(storeKey, 'is truncated inside its key');
+  if (end > bytes.length) throw corruptRecordError(storeKey, 'is truncated inside its key');
   return bytes.toString('latin1', versionHeaderBytes, end);
 }

@@ -4,7 +4,7 @@
 
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
-import { checkKnownLevel, type Software } from '../format-level.js';
+import { checkKnownLevel, type FormatSupport } from '../format-level.js';
 import { tablePrefixes, openIdleStoreView } from '../pinned-view.js';
 import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
@@ -19,8 +19,8 @@ import type { SnapshotWriter } from './writer.js';
 export interface CopyPlan {
   readonly source: OrderedStore;
   readonly target: OrderedStore;
-  readonly software: Software;
-  readonly kinds: TableKinds;
+  readonly software: FormatSupport;
+  readonly tableKinds: TableKinds;
   /**
    * If true, the copy omits compacted history, including records that reappeared after they were deleted. The
    * source's live records decide which versions to keep; if those records are wrong, the copy fails
@@ -38,10 +38,10 @@ const chunkLimits = { bytesMax: 4 * 1_048_576, recordsMax: 8_192 };
  * source is inconsistent, `FORMAT` if its format level is unsupported, or a store error.
  */
 export function copyVerified(plan: CopyPlan, done: Done): void {
-  new Copy(plan, done).start();
+  new StoreCopier(plan, done).start();
 }
 
-class Copy {
+class StoreCopier {
   private readonly plan: CopyPlan;
   private readonly view: StoreView;
   private readonly reader: SnapshotReader;
@@ -50,26 +50,30 @@ class Copy {
   private state: ViewState | undefined;
   private part: 'history' | 'tables' = 'history';
   /** Absent if all history is copied. */
-  private compacted: { readonly end: string; readonly current: CurrentVersions } | undefined;
+  private compactedHistory: { readonly end: string; readonly current: CurrentVersions } | undefined;
 
   constructor(plan: CopyPlan, done: Done) {
     this.plan = plan;
-    this.view = openIdleStoreView(plan.source, tablePrefixes(plan.kinds));
-    this.reader = new SnapshotReader(this.view, chunkLimits, plan.kinds);
+    this.view = openIdleStoreView(plan.source, tablePrefixes(plan.tableKinds));
+    this.reader = new SnapshotReader(this.view, chunkLimits, plan.tableKinds);
     this.done = done;
   }
 
   start(): void {
-    const { target, software, kinds } = this.plan;
+    const { target, software, tableKinds } = this.plan;
     this.reader.readApplied((error, state) => {
       if (state === undefined) return this.finish(error);
       const tooNew = catchKvorumError(() => checkKnownLevel(state.applied.formatLevel, software, 'the store has'));
       if (tooNew !== undefined) return this.finish(tooNew);
       this.state = state;
-      prepareStaging(target, { gcProgress: this.planGcProgress(state), software, kinds }, (failure, writer) => {
-        this.writer = writer;
-        this.next(failure);
-      });
+      prepareStaging(
+        target,
+        { gcProgress: this.planGcProgress(state), software, kinds: tableKinds },
+        (failure, writer) => {
+          this.writer = writer;
+          this.copyNextChunk(failure);
+        },
+      );
     });
   }
 
@@ -78,20 +82,20 @@ class Copy {
     const pruned = prunedRevisionOf(applied);
     if (!this.plan.dropsCompacted || pruned === 0) return gcProgress;
     const current = new CurrentVersions(this.view, pruned);
-    this.compacted = { end: versionKey(pruned + 1, 0), current };
-    return { startedThrough: pruned, doneThrough: pruned };
+    this.compactedHistory = { end: versionKey(pruned + 1, 0), current };
+    return { startedThroughRevision: pruned, doneThroughRevision: pruned };
   }
 
-  private readonly next: Done = (error) => {
+  private readonly copyNextChunk: Done = (error) => {
     if (error !== undefined) return this.finish(error);
     const chunk = this.reader.take();
-    if (chunk === 'fill') return this.reader.fill(this.next);
+    if (chunk === 'fill') return this.reader.fill(this.copyNextChunk);
     if (chunk !== 'end' && this.part === 'history') return this.copyHistory(chunk);
-    if (chunk !== 'end') return this.write((writer) => writer.takeTables(chunk), this.next);
+    if (chunk !== 'end') return this.write((writer) => writer.takeTables(chunk), this.copyNextChunk);
     if (this.part === 'history') {
       this.part = 'tables';
       this.reader.beginTables();
-      return this.next(undefined);
+      return this.copyNextChunk(undefined);
     }
     const { record } = defined(this.state, 'the state of the source');
     this.write(
@@ -101,8 +105,9 @@ class Copy {
   };
 
   private copyHistory(records: readonly StoreRecord[]): void {
-    if (this.compacted === undefined) return this.write((writer) => writer.takeHistory(records), this.next);
-    const { end, current } = this.compacted;
+    if (this.compactedHistory === undefined)
+      return this.write((writer) => writer.takeHistory(records), this.copyNextChunk);
+    const { end, current } = this.compactedHistory;
     // The reader has verified these records, so decoding does not throw.
     const old = records
       .filter(({ key }) => key < end)
@@ -111,7 +116,7 @@ class Copy {
       if (error !== undefined) return this.finish(error);
       const keptKeys = new Set(versions.map(({ modRevision, sub }) => versionKey(modRevision, sub)));
       const kept = records.filter(({ key }) => key >= end || keptKeys.has(key));
-      this.write((writer) => writer.takeHistory(kept), this.next);
+      this.write((writer) => writer.takeHistory(kept), this.copyNextChunk);
     });
   }
 

@@ -12,13 +12,13 @@ import { catchKvorumError } from '../records/failure.js';
 import { oldestLinkAfter } from '../records/skip-list.js';
 import {
   appliedKey,
-  corrupt,
+  corruptRecordError,
   decodeApplied,
   decodeLive,
   decodeTombstone,
-  historyPage,
+  historyPageRange,
   liveKey,
-  subMax,
+  subRevisionMax,
   tombstoneKey,
   versionKey,
   type Head,
@@ -36,25 +36,25 @@ import type { StoreView } from '../store.js';
 const tickBytesMax = 262_144;
 /** The fixed cost that each read counts against `tickBytesMax`, in addition to the bytes read. */
 const readCostBytes = 512;
-/** Bounds `deletedLater` to about 200 MB. */
-const deletedLaterMax = 4_000_000;
+/** Bounds `laterDeletedVersionKeys` to about 200 MB. */
+const laterDeletedVersionsMax = 4_000_000;
 
 export class CurrentVersions {
   private readonly view: StoreView;
   private readonly revision: Revision;
   /**
    * The store keys of versions that were current at the pinned revision, and whose key was deleted at or
-   * before the history position `scanned`.
+   * before the history position `scannedPosition`.
    */
-  private readonly deletedLater = new Set<ByteString>();
-  private scanned: HistoryPosition;
+  private readonly laterDeletedVersionKeys = new Set<ByteString>();
+  private scannedPosition: HistoryPosition;
   private tickBytes = 0;
 
   /** All history after `revision` must stay in the store. */
   constructor(view: StoreView, revision: Revision) {
     this.view = view;
     this.revision = revision;
-    this.scanned = { revision, sub: subMax };
+    this.scannedPosition = { revision, sub: subRevisionMax };
   }
 
   /**
@@ -69,7 +69,7 @@ export class CurrentVersions {
     // Comparing revisions is enough, because no revision writes a key twice.
     const isCurrent = ({ key, modRevision, sub }: Version): boolean => {
       const found = revisions.get(key);
-      return found === 'cut' ? this.deletedLater.has(versionKey(modRevision, sub)) : found === modRevision;
+      return found === 'cut' ? this.laterDeletedVersionKeys.has(versionKey(modRevision, sub)) : found === modRevision;
     };
     const values = versions.filter(({ deleted }) => !deleted);
     const finish: Done = (error) => done(error, error === undefined ? values.filter(isCurrent) : []);
@@ -128,7 +128,7 @@ export class CurrentVersions {
     let compacted = 0;
     const failure = catchKvorumError(() => {
       const record = this.view.getLatest(appliedKey);
-      if (record === undefined) throw corrupt(appliedKey, 'is missing');
+      if (record === undefined) throw corruptRecordError(appliedKey, 'is missing');
       compacted = decodeApplied(record).compactedRevision;
     });
     if (failure === undefined) this.scanThrough(compacted, done);
@@ -136,8 +136,8 @@ export class CurrentVersions {
   }
 
   private scanThrough(through: Revision, done: Done): void {
-    if (through < this.scanned.revision) return done(undefined);
-    this.view.fetchRange(historyPage(this.scanned, through), (error, records) => {
+    if (through < this.scannedPosition.revision) return done(undefined);
+    this.view.fetchRange(historyPageRange(this.scannedPosition, through), (error, records) => {
       if (error !== undefined || records.length === 0) return done(error);
       this.forEach(
         records,
@@ -148,12 +148,12 @@ export class CurrentVersions {
   }
 
   private trackDeletion(version: Version): void {
-    this.scanned = { revision: version.modRevision, sub: version.sub };
+    this.scannedPosition = { revision: version.modRevision, sub: version.sub };
     if (!version.deleted) return;
     const { revision, sub } = this.walkBack(version.key, previousPosition(version));
-    if (revision !== 0) this.deletedLater.add(versionKey(revision, sub));
-    if (this.deletedLater.size <= deletedLaterMax) return;
-    const message = `more than ${deletedLaterMax} keys were deleted and compacted during the backup; retry it`;
+    if (revision !== 0) this.laterDeletedVersionKeys.add(versionKey(revision, sub));
+    if (this.laterDeletedVersionKeys.size <= laterDeletedVersionsMax) return;
+    const message = `more than ${laterDeletedVersionsMax} keys were deleted and compacted during the backup; retry it`;
     throw new KvorumError('OVERLOADED', message);
   }
 

@@ -10,10 +10,10 @@ import {
   appliedKey,
   decodeGcProgress,
   gcProgressKey,
-  corrupt,
+  corruptRecordError,
   decodeApplied,
   prefixRange,
-  historyAfter,
+  historyRangeAfter,
   parseHistoryKey,
   type AppliedRecord,
   type HistoryPosition,
@@ -49,7 +49,7 @@ export class SnapshotReader {
   private readonly view: StoreView;
   private readonly limits: ChunkLimits;
   /** The records that were read but not yet taken, in ascending order. */
-  private buffered: StoreRecord[] = [];
+  private bufferedRecords: StoreRecord[] = [];
   private bufferedBytes = 0;
   private position: HistoryPosition = { revision: 0, sub: 0 };
   /** The view's revision. Later history is not part of the snapshot. */
@@ -57,7 +57,7 @@ export class SnapshotReader {
   private part: 'history' | 'tables' = 'history';
   private readonly kinds: readonly TableKind[];
   /** The index of the table being read, and the last key read from it. */
-  private tablePosition = 0;
+  private tableIndex = 0;
   private lastKey: ByteString = '';
   private atEnd = false;
   private fetching = false;
@@ -96,19 +96,19 @@ export class SnapshotReader {
   /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */
   take(): readonly StoreRecord[] | 'fill' | 'end' {
     const { bytesMax, recordsMax } = this.limits;
-    const isFull = this.bufferedBytes >= bytesMax || this.buffered.length >= recordsMax;
+    const isFull = this.bufferedBytes >= bytesMax || this.bufferedRecords.length >= recordsMax;
     if (!isFull && !this.atEnd) return 'fill';
-    if (this.buffered.length === 0) return 'end';
+    if (this.bufferedRecords.length === 0) return 'end';
     let count = 0;
     let bytes = 0;
-    for (const record of this.buffered) {
+    for (const record of this.bufferedRecords) {
       const next = bytes + recordSize(record);
       if (count > 0 && (next > bytesMax || count >= recordsMax)) break;
       bytes = next;
       count++;
     }
     this.bufferedBytes -= bytes;
-    return this.buffered.splice(0, count);
+    return this.bufferedRecords.splice(0, count);
   }
 
   /**
@@ -121,7 +121,7 @@ export class SnapshotReader {
     this.view.fetchRange(this.nextRange(), (error, records) => {
       this.fetching = false;
       if (error !== undefined) return done(error);
-      const corruption = catchKvorumError(() => this.checkAll(records));
+      const corruption = catchKvorumError(() => this.verifyRecords(records));
       if (corruption !== undefined) return done(corruption);
       this.buffer(records);
       this.advance(records);
@@ -130,24 +130,24 @@ export class SnapshotReader {
   }
 
   close(): void {
-    this.buffered = [];
+    this.bufferedRecords = [];
     this.bufferedBytes = 0;
     this.view.close();
   }
 
   /** The range that completes the next chunk. Valid only after `take` returned `'fill'`. */
   private nextRange(): StoreRange {
-    const limit = this.limits.recordsMax - this.buffered.length;
+    const limit = this.limits.recordsMax - this.bufferedRecords.length;
     const bytesMax = Math.min(this.limits.bytesMax - this.bufferedBytes, pageBytesMax);
     if (this.part === 'tables') {
-      return { ...prefixRange(this.kind().record.keys, this.lastKey, limit), bytesMax };
+      return { ...prefixRange(this.kind().record.keyOrPrefix, this.lastKey, limit), bytesMax };
     }
     const through = defined(this.revision, 'the revision of the view');
-    return { ...historyAfter(this.position, through, limit), bytesMax };
+    return { ...historyRangeAfter(this.position, through, limit), bytesMax };
   }
 
   private kind(): TableKind {
-    return defined(this.kinds[this.tablePosition], 'the table that a snapshot reads');
+    return defined(this.kinds[this.tableIndex], 'the table that a snapshot reads');
   }
 
   /** Advances the read position past a page. */
@@ -157,16 +157,16 @@ export class SnapshotReader {
       if (last === undefined) this.atEnd = true;
       else this.position = defined(parseHistoryKey(last.key), 'the position of a history record');
     } else if (last === undefined) {
-      this.tablePosition++;
+      this.tableIndex++;
       this.lastKey = '';
-      this.atEnd = this.tablePosition === this.kinds.length;
+      this.atEnd = this.tableIndex === this.kinds.length;
     } else {
       this.lastKey = last.key;
     }
   }
 
   /** Throws CORRUPT for the first record that fails its checksum or is of the wrong kind. */
-  private checkAll(records: readonly StoreRecord[]): void {
+  private verifyRecords(records: readonly StoreRecord[]): void {
     const kind = this.part === 'history' ? recordKinds.version : this.kind().record;
     for (const { key, value } of records) {
       kind.decode(key, value);
@@ -175,7 +175,7 @@ export class SnapshotReader {
 
   private buffer(records: readonly StoreRecord[]): void {
     for (const record of records) {
-      this.buffered.push(record);
+      this.bufferedRecords.push(record);
       this.bufferedBytes += recordSize(record);
     }
   }
@@ -190,7 +190,7 @@ export function readViewState(
   view.fetchRange(range, (error, records) => {
     const record = records.find(({ key }) => key === appliedKey);
     if (error !== undefined) return done(error, undefined);
-    if (record === undefined) return done(corrupt(appliedKey, 'is missing'), undefined);
+    if (record === undefined) return done(corruptRecordError(appliedKey, 'is missing'), undefined);
     let found: ViewState | undefined;
     const failure = catchKvorumError(() => {
       const gcProgress = decodeGcProgress(records.find(({ key }) => key === gcProgressKey)?.value);

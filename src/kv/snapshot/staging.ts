@@ -6,22 +6,22 @@
 // resumed if the new sender has garbage-collected different records than the previous one.
 
 import type { Done } from '../../base/env.js';
-import type { Software } from '../format-level.js';
+import type { FormatSupport } from '../format-level.js';
 import { catchKvorumError } from '../records/failure.js';
 import {
   appliedKey,
-  corrupt,
+  corruptRecordError,
   decodeApplied,
   decodeGcProgress,
   decodeStaging,
   encodeStaging,
   prefixRange,
   historyEnd,
-  historyPage,
+  historyPageRange,
   parseHistoryKey,
   gcProgressKey,
   stagingKey,
-  subMax,
+  subRevisionMax,
   tombstoneRange,
   type HistoryPosition,
   type GcProgress,
@@ -41,7 +41,7 @@ const pageRecords = 64;
 export interface StagingPlan {
   /** The garbage collection progress of the incoming history. */
   readonly gcProgress: GcProgress;
-  readonly software: Software;
+  readonly software: FormatSupport;
   readonly kinds: TableKinds;
 }
 
@@ -81,12 +81,15 @@ export function prepareStaging(
  * A transfer can resume if both histories lack the same records, or all removed records precede the resume
  * position. Then no incoming record refers to one that is unexpectedly missing.
  */
-function canResume({ revision, gcProgress }: StagingRecord, { startedThrough, doneThrough }: GcProgress): boolean {
+function canResume(
+  { revision, gcProgress }: StagingRecord,
+  { startedThroughRevision, doneThroughRevision }: GcProgress,
+): boolean {
   const isSame =
-    gcProgress.startedThrough === startedThrough &&
-    gcProgress.doneThrough === doneThrough &&
-    startedThrough === doneThrough;
-  return isSame || revision === 0 || Math.max(gcProgress.startedThrough, startedThrough) < revision;
+    gcProgress.startedThroughRevision === startedThroughRevision &&
+    gcProgress.doneThroughRevision === doneThroughRevision &&
+    startedThroughRevision === doneThroughRevision;
+  return isSame || revision === 0 || Math.max(gcProgress.startedThroughRevision, startedThroughRevision) < revision;
 }
 
 function begin(
@@ -136,11 +139,11 @@ function readProgress(
   if (staging !== undefined) return { ...decodeStaging(staging), isComplete: false };
   if (applied === undefined) return undefined;
   // The snapshot was received in full, but the node stopped before installing it.
-  const { revision, contentHigh, contentLow, compactedRevision } = decodeApplied(applied);
-  const content = { contentHigh, contentLow };
+  const { revision, contentHashHigh, contentHashLow, compactedRevision } = decodeApplied(applied);
+  const content = { contentHashHigh, contentHashLow };
   return {
     revision,
-    sub: subMax,
+    sub: subRevisionMax,
     ...content,
     gcProgress: decodeGcProgress(gcProgress),
     compactedRevision,
@@ -158,11 +161,11 @@ function verifyProgress(
   gcProgress: GcProgress,
 ): StagingRecord {
   const position = last === undefined ? startPosition : parseHistoryKey(last.key);
-  if (position === undefined) throw corrupt(last?.key ?? '', 'is not a history record');
+  if (position === undefined) throw corruptRecordError(last?.key ?? '', 'is not a history record');
   const empty = {
     ...startPosition,
-    contentHigh: 0,
-    contentLow: 0,
+    contentHashHigh: 0,
+    contentHashLow: 0,
     gcProgress,
     compactedRevision: 0,
     isComplete: false,
@@ -171,10 +174,11 @@ function verifyProgress(
   const { revision, sub } = staging;
   if (revision === position.revision && (isComplete || sub === position.sub)) return { ...staging, sub: position.sub };
   // The sender had garbage-collected the last records.
-  const isRemoved = sub === subMax && position.revision < revision && revision <= staging.gcProgress.startedThrough;
+  const isRemoved =
+    sub === subRevisionMax && position.revision < revision && revision <= staging.gcProgress.startedThroughRevision;
   if (isRemoved) return staging;
   const actual = `${position.revision}.${position.sub}`;
-  throw corrupt(stagingKey, `refers to position ${revision}.${sub}, but history ends at ${actual}`);
+  throw corruptRecordError(stagingKey, `refers to position ${revision}.${sub}, but history ends at ${actual}`);
 }
 
 /**
@@ -182,7 +186,7 @@ function verifyProgress(
  * those records, nothing would overwrite or remove them.
  */
 function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done: Done): void {
-  store.fetchRange(historyPage(position, Number.MAX_SAFE_INTEGER - 1), (error, records) => {
+  store.fetchRange(historyPageRange(position, Number.MAX_SAFE_INTEGER - 1), (error, records) => {
     if (error !== undefined || records.length === 0) return done(error);
     const operations = records.map(({ key }): StoreOperation => ({ type: 'delete', key }));
     store.writeBatch(operations, (writeError) => {
@@ -196,7 +200,7 @@ function removeHistoryAfter(store: OrderedStore, position: HistoryPosition, done
 function removeTables(store: OrderedStore, left: TableKind[], done: Done): void {
   const [kind] = left;
   if (kind === undefined) return done(undefined);
-  store.fetchRange(prefixRange(kind.record.keys, '', pageRecords), (error, records) => {
+  store.fetchRange(prefixRange(kind.record.keyOrPrefix, '', pageRecords), (error, records) => {
     if (error !== undefined) return done(error);
     if (records.length === 0) {
       left.shift();

@@ -12,7 +12,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type Revision } from '../commands.js';
 import { headGrowth } from '../data-size.js';
-import { checkKnownLevel, type Software } from '../format-level.js';
+import { checkKnownLevel, type FormatSupport } from '../format-level.js';
 import { noSkipLinks, skipLinksFor, unknownHeadLinks, type SkipLink } from '../records/skip-list.js';
 import {
   appliedKey,
@@ -51,14 +51,14 @@ export interface SnapshotEnd {
 
 /** The pending changes of one call. They are discarded if any of its records is rejected. */
 interface PendingBatch {
-  readonly changes: Map<ByteString, KeyChange>;
-  readonly content: ContentHash;
+  readonly changesByKey: Map<ByteString, KeyChange>;
+  readonly contentHash: ContentHash;
   compactedRevision: Revision;
 }
 
 /** A key that a batch changes: its stored state before the batch, and its new head. */
 export interface KeyChange {
-  readonly before: Head | undefined;
+  readonly previousHead: Head | undefined;
   head: Head;
 }
 
@@ -69,11 +69,11 @@ export interface KeyChange {
  */
 export class SnapshotWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
-  private readonly software: Software;
+  private readonly software: FormatSupport;
   private readonly kinds: readonly TableKind[];
-  private readonly content = new ContentHash();
-  private readonly tables = new ContentHash();
-  private through: HistoryPosition;
+  private readonly contentHash = new ContentHash();
+  private readonly tablesHash = new ContentHash();
+  private historyPosition: HistoryPosition;
   private readonly gcProgress: StagingRecord['gcProgress'];
   /** A lower bound of the compacted revision at the time the received records were written. */
   private compactedRevision: Revision;
@@ -90,7 +90,7 @@ export class SnapshotWriter {
     store: Pick<OrderedStore, 'getSync'>,
     staging: StagingRecord,
     hasTombstones: boolean,
-    software: Software,
+    software: FormatSupport,
     kinds: TableKinds,
   ) {
     const saved = readSavedSize(store.getSync(sizeKey), staging);
@@ -99,16 +99,16 @@ export class SnapshotWriter {
     this.store = store;
     this.software = software;
     this.kinds = orderedKinds(kinds);
-    this.through = { revision: staging.revision, sub: staging.sub };
+    this.historyPosition = { revision: staging.revision, sub: staging.sub };
     this.gcProgress = staging.gcProgress;
     this.compactedRevision = staging.compactedRevision;
     this.hasTombstones = hasTombstones;
-    this.content.set(staging.contentHigh, staging.contentLow);
+    this.contentHash.set(staging.contentHashHigh, staging.contentHashLow);
   }
 
   /** The position of the last history record received. */
   get position(): HistoryPosition {
-    return this.through;
+    return this.historyPosition;
   }
 
   /** Accepts `V/` records in ascending order, starting directly after `position`. */
@@ -117,25 +117,25 @@ export class SnapshotWriter {
     if (this.lastTableKey !== undefined)
       throw unexpectedRecord(records[0]?.key ?? '', 'arrived after the table records, but history must come first');
     const operations: StoreOperation[] = [];
-    const content = new ContentHash();
-    content.set(this.content.high, this.content.low);
-    const pending: PendingBatch = { changes: new Map(), content, compactedRevision: this.compactedRevision };
-    let position = this.through;
+    const contentHash = new ContentHash();
+    contentHash.set(this.contentHash.high, this.contentHash.low);
+    const pending: PendingBatch = { changesByKey: new Map(), contentHash, compactedRevision: this.compactedRevision };
+    let position = this.historyPosition;
     for (const { key, value } of records) {
-      const version = versionAfter(position, key, value, this.gcProgress.startedThrough);
+      const version = versionAfter(position, key, value, this.gcProgress.startedThroughRevision);
       position = { revision: version.modRevision, sub: version.sub };
       this.setHead(pending, version, key);
       operations.push({ type: 'put', key, value });
     }
-    for (const [key, change] of pending.changes) {
+    for (const [key, change] of pending.changesByKey) {
       pushHead(operations, key, change);
       this.hasTombstones ||= change.head.deleted;
-      if (this.dataBytes !== undefined) this.dataBytes += headGrowth(key, change.before, change.head);
+      if (this.dataBytes !== undefined) this.dataBytes += headGrowth(key, change.previousHead, change.head);
     }
-    this.through = position;
+    this.historyPosition = position;
     this.compactedRevision = pending.compactedRevision;
-    this.content.set(content.high, content.low);
-    if (this.dataBytes !== undefined) operations.push(putSize(this.dataBytes, content));
+    this.contentHash.set(contentHash.high, contentHash.low);
+    if (this.dataBytes !== undefined) operations.push(putSize(this.dataBytes, contentHash));
     operations.push({ type: 'put', key: stagingKey, value: encodeStaging(this.stagingRecord()) });
     return operations;
   }
@@ -156,7 +156,7 @@ export class SnapshotWriter {
       last = key;
     }
     this.lastTableKey = last;
-    this.tables.add(sum.high, sum.low);
+    this.tablesHash.add(sum.high, sum.low);
     return operations;
   }
 
@@ -173,14 +173,14 @@ export class SnapshotWriter {
     const applied = decodeReceived(appliedKey, () => decodeApplied(record.value));
     checkKnownLevel(applied.formatLevel, this.software, 'the snapshot has');
     let what = 'content hash';
-    let expected = hashHex(applied.contentHigh, applied.contentLow);
-    let found = hashHex(this.content.high, this.content.low);
+    let expected = hashHex(applied.contentHashHigh, applied.contentHashLow);
+    let found = hashHex(this.contentHash.high, this.contentHash.low);
     if (expected === found) {
       what = 'table hash';
-      expected = hashHex(applied.tablesHigh, applied.tablesLow);
-      found = hashHex(this.tables.high, this.tables.low);
+      expected = hashHex(applied.tablesHashHigh, applied.tablesHashLow);
+      found = hashHex(this.tablesHash.high, this.tablesHash.low);
     }
-    const { revision } = this.through;
+    const { revision } = this.historyPosition;
     const isRaised = applied.revision > revision && mayFollowGap(applied.revision);
     const isComplete = applied.revision === revision || this.isRemovedThrough(applied.revision) || isRaised;
     if (!isComplete || expected !== found) {
@@ -190,8 +190,8 @@ export class SnapshotWriter {
         { details: { expected, found } },
       );
     }
-    const compacted = Math.max(this.compactedRevision, this.gcProgress.startedThrough);
-    if (applied.compactedRevision < compacted || prunedRevisionOf(applied) < this.gcProgress.startedThrough) {
+    const compacted = Math.max(this.compactedRevision, this.gcProgress.startedThroughRevision);
+    if (applied.compactedRevision < compacted || prunedRevisionOf(applied) < this.gcProgress.startedThroughRevision) {
       // This sender lags behind an earlier sender of the history.
       throw unexpectedRecord(
         appliedKey,
@@ -203,18 +203,18 @@ export class SnapshotWriter {
       { type: 'delete', key: stagingKey },
       { type: 'put', key: appliedKey, value: record.value },
     ];
-    if (this.gcProgress.startedThrough > 0) {
+    if (this.gcProgress.startedThroughRevision > 0) {
       operations.push({ type: 'put', key: gcProgressKey, value: encodeGcProgress(this.gcProgress) });
     }
     return { applied, operations };
   }
 
   private stagingRecord(): StagingRecord {
-    const { through, gcProgress, compactedRevision, content } = this;
+    const { historyPosition, gcProgress, compactedRevision, contentHash } = this;
     return {
-      ...through,
-      contentHigh: content.high,
-      contentLow: content.low,
+      ...historyPosition,
+      contentHashHigh: contentHash.high,
+      contentHashLow: contentHash.low,
       gcProgress,
       compactedRevision,
     };
@@ -222,16 +222,16 @@ export class SnapshotWriter {
 
   /** Whether the sender may have garbage-collected all remaining history through `revision`. */
   private isRemovedThrough(revision: Revision): boolean {
-    return revision > this.through.revision && revision <= this.gcProgress.startedThrough;
+    return revision > this.historyPosition.revision && revision <= this.gcProgress.startedThroughRevision;
   }
 
   /** Makes `version` the head of its key and updates the content hash. */
   private setHead(pending: PendingBatch, version: Version, storeKey: ByteString): void {
-    const { changes, content } = pending;
+    const { changesByKey, contentHash } = pending;
     const { key, deleted, historyLength } = version;
-    const known = changes.get(key);
-    const before = known === undefined ? this.storedHead(version) : known.before;
-    const replaced = known === undefined ? before : known.head;
+    const known = changesByKey.get(key);
+    const previousHead = known === undefined ? this.storedHead(version) : known.previousHead;
+    const replaced = known === undefined ? previousHead : known.head;
     const headLinks = this.headLinksBefore(pending, version, replaced);
     const isContinued =
       headLinks !== undefined &&
@@ -244,10 +244,10 @@ export class SnapshotWriter {
         `snapshot record ${formatStoreKey(storeKey)} replaces ${from}, but the latest version of its key is ${replaced?.modRevision ?? 0}.${replaced?.sub ?? 0}: the received data or the sender's store is damaged`,
       );
     }
-    if (replaced !== undefined && !replaced.deleted) content.subtract(replaced.hashHigh, replaced.hashLow);
-    if (!deleted) content.add(version.hashHigh, version.hashLow);
+    if (replaced !== undefined && !replaced.deleted) contentHash.subtract(replaced.hashHigh, replaced.hashLow);
+    if (!deleted) contentHash.add(version.hashHigh, version.hashLow);
     const head = withHeadLinks(version, headLinks);
-    if (known === undefined) changes.set(key, { before, head });
+    if (known === undefined) changesByKey.set(key, { previousHead, head });
     else known.head = head;
   }
 
@@ -272,8 +272,9 @@ export class SnapshotWriter {
     if (replaced === undefined) {
       // The predecessor was garbage-collected, as a superseded version or as a tombstone.
       const isCreation = version.createRevision === version.modRevision;
-      const { startedThrough } = this.gcProgress;
-      const isRemoved = version.modRevision <= startedThrough || (isCreation && previousRevision <= startedThrough);
+      const { startedThroughRevision } = this.gcProgress;
+      const isRemoved =
+        version.modRevision <= startedThroughRevision || (isCreation && previousRevision <= startedThroughRevision);
       return isRemoved ? unknownHeadLinks(historyLength - 1) : undefined;
     }
     const isNext =
@@ -332,13 +333,13 @@ function versionAfter(
 }
 
 /** Appends the operations that store a key's head. A key has `L/` or `T/`, never both. */
-export function pushHead(operations: StoreOperation[], key: ByteString, { before, head }: KeyChange): void {
+export function pushHead(operations: StoreOperation[], key: ByteString, { previousHead, head }: KeyChange): void {
   if (head.deleted) {
-    if (before?.deleted === false) operations.push({ type: 'delete', key: liveKey(key) });
+    if (previousHead?.deleted === false) operations.push({ type: 'delete', key: liveKey(key) });
     operations.push({ type: 'put', key: tombstoneKey(key), value: encodeTombstone(head) });
   } else {
     operations.push({ type: 'put', key: liveKey(key), value: encodeLive(head) });
-    if (before?.deleted === true) operations.push({ type: 'delete', key: tombstoneKey(key) });
+    if (previousHead?.deleted === true) operations.push({ type: 'delete', key: tombstoneKey(key) });
   }
 }
 

@@ -9,12 +9,12 @@ import type { Hash64 } from '../../base/hash.js';
 import { userNameOf, type AccessState, type AccessView, type Role, type Token, type User } from '../access/model.js';
 import { Permissions } from '../access/permissions.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
-import { accessKey, accessRecord, keyOfItem, type AccessItem } from '../records/access-record.js';
+import { accessKey, accessRecord, itemStoreKey, type AccessItem } from '../records/access-record.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
-interface Stored {
+interface StoredItem {
   readonly item: AccessItem;
   readonly recordBytes: number;
   readonly hash: readonly [high: number, low: number];
@@ -42,11 +42,11 @@ export class AccessTable implements ReplicatedTable, AccessView {
   definitionBytes = 0;
   flushBytes = 0;
   private readonly tokensByUser = new Map<string, Set<Token>>();
-  private readonly items = new Map<ByteString, Stored>();
+  private readonly itemsByStoreKey = new Map<ByteString, StoredItem>();
   /** For each item that the current command changed, the item before the command. */
-  private readonly itemsBeforeCommand = new Map<ByteString, Stored | undefined>();
+  private readonly itemsBeforeCommand = new Map<ByteString, StoredItem | undefined>();
   /** For each item that changed since the last flush, the item in the store. */
-  private readonly itemsBeforeFlush = new Map<ByteString, Stored | undefined>();
+  private readonly itemsBeforeFlush = new Map<ByteString, StoredItem | undefined>();
 
   get size(): number {
     return this.users.size;
@@ -67,7 +67,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
 
   /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */
   put(item: AccessItem): void {
-    const key = keyOfItem(item);
+    const key = itemStoreKey(item);
     this.change(key, toStoredItem(key, item, accessRecord.encode(item)));
   }
 
@@ -79,7 +79,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
   /** Keeps the changes of the current command and adds them to `effects`. */
   commit(effects: Hash64): void {
     for (const key of [...this.itemsBeforeCommand.keys()].sort()) {
-      const now = this.items.get(key);
+      const now = this.itemsByStoreKey.get(key);
       const [high, low] = now?.hash ?? [0, 0];
       effects.text(key).number(high).number(low);
       this.flushBytes += key.length + (now?.recordBytes ?? 0);
@@ -106,7 +106,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
 
   takeOperations(operations: StoreOperation[]): void {
     for (const [key, before] of this.itemsBeforeFlush) {
-      const now = this.items.get(key);
+      const now = this.itemsByStoreKey.get(key);
       if (before !== undefined) this.hash.subtract(...before.hash);
       if (now === undefined) {
         operations.push({ type: 'delete', key });
@@ -119,24 +119,24 @@ export class AccessTable implements ReplicatedTable, AccessView {
     this.flushBytes = 0;
   }
 
-  private change(key: ByteString, stored: Stored | undefined): void {
-    if (!this.itemsBeforeCommand.has(key)) this.itemsBeforeCommand.set(key, this.items.get(key));
+  private change(key: ByteString, stored: StoredItem | undefined): void {
+    if (!this.itemsBeforeCommand.has(key)) this.itemsBeforeCommand.set(key, this.itemsByStoreKey.get(key));
     this.set(key, stored);
   }
 
-  private set(key: ByteString, stored: Stored | undefined): void {
-    const before = this.items.get(key);
-    if (before !== undefined) this.index(before, false);
+  private set(key: ByteString, stored: StoredItem | undefined): void {
+    const before = this.itemsByStoreKey.get(key);
+    if (before !== undefined) this.indexItem(before, false);
     if (stored === undefined) {
-      this.items.delete(key);
+      this.itemsByStoreKey.delete(key);
       return;
     }
-    this.items.set(key, stored);
-    this.index(stored, true);
+    this.itemsByStoreKey.set(key, stored);
+    this.indexItem(stored, true);
   }
 
   /** Adds an item to the public maps, or removes it from them. */
-  private index({ item, recordBytes }: Stored, isAdded: boolean): void {
+  private indexItem({ item, recordBytes }: StoredItem, isAdded: boolean): void {
     switch (item.kind) {
       case 'state':
         this.state = isAdded ? item.state : initialState;
@@ -165,7 +165,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
   }
 }
 
-function toStoredItem(key: ByteString, item: AccessItem, record: Uint8Array): Stored {
+function toStoredItem(key: ByteString, item: AccessItem, record: Uint8Array): StoredItem {
   return { item, recordBytes: record.length, hash: hashTableRecord(key, record) };
 }
 

@@ -5,7 +5,7 @@ import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { Hash64 } from '../../base/hash.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { configurationPrefix, corrupt, readNumber, checksumError } from '../records/schema.js';
+import { configurationPrefix, corruptRecordError, readNumber, checksumError } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
@@ -24,30 +24,30 @@ const indexBytes = 8;
 export class ConfigurationTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly nextDeadlineMs = undefined;
-  private newest: AppliedConfiguration | undefined;
+  private newestConfiguration: AppliedConfiguration | undefined;
   /** The configuration as of the last `takeOperations`. */
-  private stored: AppliedConfiguration | undefined;
+  private flushedConfiguration: AppliedConfiguration | undefined;
 
   get size(): number {
-    return this.newest === undefined ? 0 : 1;
+    return this.newestConfiguration === undefined ? 0 : 1;
   }
 
   get flushBytes(): number {
-    return this.newest === this.stored ? 0 : (this.newest?.payload.length ?? 0);
+    return this.newestConfiguration === this.flushedConfiguration ? 0 : (this.newestConfiguration?.payload.length ?? 0);
   }
 
   get current(): AppliedConfiguration | undefined {
-    return this.newest;
+    return this.newestConfiguration;
   }
 
   change(configuration: AppliedConfiguration, effects: Hash64): void {
-    this.newest = configuration;
+    this.newestConfiguration = configuration;
     effects.bytes(configuration.payload);
   }
 
   restore(key: ByteString, record: Uint8Array): void {
-    this.newest = decodeConfiguration(key, record);
-    this.stored = this.newest;
+    this.newestConfiguration = decodeConfiguration(key, record);
+    this.flushedConfiguration = this.newestConfiguration;
     this.hash.add(...hashTableRecord(key, record));
   }
 
@@ -56,13 +56,14 @@ export class ConfigurationTable implements ReplicatedTable {
   }
 
   takeOperations(operations: StoreOperation[]): void {
-    const { newest, stored } = this;
-    if (newest === undefined || newest === stored) return;
-    const value = encodeConfiguration(newest);
-    if (stored !== undefined) this.hash.subtract(...hashTableRecord(storeKey, encodeConfiguration(stored)));
+    const { newestConfiguration, flushedConfiguration } = this;
+    if (newestConfiguration === undefined || newestConfiguration === flushedConfiguration) return;
+    const value = encodeConfiguration(newestConfiguration);
+    if (flushedConfiguration !== undefined)
+      this.hash.subtract(...hashTableRecord(storeKey, encodeConfiguration(flushedConfiguration)));
     this.hash.add(...hashTableRecord(storeKey, value));
     operations.push({ type: 'put', key: storeKey, value });
-    this.stored = newest;
+    this.flushedConfiguration = newestConfiguration;
   }
 }
 
@@ -77,8 +78,8 @@ function encodeConfiguration({ index, payload }: AppliedConfiguration): Uint8Arr
 /** Throws CORRUPT. */
 function decodeConfiguration(key: ByteString, record: Uint8Array): AppliedConfiguration {
   const bytes = asBuffer(record);
-  if (key !== storeKey) throw corrupt(key, 'is not the membership record');
-  if (bytes.length <= indexBytes + checksumBytes) throw corrupt(key, `has only ${bytes.length} bytes`);
+  if (key !== storeKey) throw corruptRecordError(key, 'is not the membership record');
+  if (bytes.length <= indexBytes + checksumBytes) throw corruptRecordError(key, `has only ${bytes.length} bytes`);
   if (!hasValidChecksum(bytes)) throw checksumError(key);
   // Copy the payload, because the store may reuse its buffer.
   const payload = new Uint8Array(bytes.subarray(indexBytes, bytes.length - checksumBytes));
@@ -86,8 +87,8 @@ function decodeConfiguration(key: ByteString, record: Uint8Array): AppliedConfig
 }
 
 export const configurationRecord: RecordKind<AppliedConfiguration> = {
-  keys: configurationPrefix,
-  inSnapshot: 'table',
+  keyOrPrefix: configurationPrefix,
+  snapshotRole: 'table',
   encode: encodeConfiguration,
   decode: decodeConfiguration,
 };

@@ -6,7 +6,7 @@
 import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { LeaseId } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
-import { corrupt, leasePrefix, readNumber, checksumError } from '../records/schema.js';
+import { corruptRecordError, leasePrefix, readNumber, checksumError } from '../records/schema.js';
 import type { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord } from './table.js';
@@ -28,9 +28,9 @@ export interface Page {
   /** Sorted by id. */
   readonly leases: PagedLease[];
   /** Changed since the last flush. */
-  isTouched: boolean;
+  isDirty: boolean;
   /** The hash of the page's record as of the last flush; `undefined` if it has none. */
-  stored: readonly [high: number, low: number] | undefined;
+  flushedHash: readonly [high: number, low: number] | undefined;
 }
 
 // The number of pages is part of the format. Ids are random, so a full table has about 50 leases per page. If
@@ -46,8 +46,8 @@ const deadlineBytes = 16;
 export class DeadlinePages {
   private readonly hash: ContentHash;
   private readonly pages = new Map<number, Page>();
-  private touched: Page[] = [];
-  private touchedBytes = 0;
+  private dirtyPages: Page[] = [];
+  private dirtyBytes = 0;
 
   /** `hash` is the hash of the lease table, which owns the page records. */
   constructor(hash: ContentHash) {
@@ -55,7 +55,7 @@ export class DeadlinePages {
   }
 
   get flushBytes(): number {
-    return this.touchedBytes;
+    return this.dirtyBytes;
   }
 
   /** Records a lease's new deadline. Returns false if its page is full and does not contain it. */
@@ -66,7 +66,7 @@ export class DeadlinePages {
       page.leases.splice(page.leases.findLastIndex(({ id }) => id < lease.id) + 1, 0, lease);
       lease.page = page;
     }
-    this.touch(page);
+    this.markDirty(page);
     return true;
   }
 
@@ -75,25 +75,25 @@ export class DeadlinePages {
     const { page } = lease;
     if (page === undefined) return;
     page.leases.splice(page.leases.indexOf(lease), 1);
-    this.touch(page);
+    this.markDirty(page);
   }
 
   takeOperations(operations: StoreOperation[]): void {
-    for (const page of this.touched) {
-      const { storeKey: key, leases, stored } = page;
-      page.isTouched = false;
-      page.stored = undefined;
-      if (stored !== undefined) this.hash.subtract(...stored);
+    for (const page of this.dirtyPages) {
+      const { storeKey: key, leases, flushedHash } = page;
+      page.isDirty = false;
+      page.flushedHash = undefined;
+      if (flushedHash !== undefined) this.hash.subtract(...flushedHash);
       if (leases.length > 0) {
         const value = encodePage(leases);
         operations.push({ type: 'put', key, value });
         this.markStored(page, value);
-      } else if (stored !== undefined) {
+      } else if (flushedHash !== undefined) {
         operations.push({ type: 'delete', key });
       }
     }
-    this.touched = [];
-    this.touchedBytes = 0;
+    this.dirtyPages = [];
+    this.dirtyBytes = 0;
   }
 
   /** Applies a stored page's deadlines to the leases already loaded. Throws CORRUPT. */
@@ -101,7 +101,8 @@ export class DeadlinePages {
     const page = this.getOrCreatePage(parsePageNumber(storeKey));
     for (const { id, deadlineMs } of decodePage(storeKey, record)) {
       const lease = leases.get(id);
-      if (lease === undefined) throw corrupt(storeKey, `has the deadline of lease ${id}, which does not exist`);
+      if (lease === undefined)
+        throw corruptRecordError(storeKey, `has the deadline of lease ${id}, which does not exist`);
       lease.deadlineMs = deadlineMs;
       lease.page = page;
       page.leases.push(lease);
@@ -113,22 +114,22 @@ export class DeadlinePages {
     let page = this.pages.get(number);
     if (page === undefined) {
       const storeKey = pagePrefix + String.fromCharCode(number >> 8, number & 0xff);
-      page = { storeKey, leases: [], isTouched: false, stored: undefined };
+      page = { storeKey, leases: [], isDirty: false, flushedHash: undefined };
       this.pages.set(number, page);
     }
     return page;
   }
 
-  private touch(page: Page): void {
-    if (page.isTouched) return;
-    page.isTouched = true;
-    this.touched.push(page);
-    this.touchedBytes += page.storeKey.length + page.leases.length * deadlineBytes + checksumBytes;
+  private markDirty(page: Page): void {
+    if (page.isDirty) return;
+    page.isDirty = true;
+    this.dirtyPages.push(page);
+    this.dirtyBytes += page.storeKey.length + page.leases.length * deadlineBytes + checksumBytes;
   }
 
   private markStored(page: Page, record: Uint8Array): void {
-    page.stored = hashTableRecord(page.storeKey, record);
-    this.hash.add(...page.stored);
+    page.flushedHash = hashTableRecord(page.storeKey, record);
+    this.hash.add(...page.flushedHash);
   }
 }
 
@@ -138,7 +139,8 @@ export function isPageKey(storeKey: ByteString): boolean {
 }
 
 function parsePageNumber(storeKey: ByteString): number {
-  if (storeKey.length !== pagePrefix.length + 2) throw corrupt(storeKey, 'has an invalid key for a deadline page');
+  if (storeKey.length !== pagePrefix.length + 2)
+    throw corruptRecordError(storeKey, 'has an invalid key for a deadline page');
   return (storeKey.charCodeAt(pagePrefix.length) << 8) | storeKey.charCodeAt(pagePrefix.length + 1);
 }
 
@@ -159,7 +161,7 @@ export function decodePage(storeKey: ByteString, record: Uint8Array): readonly D
   const bytes = asBuffer(record);
   const count = (bytes.length - checksumBytes) / deadlineBytes;
   if (!Number.isInteger(count) || count < 1 || count > pageLeasesMax) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, which are not 1 .. ${pageLeasesMax} deadlines`);
+    throw corruptRecordError(storeKey, `has ${bytes.length} bytes, which are not 1 .. ${pageLeasesMax} deadlines`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   const deadlines: Deadline[] = [];
@@ -167,7 +169,10 @@ export function decodePage(storeKey: ByteString, record: Uint8Array): readonly D
     const id = readNumber(bytes, at, storeKey);
     const isInPlace = id % pageCount === number && id > (deadlines.at(-1)?.id ?? 0);
     if (!isInPlace)
-      throw corrupt(storeKey, `has lease ${id} at byte ${at}, which is out of order or belongs to another page`);
+      throw corruptRecordError(
+        storeKey,
+        `has lease ${id} at byte ${at}, which is out of order or belongs to another page`,
+      );
     deadlines.push({ id, deadlineMs: readNumber(bytes, at + 8, storeKey) });
   }
   return deadlines;

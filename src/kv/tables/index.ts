@@ -25,7 +25,7 @@ export type TableKinds = typeof tableKinds & Readonly<Record<string, TableKind>>
 
 /** The kinds sorted by key prefix, which is the order in which their records are read and sent. */
 export function orderedKinds(kinds: TableKinds): readonly TableKind[] {
-  return Object.values<TableKind>(kinds).sort((a, b) => (a.record.keys < b.record.keys ? -1 : 1));
+  return Object.values<TableKind>(kinds).sort((a, b) => (a.record.keyOrPrefix < b.record.keyOrPrefix ? -1 : 1));
 }
 
 /** The table kind of a store key, or `undefined` if it belongs to no table. */
@@ -43,7 +43,7 @@ export class Tables {
   /** All tables, in the order of `kinds`. */
   readonly all: readonly ReplicatedTable[];
   readonly kinds: readonly TableKind[];
-  private readonly positions: ReadonlyMap<TableKind, number>;
+  private readonly indexByKind: ReadonlyMap<TableKind, number>;
   /** The size of each table after the last fully applied entry. */
   private readonly visibleSizes: number[];
 
@@ -63,13 +63,13 @@ export class Tables {
       [access, this.access],
     ]);
     this.all = this.kinds.map((kind) => known.get(kind) ?? kind.create());
-    this.positions = new Map(this.kinds.map((kind, position) => [kind, position]));
+    this.indexByKind = new Map(this.kinds.map((kind, position) => [kind, position]));
     this.visibleSizes = this.kinds.map(() => 0);
   }
 
   /** A table's size as readers see it, excluding any partly applied entry. */
   visibleSize(name: TableName): number {
-    return this.visibleSizes[this.positions.get(tableKinds[name]) ?? -1] ?? 0;
+    return this.visibleSizes[this.indexByKind.get(tableKinds[name]) ?? -1] ?? 0;
   }
 
   /** Publishes the sizes after an entry is fully applied or the tables are loaded. */

@@ -11,7 +11,7 @@ import { asBuffer, pooledBytes, putUint64, type ByteString } from '../../base/by
 import { kvLimits, type CachedCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, leasePrefix, readNumber, checksumError } from '../records/schema.js';
+import { corruptRecordError, leasePrefix, readNumber, checksumError } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { DeadlinePages, decodePage, encodePage, isPageKey, type Deadline, type PagedLease } from './deadline-pages.js';
@@ -39,10 +39,10 @@ interface LeaseState extends Lease, PagedLease {
   /** The key of the lease's record, and the prefix of its key records. */
   readonly storeKey: ByteString;
   /** Changed since the last flush. */
-  isTouched: boolean;
+  isDirty: boolean;
   /** The hash of the lease's record as of the last flush; (0, 0) if it has none. */
-  storedHigh: number;
-  storedLow: number;
+  flushedHashHigh: number;
+  flushedHashLow: number;
 }
 
 /** A record of the table: a lease, an attached key, or a page of renewed deadlines. */
@@ -55,14 +55,14 @@ export type LeaseRecord =
 export type LeaseRejection = Extract<CachedCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMIT' | 'DENIED'>;
 
 // The bytes charged against the table's limit per lease and per key. Part of the format: replicas must agree.
-const leaseBytes = 256;
+const leaseOverheadBytes = 256;
 const keyOverheadBytes = 96;
 
 const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
 const ownerOffset = 16;
 /** The length of the record of a lease without an owner. */
-const storedBytes = ownerOffset + checksumBytes;
+const unownedRecordBytes = ownerOffset + checksumBytes;
 
 export class LeaseTable implements ReplicatedTable {
   readonly hash = new ContentHash();
@@ -70,28 +70,28 @@ export class LeaseTable implements ReplicatedTable {
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, LeaseState>();
   private readonly pages = new DeadlinePages(this.hash);
-  private readonly byOwner = new OwnerCounts();
+  private readonly countsByOwner = new OwnerCounts();
   /** The ids of all leases, in ascending order. */
-  private readonly ids: LeaseId[] = [];
+  private readonly sortedIds: LeaseId[] = [];
   /** Leases changed since the last flush, in order of first change. */
-  private touched: LeaseState[] = [];
+  private dirtyLeases: LeaseState[] = [];
   /**
    * The key records attached or detached since the last flush, and whether each record was in the store at
    * that flush.
    */
-  private readonly touchedKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasStored: boolean }>();
-  private touchedBytes = 0;
+  private readonly dirtyKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasStored: boolean }>();
+  private dirtyBytes = 0;
   /** The estimated size of all leases and their keys. */
   private bytes = 0;
   /** A lower bound of the earliest lease deadline. */
-  private deadlineBoundMs = Infinity;
+  private deadlineLowerBoundMs = Infinity;
 
   get size(): number {
     return this.leases.size;
   }
 
   get flushBytes(): number {
-    return this.touchedBytes + this.pages.flushBytes;
+    return this.dirtyBytes + this.pages.flushBytes;
   }
 
   get(id: LeaseId): Lease | undefined {
@@ -99,13 +99,13 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   countForOwner(owner: PrincipalName | undefined): number {
-    return this.byOwner.of(owner);
+    return this.countsByOwner.countFor(owner);
   }
 
   /** Up to `limit` leases with an id above `id`, ascending. */
-  after(id: LeaseId, limit: number): readonly Lease[] {
-    const first = countBelow(this.ids, id + 1);
-    return this.ids.slice(first, first + limit).map((each) => this.mustGet(each));
+  leasesAfter(id: LeaseId, limit: number): readonly Lease[] {
+    const first = countBelow(this.sortedIds, id + 1);
+    return this.sortedIds.slice(first, first + limit).map((each) => this.mustGet(each));
   }
 
   /**
@@ -114,8 +114,8 @@ export class LeaseTable implements ReplicatedTable {
    */
   nextDeadlineAt(nowMs: number): number | undefined {
     if (this.leases.size === 0) return undefined;
-    if (this.deadlineBoundMs <= nowMs) this.findDeadlineBound();
-    return this.deadlineBoundMs;
+    if (this.deadlineLowerBoundMs <= nowMs) this.findDeadlineBound();
+    return this.deadlineLowerBoundMs;
   }
 
   /** Grants a lease. Returns CONFLICT if the id is in use. */
@@ -125,7 +125,7 @@ export class LeaseTable implements ReplicatedTable {
     if (isFull) return 'LEASE_LIMIT';
     const lease = newLease(id, { ttlMs, deadlineMs: nowMs + ttlMs, owner });
     this.add(lease);
-    this.touch(lease);
+    this.markDirty(lease);
     return 'OK';
   }
 
@@ -140,7 +140,7 @@ export class LeaseTable implements ReplicatedTable {
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
     if (hasPages && this.pages.update(lease)) return true;
     lease.recordDeadlineMs = lease.deadlineMs;
-    this.touch(lease);
+    this.markDirty(lease);
     return true;
   }
 
@@ -169,20 +169,20 @@ export class LeaseTable implements ReplicatedTable {
   attach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
     lease.keys.add(key);
-    this.count(lease, key, 1);
-    this.touchKey(lease, key, false);
+    this.accountForKey(lease, key, 1);
+    this.markKeyDirty(lease, key, false);
   }
 
   /** Detaches a key that was deleted, or overwritten without this lease. */
   detach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
     lease.keys.delete(key);
-    this.count(lease, key, -1);
-    this.touchKey(lease, key, true);
+    this.accountForKey(lease, key, -1);
+    this.markKeyDirty(lease, key, true);
   }
 
   /** The expired leases, earliest deadline first. */
-  due(nowMs: number): readonly Lease[] {
+  expiredLeases(nowMs: number): readonly Lease[] {
     const due: Lease[] = [];
     for (const lease of this.leases.values()) if (lease.deadlineMs <= nowMs) due.push(lease);
     return due.sort((a, b) => a.deadlineMs - b.deadlineMs || a.id - b.id);
@@ -192,11 +192,11 @@ export class LeaseTable implements ReplicatedTable {
   remove(id: LeaseId): void {
     const lease = this.mustGet(id);
     this.leases.delete(id);
-    this.byOwner.add(lease.owner, -1);
+    this.countsByOwner.add(lease.owner, -1);
     this.pages.remove(lease);
-    this.ids.splice(countBelow(this.ids, id), 1);
-    this.bytes -= leaseBytes + ownerBytes(lease.owner);
-    this.touch(lease);
+    this.sortedIds.splice(countBelow(this.sortedIds, id), 1);
+    this.bytes -= leaseOverheadBytes + ownerBytes(lease.owner);
+    this.markDirty(lease);
   }
 
   expire(): void {
@@ -204,10 +204,10 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   takeOperations(operations: StoreOperation[]): void {
-    for (const lease of this.touched) {
+    for (const lease of this.dirtyLeases) {
       const { id, storeKey } = lease;
-      lease.isTouched = false;
-      this.hash.subtract(lease.storedHigh, lease.storedLow);
+      lease.isDirty = false;
+      this.hash.subtract(lease.flushedHashHigh, lease.flushedHashLow);
       if (this.leases.get(id) !== lease) {
         operations.push({ type: 'delete', key: storeKey });
         continue;
@@ -216,7 +216,7 @@ export class LeaseTable implements ReplicatedTable {
       operations.push({ type: 'put', key: storeKey, value });
       this.markStored(lease, value);
     }
-    for (const [storeKey, { id, wasStored }] of this.touchedKeys) {
+    for (const [storeKey, { id, wasStored }] of this.dirtyKeys) {
       const isThere = this.leases.get(id)?.keys.has(storeKey.slice(storeKeyLength)) === true;
       if (isThere === wasStored) continue;
       if (isThere) {
@@ -228,9 +228,9 @@ export class LeaseTable implements ReplicatedTable {
       }
     }
     this.pages.takeOperations(operations);
-    this.touched = [];
-    this.touchedKeys.clear();
-    this.touchedBytes = 0;
+    this.dirtyLeases = [];
+    this.dirtyKeys.clear();
+    this.dirtyBytes = 0;
   }
 
   restore(storeKey: ByteString, record: Uint8Array): void {
@@ -244,10 +244,10 @@ export class LeaseTable implements ReplicatedTable {
       return;
     }
     const lease = this.leases.get(id);
-    if (lease === undefined) throw corrupt(storeKey, 'attaches a key to a lease that does not exist');
+    if (lease === undefined) throw corruptRecordError(storeKey, 'attaches a key to a lease that does not exist');
     const key = storeKey.slice(storeKeyLength);
     lease.keys.add(key);
-    this.count(lease, key, 1);
+    this.accountForKey(lease, key, 1);
     this.hash.add(...hashTableRecord(storeKey, record));
   }
 
@@ -257,45 +257,45 @@ export class LeaseTable implements ReplicatedTable {
 
   private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
-    this.byOwner.add(lease.owner, 1);
-    this.ids.splice(countBelow(this.ids, lease.id), 0, lease.id);
-    this.bytes += leaseBytes + ownerBytes(lease.owner);
-    this.deadlineBoundMs = Math.min(this.deadlineBoundMs, lease.deadlineMs);
+    this.countsByOwner.add(lease.owner, 1);
+    this.sortedIds.splice(countBelow(this.sortedIds, lease.id), 0, lease.id);
+    this.bytes += leaseOverheadBytes + ownerBytes(lease.owner);
+    this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, lease.deadlineMs);
   }
 
-  private count(lease: LeaseState, key: ByteString, by: 1 | -1): void {
+  private accountForKey(lease: LeaseState, key: ByteString, by: 1 | -1): void {
     lease.keyBytes += by * key.length;
     this.bytes += by * (key.length + keyOverheadBytes);
   }
 
-  private touch(lease: LeaseState): void {
-    if (lease.isTouched) return;
-    lease.isTouched = true;
-    this.touched.push(lease);
-    this.touchedBytes += storeKeyLength + storedBytes + ownerBytes(lease.owner);
+  private markDirty(lease: LeaseState): void {
+    if (lease.isDirty) return;
+    lease.isDirty = true;
+    this.dirtyLeases.push(lease);
+    this.dirtyBytes += storeKeyLength + unownedRecordBytes + ownerBytes(lease.owner);
   }
 
   /**
    * `wasStored` is the state before this change. For the first change since a flush, that is the stored state.
    */
-  private touchKey({ id, storeKey: prefix }: LeaseState, key: ByteString, wasStored: boolean): void {
+  private markKeyDirty({ id, storeKey: prefix }: LeaseState, key: ByteString, wasStored: boolean): void {
     const storeKey = prefix + key;
-    if (this.touchedKeys.has(storeKey)) return;
-    this.touchedKeys.set(storeKey, { id, wasStored });
-    this.touchedBytes += storeKey.length + checksumBytes;
+    if (this.dirtyKeys.has(storeKey)) return;
+    this.dirtyKeys.set(storeKey, { id, wasStored });
+    this.dirtyBytes += storeKey.length + checksumBytes;
   }
 
   private markStored(lease: LeaseState, record: Uint8Array): void {
     const [high, low] = hashTableRecord(lease.storeKey, record);
-    lease.storedHigh = high;
-    lease.storedLow = low;
+    lease.flushedHashHigh = high;
+    lease.flushedHashLow = low;
     this.hash.add(high, low);
   }
 
   private findDeadlineBound(): void {
     let earliest = Infinity;
     for (const { deadlineMs } of this.leases.values()) if (deadlineMs < earliest) earliest = deadlineMs;
-    this.deadlineBoundMs = earliest;
+    this.deadlineLowerBoundMs = earliest;
   }
 }
 
@@ -313,9 +313,9 @@ function newLease(
     keys: new Set(),
     keyBytes: 0,
     storeKey: leaseStoreKey(id),
-    isTouched: false,
-    storedHigh: 0,
-    storedLow: 0,
+    isDirty: false,
+    flushedHashHigh: 0,
+    flushedHashLow: 0,
   };
 }
 
@@ -326,7 +326,7 @@ function leaseStoreKey(id: LeaseId): ByteString {
 }
 
 function parseLeaseKey(storeKey: ByteString): LeaseId {
-  if (storeKey.length < storeKeyLength) throw corrupt(storeKey, 'has no lease id in its key');
+  if (storeKey.length < storeKeyLength) throw corruptRecordError(storeKey, 'has no lease id in its key');
   return readNumber(Buffer.from(storeKey.slice(leasePrefix.length, storeKeyLength), 'latin1'), 0, storeKey);
 }
 
@@ -337,7 +337,7 @@ function encodeLease(record: LeaseRecord): Uint8Array {
 
 /** u64 ttlMs, u64 deadlineMs, then the owner, if any. The record of an attached key has only a checksum. */
 function encodeTimes({ ttlMs, owner }: Pick<Lease, 'ttlMs' | 'owner'>, deadlineMs: number): Uint8Array {
-  const bytes = pooledBytes(storedBytes + ownerBytes(owner));
+  const bytes = pooledBytes(unownedRecordBytes + ownerBytes(owner));
   putUint64(bytes, ttlMs, 0);
   putUint64(bytes, deadlineMs, 8);
   writeOwner(bytes, ownerOffset, owner);
@@ -354,9 +354,9 @@ function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
   const isLease = storeKey.length === storeKeyLength;
   const end = bytes.length - checksumBytes;
   const owner = isLease && end > ownerOffset ? readOwner(bytes, ownerOffset, end, storeKey) : undefined;
-  const bytesExpected = isLease ? storedBytes + ownerBytes(owner) : checksumBytes;
+  const bytesExpected = isLease ? unownedRecordBytes + ownerBytes(owner) : checksumBytes;
   if (bytes.length !== bytesExpected) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, not ${bytesExpected}`);
+    throw corruptRecordError(storeKey, `has ${bytes.length} bytes, not ${bytesExpected}`);
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   if (!isLease) return { kind: 'key' };
@@ -369,8 +369,8 @@ function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
 }
 
 export const leaseRecord: RecordKind<LeaseRecord> = {
-  keys: leasePrefix,
-  inSnapshot: 'table',
+  keyOrPrefix: leasePrefix,
+  snapshotRole: 'table',
   encode: encodeLease,
   decode: decodeLease,
 };

@@ -19,7 +19,7 @@ function loadFrom(store: OrderedStore, tables: Tables, position: number, after: 
   const kind = tables.kinds[position];
   const table = tables.all[position];
   if (kind === undefined || table === undefined) return done(undefined);
-  store.fetchRange(prefixRange(kind.record.keys, after, pageRecords), (error, records) => {
+  store.fetchRange(prefixRange(kind.record.keyOrPrefix, after, pageRecords), (error, records) => {
     if (error !== undefined) return done(error);
     const failure = catchKvorumError(() => {
       for (const { key, value } of records) table.restore(key, value);

@@ -6,7 +6,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import { userNameOf } from '../access/model.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
-import { corrupt } from '../records/schema.js';
+import { corruptRecordError } from '../records/schema.js';
 
 /**
  * The prefix of the owner of a shared lease, which every principal may use. No identity starts with this
@@ -21,7 +21,7 @@ export function sharedOwner(grantor: PrincipalName | undefined): PrincipalName {
   return grantor === undefined ? sharedOwnerPrefix : `${sharedOwnerPrefix}/user/${userNameOf(grantor) ?? ''}`;
 }
 
-export function isShared(owner: PrincipalName | undefined): boolean {
+export function isSharedOwner(owner: PrincipalName | undefined): boolean {
   return owner?.startsWith(sharedOwnerPrefix) === true;
 }
 
@@ -38,19 +38,19 @@ export function isOwner(owner: PrincipalName | undefined, principal: PrincipalNa
 
 /** An undefined `owner` allows all principals. An undefined `principal` is anonymous. */
 export function mayUse(owner: PrincipalName | undefined, principal: PrincipalName | undefined): boolean {
-  return owner === undefined || isOwner(owner, principal) || isShared(owner);
+  return owner === undefined || isOwner(owner, principal) || isSharedOwner(owner);
 }
 
 /** Counts sessions or leases by the user that they count against. */
 export class OwnerCounts {
   private readonly counts = new Map<string | undefined, number>();
 
-  of(owner: PrincipalName | undefined): number {
+  countFor(owner: PrincipalName | undefined): number {
     return this.counts.get(quotaAccount(owner)) ?? 0;
   }
 
   add(owner: PrincipalName | undefined, by: 1 | -1): void {
-    const count = this.of(owner) + by;
+    const count = this.countFor(owner) + by;
     if (count === 0) this.counts.delete(quotaAccount(owner));
     else this.counts.set(quotaAccount(owner), count);
   }
@@ -76,7 +76,7 @@ export function writeOwner(into: Buffer, at: number, owner: PrincipalName | unde
 export function readOwner(record: Buffer, at: number, end: number, storeKey: ByteString): PrincipalName {
   const length = at < end ? (record[at] as number) : 0;
   if (length === 0 || length > kvLimits.principalBytesMax || at + 1 + length > end) {
-    throw corrupt(storeKey, `has an invalid owner at byte ${at}`);
+    throw corruptRecordError(storeKey, `has an invalid owner at byte ${at}`);
   }
   return record.toString('latin1', at + 1, at + 1 + length);
 }

@@ -6,7 +6,7 @@ import { asBuffer, putUint64, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, revisionTimePrefix, readNumber, checksumError, withoutPrefix } from '../records/schema.js';
+import { corruptRecordError, revisionTimePrefix, readNumber, checksumError, withoutPrefix } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
@@ -27,8 +27,8 @@ const timesMax = 8_192;
  * timestamps fit in the table.
  */
 const downsamplingResolution = 500;
-const storedBytes = 24 + checksumBytes;
-const recordBytes = storedBytes + 10;
+const storedValueBytes = 24 + checksumBytes;
+const recordBytes = storedValueBytes + 10;
 
 export class RevisionTimeTable implements ReplicatedTable {
   readonly hash = new ContentHash();
@@ -36,16 +36,16 @@ export class RevisionTimeTable implements ReplicatedTable {
   /** Ascending in every field. */
   private times: RevisionTime[] = [];
   /** Added since the last flush, so not yet stored. */
-  private readonly added = new Set<RevisionTime>();
+  private readonly addedSinceFlush = new Set<RevisionTime>();
   /** Removed since the last flush, so still stored. */
-  private removed: RevisionTime[] = [];
+  private removedSinceFlush: RevisionTime[] = [];
 
   get size(): number {
     return this.times.length;
   }
 
   get flushBytes(): number {
-    return recordBytes * (this.added.size + this.removed.length);
+    return recordBytes * (this.addedSinceFlush.size + this.removedSinceFlush.length);
   }
 
   /** Called just before the revision after `revision` is written. */
@@ -58,14 +58,14 @@ export class RevisionTimeTable implements ReplicatedTable {
     if (isSoon) return;
     const time = { revision, clusterTimeMs, wallTimeMs, supersededBytes };
     this.times.push(time);
-    this.added.add(time);
+    this.addedSinceFlush.add(time);
     if (this.times.length > timesMax) this.downsample();
   }
 
   /** Drops the timestamps of compacted history. */
   compact(revision: Revision): void {
     const first = this.times.findLastIndex((time) => time.revision <= revision);
-    if (first > 0) this.keep((_revisionTime, at) => at >= first);
+    if (first > 0) this.retainWhere((_revisionTime, at) => at >= first);
   }
 
   /**
@@ -96,19 +96,19 @@ export class RevisionTimeTable implements ReplicatedTable {
   }
 
   takeOperations(operations: StoreOperation[]): void {
-    for (const time of this.removed) {
+    for (const time of this.removedSinceFlush) {
       const key = revisionTimeKey(time);
       this.hash.subtract(...hashTableRecord(key, encodeRevisionTime(time)));
       operations.push({ type: 'delete', key });
     }
-    for (const time of this.added) {
+    for (const time of this.addedSinceFlush) {
       const key = revisionTimeKey(time);
       const value = encodeRevisionTime(time);
       this.hash.add(...hashTableRecord(key, value));
       operations.push({ type: 'put', key, value });
     }
-    this.removed = [];
-    this.added.clear();
+    this.removedSinceFlush = [];
+    this.addedSinceFlush.clear();
   }
 
   private downsample(): void {
@@ -125,14 +125,14 @@ export class RevisionTimeTable implements ReplicatedTable {
     // instead.
     const isEnough = kept.size < timesMax;
     // Always keep the first entry, which marks where coverage starts.
-    this.keep((time, at) => at === 0 || (isEnough ? kept.has(time) : at % 2 === 0));
+    this.retainWhere((time, at) => at === 0 || (isEnough ? kept.has(time) : at % 2 === 0));
   }
 
-  private keep(isKept: (time: RevisionTime, at: number) => boolean): void {
+  private retainWhere(isKept: (time: RevisionTime, at: number) => boolean): void {
     const kept: RevisionTime[] = [];
     for (const [at, time] of this.times.entries()) {
       if (isKept(time, at)) kept.push(time);
-      else if (!this.added.delete(time)) this.removed.push(time);
+      else if (!this.addedSinceFlush.delete(time)) this.removedSinceFlush.push(time);
     }
     this.times = kept;
   }
@@ -146,7 +146,7 @@ export function revisionTimeKey({ revision }: RevisionTime): ByteString {
 
 /** u64 clusterTimeMs, u64 wallTimeMs, u64 supersededBytes. */
 function encodeRevisionTime({ clusterTimeMs, wallTimeMs, supersededBytes }: RevisionTime): Uint8Array {
-  const bytes = Buffer.allocUnsafe(storedBytes);
+  const bytes = Buffer.allocUnsafe(storedValueBytes);
   putUint64(bytes, clusterTimeMs, 0);
   putUint64(bytes, wallTimeMs, 8);
   putUint64(bytes, supersededBytes, 16);
@@ -157,8 +157,11 @@ function encodeRevisionTime({ clusterTimeMs, wallTimeMs, supersededBytes }: Revi
 function decodeRevisionTime(storeKey: ByteString, record: Uint8Array): RevisionTime {
   const bytes = asBuffer(record);
   const keyBytes = Buffer.from(withoutPrefix(storeKey), 'latin1');
-  if (bytes.length !== storedBytes || keyBytes.length !== 8) {
-    throw corrupt(storeKey, `has ${bytes.length} bytes, not ${storedBytes}, or an invalid revision in its key`);
+  if (bytes.length !== storedValueBytes || keyBytes.length !== 8) {
+    throw corruptRecordError(
+      storeKey,
+      `has ${bytes.length} bytes, not ${storedValueBytes}, or an invalid revision in its key`,
+    );
   }
   if (!hasValidChecksum(bytes)) throw checksumError(storeKey);
   return {
@@ -170,8 +173,8 @@ function decodeRevisionTime(storeKey: ByteString, record: Uint8Array): RevisionT
 }
 
 export const revisionTimeRecord: RecordKind<RevisionTime> = {
-  keys: revisionTimePrefix,
-  inSnapshot: 'table',
+  keyOrPrefix: revisionTimePrefix,
+  snapshotRole: 'table',
   encode: encodeRevisionTime,
   decode: decodeRevisionTime,
 };

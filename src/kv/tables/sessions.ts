@@ -26,7 +26,14 @@ import {
 } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corrupt, readNumber, checksumError, sessionKey, sessionPrefix, withoutPrefix } from '../records/schema.js';
+import {
+  corruptRecordError,
+  readNumber,
+  checksumError,
+  sessionKey,
+  sessionPrefix,
+  withoutPrefix,
+} from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUse, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
@@ -34,7 +41,7 @@ import { isSameClaim, Slots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 /** `'execute'` for a new command, a rejection code, or the cached result of a duplicate. */
-export type Verdict = 'execute' | RejectionCode | CachedResult;
+export type SessionCheckResult = 'execute' | RejectionCode | CachedResult;
 
 export interface Session {
   readonly id: SessionId;
@@ -59,32 +66,32 @@ export interface Session {
   /** Closed by the client. The session stays until its deadline only to reject late duplicates. */
   closed: boolean;
   /** Cached results by sequence. All are above `acknowledgedThrough` and within the window. */
-  readonly outcomes: Map<number, CachedResult>;
+  readonly outcomesBySequence: Map<number, CachedResult>;
   /** The encoded size of the transaction paths in the cached results. */
   pathsBytes: number;
   /** Changed since the last flush. */
-  isTouched: boolean;
+  isDirty: boolean;
   /** The hash of the session's record as of the last flush; (0, 0) if it has none. */
-  storedHigh: number;
-  storedLow: number;
+  flushedHashHigh: number;
+  flushedHashLow: number;
 }
 
 // The bytes charged against the table's limit per session and per result. Part of the format: replicas must
 // agree.
-const sessionBytes = 256;
+const sessionOverheadBytes = 256;
 const outcomeBytes = 96;
 
 const storedHeaderBytes = 29;
 /** The bits of the flags byte in a session record. */
-const flags = { closed: 1, owned: 2, slotted: 4 } as const;
+const sessionFlags = { closed: 1, owned: 2, slotted: 4 } as const;
 /** u32 slot, u32 position and u64 index of the epoch. */
 const storedSlotBytes = 16;
 /** The size of one result in a session record, without a transaction path. */
 const storedOutcomeBytes = 15;
 /** Set in the code byte if a u8 length and a transaction path follow. */
-const hasPath = 0x80;
+const hasPathFlag = 0x80;
 /** These numbers are stored in session records and must never change. */
-const codeNumbers: Readonly<Record<CachedCode, number>> = {
+const numbersByCode: Readonly<Record<CachedCode, number>> = {
   OK: 0,
   CONFLICT: 1,
   TOO_LARGE: 2,
@@ -96,21 +103,21 @@ const codeNumbers: Readonly<Record<CachedCode, number>> = {
   COMPACTED: 20,
   FUTURE_REVISION: 21,
 };
-const codesByNumber: readonly CachedCode[] = namesByCode(codeNumbers);
+const codesByNumber: readonly CachedCode[] = namesByCode(numbersByCode);
 
 export class SessionTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   private readonly sessions = new Map<SessionId, Session>();
   private readonly slots = new Slots<Session>();
   /** Sessions changed since the last flush, in order of first change. */
-  private touched: Session[] = [];
-  private touchedBytes = 0;
+  private dirtySessions: Session[] = [];
+  private dirtyBytes = 0;
   /** The estimated size of all sessions and their cached results. */
   private bytes = 0;
   private openCount = 0;
-  private readonly openByOwner = new OwnerCounts();
+  private readonly openCountsByOwner = new OwnerCounts();
   /** A lower bound of the earliest session deadline. */
-  private deadlineBoundMs = Infinity;
+  private deadlineLowerBoundMs = Infinity;
 
   /** Open sessions. */
   get size(): number {
@@ -119,16 +126,16 @@ export class SessionTable implements ReplicatedTable {
 
   /** A lower bound of the next session expiry, in cluster time. It is exact after each `expire`. */
   get nextDeadlineMs(): number | undefined {
-    return this.sessions.size === 0 ? undefined : this.deadlineBoundMs;
+    return this.sessions.size === 0 ? undefined : this.deadlineLowerBoundMs;
   }
 
   get flushBytes(): number {
-    return this.touchedBytes;
+    return this.dirtyBytes;
   }
 
   /** The owner's open sessions. */
   countForOwner(owner: PrincipalName | undefined): number {
-    return this.openByOwner.of(owner);
+    return this.openCountsByOwner.countFor(owner);
   }
 
   /** Whether executing a command with this header opens a session. */
@@ -138,7 +145,7 @@ export class SessionTable implements ReplicatedTable {
 
   /** Whether the result of the command with this header is cached. */
   hasResult(header: SessionHeader): boolean {
-    return this.find(header)?.outcomes.has(header.sequence) === true;
+    return this.find(header)?.outcomesBySequence.has(header.sequence) === true;
   }
 
   /** Returns `undefined` if the session does not exist or has no slot. */
@@ -151,21 +158,21 @@ export class SessionTable implements ReplicatedTable {
    * Decides how to handle a command with a valid session header, without changing anything. `closes` is true
    * if the command closes its session.
    */
-  check(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): Verdict {
+  check(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): SessionCheckResult {
     const session = this.find(header);
     if (session === undefined) return this.checkOpening(header, nowMs, principal);
     if (!mayUse(session.owner, principal)) return 'DENIED';
     if (session.closed) return 'SESSION_EXPIRED';
     const { sequence } = header;
     if (sequence <= session.acknowledgedThrough) return 'STALE';
-    const outcome = session.outcomes.get(sequence);
+    const outcome = session.outcomesBySequence.get(sequence);
     if (outcome !== undefined) return outcome;
     const acknowledged = Math.max(session.acknowledgedThrough, acknowledgedSequence(header));
     if (sequence > acknowledged + kvLimits.sessionWindow) return 'SESSION_LIMIT';
     // Closing caches no result and frees space. A full table rejects only the sessions that fill it, so
     // clients that never acknowledge cannot stall a client with few cached results.
     const isFull = this.bytes + outcomeBytes > kvLimits.sessionTableBytesMax;
-    const isRejected = isFull && !closes && session.outcomes.size >= kvLimits.sessionOutcomesGuaranteed;
+    const isRejected = isFull && !closes && session.outcomesBySequence.size >= kvLimits.sessionOutcomesGuaranteed;
     return isRejected ? 'SESSION_LIMIT' : 'execute';
   }
 
@@ -177,7 +184,7 @@ export class SessionTable implements ReplicatedTable {
   recordArrival(
     header: SessionHeader,
     nowMs: number,
-    verdict: Verdict,
+    verdict: SessionCheckResult,
     principal?: PrincipalName,
     epoch?: Epoch,
   ): Session | undefined {
@@ -198,7 +205,7 @@ export class SessionTable implements ReplicatedTable {
 
   /** Caches the result of an executed command. */
   cacheResult(session: Session, sequence: number, result: CachedResult): void {
-    session.outcomes.set(sequence, result);
+    session.outcomesBySequence.set(sequence, result);
     const bytes = storedPathBytes(result);
     session.pathsBytes += bytes;
     this.bytes += outcomeBytes + bytes;
@@ -207,14 +214,14 @@ export class SessionTable implements ReplicatedTable {
   /** Closes a session at the client's request. None of its commands is executed afterwards. */
   close(session: Session, nowMs: number): void {
     this.bytes -= bytesOfOutcomes(session);
-    session.outcomes.clear();
+    session.outcomesBySequence.clear();
     session.pathsBytes = 0;
     session.closed = true;
     this.freeSlot(session);
     this.countOpen(session, -1);
     session.deadlineMs = session.createdMs + kvLimits.sessionTtlMs;
     if (session.deadlineMs <= nowMs) this.remove(session);
-    else this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
+    else this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, session.deadlineMs);
   }
 
   /** Adds the session's state after a command to the state hash. */
@@ -228,7 +235,7 @@ export class SessionTable implements ReplicatedTable {
       .number(session.closed ? 1 : 0);
     const { claim } = session;
     if (claim !== undefined) effects.number(claim.slot).number(claim.epochIndex).number(claim.epochPosition);
-    this.touch(session, storedSessionBytes(session));
+    this.markDirty(session, storedSessionBytes(session));
   }
 
   /** Removes all sessions whose deadline has passed. */
@@ -245,20 +252,20 @@ export class SessionTable implements ReplicatedTable {
       this.freeSlot(session);
       this.remove(session);
     }
-    this.deadlineBoundMs = earliest;
+    this.deadlineLowerBoundMs = earliest;
     // Sort for determinism: the map is in opening order, but in id order after a restart.
     expired.sort((a, b) => (a.id < b.id ? -1 : 1));
     for (const session of expired) {
       effects.number(session.idHigh).number(session.idLow);
-      this.touch(session, storedOutcomeBytes);
+      this.markDirty(session, storedOutcomeBytes);
     }
   }
 
   takeOperations(operations: StoreOperation[]): void {
-    for (const session of this.touched) {
-      session.isTouched = false;
+    for (const session of this.dirtySessions) {
+      session.isDirty = false;
       const key = sessionKey(session.id);
-      this.hash.subtract(session.storedHigh, session.storedLow);
+      this.hash.subtract(session.flushedHashHigh, session.flushedHashLow);
       if (this.sessions.get(session.id) !== session) {
         operations.push({ type: 'delete', key });
         continue;
@@ -267,15 +274,15 @@ export class SessionTable implements ReplicatedTable {
       operations.push({ type: 'put', key, value });
       this.markStored(session, key, value);
     }
-    this.touched = [];
-    this.touchedBytes = 0;
+    this.dirtySessions = [];
+    this.dirtyBytes = 0;
   }
 
   restore(storeKey: ByteString, record: Uint8Array): void {
     const session = decodeSession(withoutPrefix(storeKey), record);
     const slot = session.claim?.slot;
     if (slot !== undefined && this.slots.holderOf(slot) !== undefined) {
-      throw corrupt(storeKey, `uses session slot ${slot}, which is already assigned to another session`);
+      throw corruptRecordError(storeKey, `uses session slot ${slot}, which is already assigned to another session`);
     }
     this.markStored(session, storeKey, record);
     this.add(session);
@@ -295,8 +302,8 @@ export class SessionTable implements ReplicatedTable {
 
   private markStored(session: Session, storeKey: ByteString, record: Uint8Array): void {
     const [high, low] = hashTableRecord(storeKey, record);
-    session.storedHigh = high;
-    session.storedLow = low;
+    session.flushedHashHigh = high;
+    session.flushedHashLow = low;
     this.hash.add(high, low);
   }
 
@@ -304,23 +311,23 @@ export class SessionTable implements ReplicatedTable {
    * Marks the session as changed. `recordBytes` is added to the size of the next flush, unless the session
    * was already marked.
    */
-  private touch(session: Session, recordBytes: number): void {
-    if (session.isTouched) {
-      this.touchedBytes += storedOutcomeBytes;
+  private markDirty(session: Session, recordBytes: number): void {
+    if (session.isDirty) {
+      this.dirtyBytes += storedOutcomeBytes;
       return;
     }
-    session.isTouched = true;
-    this.touched.push(session);
-    this.touchedBytes += recordBytes;
+    session.isDirty = true;
+    this.dirtySessions.push(session);
+    this.dirtyBytes += recordBytes;
   }
 
-  private checkOpening(header: SessionHeader, nowMs: number, principal: PrincipalName | undefined): Verdict {
+  private checkOpening(header: SessionHeader, nowMs: number, principal: PrincipalName | undefined): SessionCheckResult {
     if (header.sequence !== 1 || usesSlot(header)) return 'SESSION_EXPIRED';
     const ageMs = nowMs - header.createdClusterTimeMs;
     // At exactly the TTL, this same entry may already have removed a session with this id.
     if (ageMs >= kvLimits.sessionTtlMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
     if (this.openCount >= kvLimits.sessionsMax) return 'SESSION_LIMIT';
-    const bytes = this.bytes + sessionBytes + ownerBytes(principal) + outcomeBytes;
+    const bytes = this.bytes + sessionOverheadBytes + ownerBytes(principal) + outcomeBytes;
     return bytes > kvLimits.sessionTableBytesMax ? 'SESSION_LIMIT' : 'execute';
   }
 
@@ -328,12 +335,12 @@ export class SessionTable implements ReplicatedTable {
     const before = session.acknowledgedThrough;
     if (through <= before) return;
     session.acknowledgedThrough = through;
-    const { outcomes } = session;
+    const { outcomesBySequence } = session;
     const bytesBefore = bytesOfOutcomes(session);
-    if (through - before <= outcomes.size) {
+    if (through - before <= outcomesBySequence.size) {
       for (let sequence = before + 1; sequence <= through; sequence++) forgetOutcome(session, sequence);
     } else {
-      for (const sequence of outcomes.keys()) if (sequence <= through) forgetOutcome(session, sequence);
+      for (const sequence of outcomesBySequence.keys()) if (sequence <= through) forgetOutcome(session, sequence);
     }
     this.bytes -= bytesBefore - bytesOfOutcomes(session);
   }
@@ -341,14 +348,14 @@ export class SessionTable implements ReplicatedTable {
   private add(session: Session): void {
     this.sessions.set(session.id, session);
     if (session.claim !== undefined) this.slots.take(session.claim.slot, session);
-    this.bytes += sessionBytes + ownerBytes(session.owner);
+    this.bytes += sessionOverheadBytes + ownerBytes(session.owner);
     this.countOpen(session, 1);
-    this.deadlineBoundMs = Math.min(this.deadlineBoundMs, session.deadlineMs);
+    this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, session.deadlineMs);
   }
 
   private countOpen({ owner }: Session, by: 1 | -1): void {
     this.openCount += by;
-    this.openByOwner.add(owner, by);
+    this.openCountsByOwner.add(owner, by);
   }
 
   private freeSlot(session: Session): void {
@@ -358,7 +365,7 @@ export class SessionTable implements ReplicatedTable {
 
   private remove(session: Session): void {
     this.sessions.delete(session.id);
-    this.bytes -= sessionBytes + ownerBytes(session.owner);
+    this.bytes -= sessionOverheadBytes + ownerBytes(session.owner);
   }
 }
 
@@ -402,23 +409,23 @@ function newSession(id: SessionId, owner: PrincipalName | undefined, createdMs: 
     deadlineMs: deadlineAfter(createdMs, nowMs),
     acknowledgedThrough: 0,
     closed: false,
-    outcomes: new Map(),
+    outcomesBySequence: new Map(),
     pathsBytes: 0,
-    isTouched: false,
-    storedHigh: 0,
-    storedLow: 0,
+    isDirty: false,
+    flushedHashHigh: 0,
+    flushedHashLow: 0,
   };
 }
 
 function forgetOutcome(session: Session, sequence: number): void {
-  const outcome = session.pathsBytes === 0 ? undefined : session.outcomes.get(sequence);
+  const outcome = session.pathsBytes === 0 ? undefined : session.outcomesBySequence.get(sequence);
   if (outcome !== undefined) session.pathsBytes -= storedPathBytes(outcome);
-  session.outcomes.delete(sequence);
+  session.outcomesBySequence.delete(sequence);
 }
 
 /** The bytes that a session's cached results count against the table's limit. */
-function bytesOfOutcomes({ outcomes, pathsBytes }: Session): number {
-  return outcomeBytes * outcomes.size + pathsBytes;
+function bytesOfOutcomes({ outcomesBySequence, pathsBytes }: Session): number {
+  return outcomeBytes * outcomesBySequence.size + pathsBytes;
 }
 
 function storedPathBytes({ path }: CachedResult): number {
@@ -426,9 +433,9 @@ function storedPathBytes({ path }: CachedResult): number {
 }
 
 /** Length of the session's record, bytes. */
-function storedSessionBytes({ owner, claim, outcomes, pathsBytes }: Session): number {
+function storedSessionBytes({ owner, claim, outcomesBySequence, pathsBytes }: Session): number {
   const headBytes = storedHeaderBytes + ownerBytes(owner) + (claim === undefined ? 0 : storedSlotBytes);
-  return headBytes + storedOutcomeBytes * outcomes.size + pathsBytes + checksumBytes;
+  return headBytes + storedOutcomeBytes * outcomesBySequence.size + pathsBytes + checksumBytes;
 }
 
 /**
@@ -441,16 +448,16 @@ function encodeSession(session: Session): Uint8Array {
   putUint64(bytes, session.deadlineMs, 8);
   putUint64(bytes, session.acknowledgedThrough, 16);
   bytes[24] =
-    (session.closed ? flags.closed : 0) |
-    (session.owner === undefined ? 0 : flags.owned) |
-    (session.claim === undefined ? 0 : flags.slotted);
-  bytes.writeUInt32BE(session.outcomes.size, 25);
+    (session.closed ? sessionFlags.closed : 0) |
+    (session.owner === undefined ? 0 : sessionFlags.owned) |
+    (session.claim === undefined ? 0 : sessionFlags.slotted);
+  bytes.writeUInt32BE(session.outcomesBySequence.size, 25);
   let offset = writeOwner(bytes, storedHeaderBytes, session.owner);
   if (session.claim !== undefined) offset = writeSlot(bytes, offset, session.claim);
-  for (const [sequence, outcome] of session.outcomes) {
+  for (const [sequence, outcome] of session.outcomesBySequence) {
     bytes.writeUInt16BE(sequence - session.acknowledgedThrough, offset);
     const { path } = outcome;
-    bytes[offset + 2] = codeNumbers[outcome.code] | (path === undefined ? 0 : hasPath);
+    bytes[offset + 2] = numbersByCode[outcome.code] | (path === undefined ? 0 : hasPathFlag);
     putUint64(bytes, outcome.revision, offset + 3);
     bytes.writeUInt32BE(outcome.count, offset + 11);
     offset += storedOutcomeBytes;
@@ -466,39 +473,40 @@ function decodeSession(id: ByteString, record: Uint8Array): Session {
   const bytes = asBuffer(record);
   const storeKey = sessionKey(id);
   const end = bytes.length - checksumBytes;
-  if (end < storedHeaderBytes) throw corrupt(storeKey, `has only ${bytes.length} bytes`);
+  if (end < storedHeaderBytes) throw corruptRecordError(storeKey, `has only ${bytes.length} bytes`);
   const count = bytes.readUInt32BE(25);
   const createdMs = readNumber(bytes, 0, storeKey);
-  const isOwned = ((bytes[24] as number) & flags.owned) !== 0;
+  const isOwned = ((bytes[24] as number) & sessionFlags.owned) !== 0;
   const owner = isOwned ? readOwner(bytes, storedHeaderBytes, end, storeKey) : undefined;
   const session = newSession(id, owner, createdMs, createdMs);
   session.deadlineMs = readNumber(bytes, 8, storeKey);
   session.acknowledgedThrough = readNumber(bytes, 16, storeKey);
-  session.closed = ((bytes[24] as number) & flags.closed) !== 0;
+  session.closed = ((bytes[24] as number) & sessionFlags.closed) !== 0;
   let offset = storedHeaderBytes + ownerBytes(owner);
-  if (((bytes[24] as number) & flags.slotted) !== 0) {
-    if (session.closed) throw corrupt(storeKey, 'is a closed session but still has a session slot');
+  if (((bytes[24] as number) & sessionFlags.slotted) !== 0) {
+    if (session.closed) throw corruptRecordError(storeKey, 'is a closed session but still has a session slot');
     session.claim = readSlot(bytes, offset, end, id);
     offset += storedSlotBytes;
   }
   for (let i = 0; i < count; i++) {
     if (offset + storedOutcomeBytes > end) throw lengthMismatch(storeKey, bytes.length, count);
     const number = bytes[offset + 2] as number;
-    const code = codesByNumber[number & ~hasPath];
-    if (code === undefined) throw corrupt(storeKey, `has an unknown write outcome code at byte ${offset + 2}`);
+    const code = codesByNumber[number & ~hasPathFlag];
+    if (code === undefined)
+      throw corruptRecordError(storeKey, `has an unknown write outcome code at byte ${offset + 2}`);
     const sequence = session.acknowledgedThrough + bytes.readUInt16BE(offset);
     const revision = readNumber(bytes, offset + 3, storeKey);
     const keys = bytes.readUInt32BE(offset + 11);
     offset += storedOutcomeBytes;
     const outcome = { code, revision, count: keys };
-    if ((number & hasPath) === 0) {
-      session.outcomes.set(sequence, outcome);
+    if ((number & hasPathFlag) === 0) {
+      session.outcomesBySequence.set(sequence, outcome);
       continue;
     }
     const pathEnd = offset + 1 + (bytes[offset] as number);
     if (pathEnd > end) throw lengthMismatch(storeKey, bytes.length, count);
     const path = bytes.toString('latin1', offset + 1, pathEnd);
-    session.outcomes.set(sequence, { ...outcome, path });
+    session.outcomesBySequence.set(sequence, { ...outcome, path });
     session.pathsBytes += pathEnd - offset;
     offset = pathEnd;
   }
@@ -518,20 +526,21 @@ function writeSlot(into: Buffer, at: number, { slot, epochIndex, epochPosition }
 /** Reads the slot from the record of session `id`, which ends at `end`. Throws CORRUPT. */
 function readSlot(record: Buffer, at: number, end: number, id: SessionId): SlotClaim {
   const storeKey = sessionKey(id);
-  if (at + storedSlotBytes > end) throw corrupt(storeKey, `has a truncated session slot at byte ${at}`);
+  if (at + storedSlotBytes > end) throw corruptRecordError(storeKey, `has a truncated session slot at byte ${at}`);
   const slot = record.readUInt32BE(at);
-  if (slot >= kvLimits.sessionsMax) throw corrupt(storeKey, `has session slot ${slot}, which is out of range`);
+  if (slot >= kvLimits.sessionsMax)
+    throw corruptRecordError(storeKey, `has session slot ${slot}, which is out of range`);
   const epochPosition = record.readUInt32BE(at + 4);
   return createSlotClaim(id, slot, { epochIndex: readNumber(record, at + 8, storeKey), epochPosition });
 }
 
 function lengthMismatch(storeKey: ByteString, bytes: number, count: number): Error {
-  return corrupt(storeKey, `has ${bytes} bytes, which is the wrong size for ${count} stored write outcomes`);
+  return corruptRecordError(storeKey, `has ${bytes} bytes, which is the wrong size for ${count} stored write outcomes`);
 }
 
 export const sessionRecord: RecordKind<Session> = {
-  keys: sessionPrefix,
-  inSnapshot: 'table',
+  keyOrPrefix: sessionPrefix,
+  snapshotRole: 'table',
   encode: encodeSession,
   decode: (storeKey, record) => decodeSession(withoutPrefix(storeKey), record),
 };

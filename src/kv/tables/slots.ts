@@ -12,9 +12,9 @@ const allBits = -1;
 export class Slots<Holder> {
   private readonly holders: (Holder | undefined)[] = [];
   /** One bit for each slot that is taken. */
-  private readonly taken = new Int32Array(Math.ceil(kvLimits.sessionsMax / wordBits));
-  /** One bit for each full word of `taken`, so ten words index 10,000 slots. */
-  private readonly full = new Int32Array(Math.ceil(this.taken.length / wordBits));
+  private readonly takenBitmap = new Int32Array(Math.ceil(kvLimits.sessionsMax / wordBits));
+  /** One bit for each full word of `takenBitmap`, so ten words index 10,000 slots. */
+  private readonly fullWordBitmap = new Int32Array(Math.ceil(this.takenBitmap.length / wordBits));
 
   /** `slot` comes from a command and may be out of range. */
   holderOf(slot: number): Holder | undefined {
@@ -23,9 +23,9 @@ export class Slots<Holder> {
 
   /** A free slot exists whenever a session may be opened. */
   get lowestFree(): number {
-    const group = this.full.findIndex((bits) => bits !== allBits);
-    const word = group * wordBits + lowestClearBit(this.full[group] as number);
-    const slot = word * wordBits + lowestClearBit(this.taken[word] as number);
+    const group = this.fullWordBitmap.findIndex((bits) => bits !== allBits);
+    const word = group * wordBits + lowestClearBit(this.fullWordBitmap[group] as number);
+    const slot = word * wordBits + lowestClearBit(this.takenBitmap[word] as number);
     assert(slot < kvLimits.sessionsMax, 'cannot open a session: all session slots are in use');
     return slot;
   }
@@ -44,8 +44,8 @@ export class Slots<Holder> {
 
   private mark(slot: number, isTaken: boolean): void {
     const word = Math.floor(slot / wordBits);
-    setBit(this.taken, slot, isTaken);
-    setBit(this.full, word, this.taken[word] === allBits);
+    setBit(this.takenBitmap, slot, isTaken);
+    setBit(this.fullWordBitmap, word, this.takenBitmap[word] === allBits);
   }
 }
 

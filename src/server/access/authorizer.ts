@@ -8,9 +8,9 @@ import type { Permissions } from '../../kv/access/permissions.js';
 import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
 import { coversKeys } from '../../kv/operations/lease-access.js';
 import type { Lease } from '../../kv/tables/leases.js';
-import { isOwner, isShared, mayUse } from '../../kv/tables/owner.js';
+import { isOwner, isSharedOwner, mayUse } from '../../kv/tables/owner.js';
 import { anonymous, type Caller, type Principal } from '../api/caller.js';
-import { badToken, hasValidToken, missingRight, unknownUser, type Denial } from './denials.js';
+import { badTokenDenial, hasValidToken, missingRight, unknownUserDenial, type Denial } from './denials.js';
 import type { Rights } from './rights.js';
 
 /** Who made a request. */
@@ -78,10 +78,10 @@ export class Authorizer {
   }
 
   findDenial(principal: Principal, rights: Rights): Denial | undefined {
-    if (!this.hasValidToken(principal)) return badToken;
+    if (!this.hasValidToken(principal)) return badTokenDenial;
     if (!this.table.state.isEnabled || rights.privilege === 'anyone') return undefined;
     const permissions = this.table.permissions.of(principal.name);
-    return permissions === undefined ? unknownUser(principal) : missingRight(permissions, rights);
+    return permissions === undefined ? unknownUserDenial(principal) : missingRight(permissions, rights);
   }
 
   /**
@@ -108,7 +108,7 @@ export class Authorizer {
     const name = principal === anonymous ? undefined : principal.name;
     if (!this.table.state.isEnabled) return mayUse(owner, name);
     const permissions = this.table.permissions.of(name);
-    if (isShared(owner)) return what === 'lease' || coversKeys(permissions?.read, keys);
+    if (isSharedOwner(owner)) return what === 'lease' || coversKeys(permissions?.read, keys);
     return isOwner(owner, name) || permissions?.isRoot === true;
   }
 
@@ -119,7 +119,7 @@ export class Authorizer {
       this.observe({ ...describeRequester(requester), rights, outcome: 'allowed' });
   }
 
-  applied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
+  reportApplied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
     const decision = { ...describeRequester(requester), rights, outcome: 'applied', result } as const;
     if (operation.kind !== 'changeAccess') return this.observe?.(decision);
     const changes = operation.changes.map((change) => {

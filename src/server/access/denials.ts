@@ -2,7 +2,7 @@
 // missing. The error names that right and contains only keys from the request itself, so it reveals no data.
 
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
-import { visibleJson } from '../../base/text.js';
+import { escapeHiddenInJson } from '../../base/text.js';
 import { anonymousUser, isExpired, userNameOf, type AccessView, type Token } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { KeySpan, PrincipalName } from '../../kv/commands.js';
@@ -16,7 +16,7 @@ export interface Denial {
 }
 
 /** The same for every bad token, so that it reveals nothing about which tokens exist. */
-export const badToken: Denial = {
+export const badTokenDenial: Denial = {
   reason: 'token',
   message: 'the token is not valid (unknown, revoked or expired); log in again or create a new token',
 };
@@ -33,17 +33,17 @@ export function hasValidToken(table: AccessView, { name, tokenId }: Principal, w
 }
 
 /** The last principal that each token was found to belong to, which spares parsing it for each request. */
-const principals = new WeakMap<Token, PrincipalName>();
+const principalByToken = new WeakMap<Token, PrincipalName>();
 
 function tokenBelongsTo(token: Token, name: PrincipalName): boolean {
-  if (principals.get(token) === name) return true;
+  if (principalByToken.get(token) === name) return true;
   const isOwn = token.user === userNameOf(name);
-  if (isOwn) principals.set(token, name);
+  if (isOwn) principalByToken.set(token, name);
   return isOwn;
 }
 
 /** The refusal for a principal that is not a user. */
-export function unknownUser({ name }: Pick<Principal, 'name'>): Denial {
+export function unknownUserDenial({ name }: Pick<Principal, 'name'>): Denial {
   const user = userNameOf(name);
   const message =
     user === anonymousUser
@@ -81,5 +81,5 @@ function permissionDenial({ user }: UserPermissions, what: string): Denial {
 
 function formatKey(key: ByteString): string {
   const text = decoder.decode(fromByteString(key.slice(0, shownKeyBytesMax)));
-  return visibleJson(JSON.stringify(key.length > shownKeyBytesMax ? `${text}…` : text));
+  return escapeHiddenInJson(JSON.stringify(key.length > shownKeyBytesMax ? `${text}…` : text));
 }

@@ -14,12 +14,12 @@ export interface FreshnessGuardOptions {
 }
 
 /** `isConfirmed`: the table includes every change that was committed before the wait began. */
-export type Confirmed = (isConfirmed: boolean) => void;
+export type FreshnessCallback = (isConfirmed: boolean) => void;
 
 interface Waiter {
   readonly deadlineMs: Millis;
   readonly bytes: number;
-  readonly done: Confirmed;
+  readonly done: FreshnessCallback;
   cancel(): void;
 }
 
@@ -52,7 +52,7 @@ export class FreshnessGuard {
    * false after `timeoutMs`, when too many requests wait, or when the replica halts. `bytes` is the memory
    * that `done` holds.
    */
-  await(timeoutMs: Millis, bytes: number, done: Confirmed): void {
+  awaitFresh(timeoutMs: Millis, bytes: number, done: FreshnessCallback): void {
     const { clock, timers, readBarrier } = this.options;
     if (this.isHalted || this.waiters.size >= waitersMax || this.waitingBytes + bytes > waitingBytesMax) {
       timers.atTickEnd(() => done(false));

@@ -23,8 +23,8 @@ import { Tokens } from './tokens.js';
 export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOptions {
   readonly clock: Clock;
   /** The cluster name that certificates carry; `undefined` without TLS. */
-  readonly cluster: string | undefined;
-  readonly marker: Pick<AccessMarker, 'isSet' | 'update'>;
+  readonly certifiedCluster: string | undefined;
+  readonly accessMarker: Pick<AccessMarker, 'isSet' | 'update'>;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
   mayHaveMissedEnable(): boolean;
   /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
@@ -34,7 +34,7 @@ export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOpti
 }
 
 /** The key that clients read to find a leader when they connect. */
-const probeKey = '\0';
+const leaderProbeKey = '\0';
 /** How often tokens in use are checked for expiry. */
 const expiryCheckMs = 250;
 
@@ -44,7 +44,7 @@ export class AccessGate implements AccessChecks {
   readonly tokens: Tokens;
   private readonly options: AccessGateOptions;
   private readonly streams: GuardedStreams;
-  private readonly callers: RecentCallers;
+  private readonly recentCallers: RecentCallers;
   /** The access revision by which connections and streams were last reviewed. */
   private reauthorizedRevision: number;
   private expiryCheckedMs = -Infinity;
@@ -55,13 +55,13 @@ export class AccessGate implements AccessChecks {
     this.options = options;
     const authorizer = (this.authorizer = new Authorizer(options));
     const freshness = (this.freshness = new FreshnessGuard(options));
-    this.tokens = new Tokens({ authorizer, freshness, cluster: options.cluster });
+    this.tokens = new Tokens({ authorizer, freshness, certifiedCluster: options.certifiedCluster });
     const needsFreshTable = (): boolean => this.needsFreshTable;
     const isUndecided = (): boolean => this.isUndecided;
     this.streams = new GuardedStreams({ authorizer, freshness, needsFreshTable, isUndecided });
     this.reauthorizedRevision = this.accessRevision;
     this.lastDisabledMs = options.clock.nowMs();
-    this.callers = new RecentCallers(this.lastDisabledMs);
+    this.recentCallers = new RecentCallers(this.lastDisabledMs);
   }
 
   get accessRevision(): number {
@@ -76,7 +76,7 @@ export class AccessGate implements AccessChecks {
   /** Serves the request or responds with an error. */
   request(caller: Caller, frame: RequestFrame): void {
     // A login and a join need no user.
-    if (frame.kind !== 'login' && frame.kind !== 'join') this.callers.record(caller.principal.name);
+    if (frame.kind !== 'login' && frame.kind !== 'join') this.recentCallers.record(caller.principal.name);
     if (this.isUndecided || (changesCluster(frame) && this.options.isLaggingLeader()))
       this.serveWhenFresh(caller, frame);
     else if (this.needsFreshTable || caller.principal.tokenId !== undefined) this.check(caller, frame, false);
@@ -85,7 +85,7 @@ export class AccessGate implements AccessChecks {
 
   /** Throws as `StreamTopic.open` does. */
   openStream(opening: PendingStreamOpen): StreamSource {
-    this.callers.record(opening.caller.principal.name);
+    this.recentCallers.record(opening.caller.principal.name);
     return this.streams.open(opening);
   }
 
@@ -105,7 +105,7 @@ export class AccessGate implements AccessChecks {
    * the `reason` of the refusal in its details, `UNAVAILABLE`, or `undefined`. It may be called before this returns.
    */
   authorize(requester: Requester, rights: Rights, done: (error: KvorumError | undefined) => void): void {
-    if (rights.privilege !== 'anyone') this.callers.record(requester.principal.name);
+    if (rights.privilege !== 'anyone') this.recentCallers.record(requester.principal.name);
     const decide = (): void => {
       if (this.isUndecided) return done(new KvorumError('UNAVAILABLE', unconfirmedMessage));
       const denial = this.authorizer.findDenial(requester.principal, rights);
@@ -113,7 +113,7 @@ export class AccessGate implements AccessChecks {
       done(denial && new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
     if (!this.isUndecided && this.authorizer.findDenial(requester.principal, rights) === undefined) decide();
-    else this.freshness.await(Infinity, 0, decide);
+    else this.freshness.awaitFresh(Infinity, 0, decide);
   }
 
   writeApplied(caller: Caller, command: ClientCommand, result: CommandResult): void {
@@ -122,7 +122,7 @@ export class AccessGate implements AccessChecks {
     const isIgnored =
       command.authorization === undefined || (observe.ignoresWrites === true && result.code !== 'DENIED');
     if (isIgnored && command.operation.kind !== 'changeAccess') return;
-    this.authorizer.applied(caller, requiredRights(command), command, result);
+    this.authorizer.reportApplied(caller, requiredRights(command), command, result);
   }
 
   maySee(principal: Principal, lease: Lease, what: 'lease' | 'keys'): boolean {
@@ -132,8 +132,8 @@ export class AccessGate implements AccessChecks {
   query(frame: AccessQuery, principal: Principal): AccessQueryResponse {
     const { table, clock } = this.options;
     return accessResponse(table, frame, principal, Math.floor(clock.wallMs()), () => {
-      for (const name of this.streams.principals()) this.callers.record(name);
-      return this.callers.list();
+      for (const name of this.streams.principals()) this.recentCallers.record(name);
+      return this.recentCallers.list();
     });
   }
 
@@ -151,7 +151,7 @@ export class AccessGate implements AccessChecks {
   tick(): void {
     const { table, clock } = this.options;
     const nowMs = clock.nowMs();
-    this.callers.tick(nowMs);
+    this.recentCallers.tick(nowMs);
     this.freshness.tick(this.isEnabled);
     this.updateMarker();
     if (!table.state.isEnabled) this.lastDisabledMs = nowMs;
@@ -175,12 +175,12 @@ export class AccessGate implements AccessChecks {
    * served until a ReadIndex round shows that access control was really disabled.
    */
   private get isUndecided(): boolean {
-    const { marker, table } = this.options;
-    return marker.isSet && !table.state.isEnabled && !this.freshness.isFresh;
+    const { accessMarker, table } = this.options;
+    return accessMarker.isSet && !table.state.isEnabled && !this.freshness.isFresh;
   }
 
   private updateMarker(): void {
-    this.options.marker.update(this.isEnabled);
+    this.options.accessMarker.update(this.isEnabled);
   }
 
   private get needsFreshTable(): boolean {
@@ -204,7 +204,7 @@ export class AccessGate implements AccessChecks {
     } else if (denial === undefined) {
       authorizer.reportDecision(caller, rights, undefined);
       this.options.serve(caller, frame, command);
-    } else if (denial.reason === 'right' && frame.kind === 'get' && frame.key === probeKey) {
+    } else if (denial.reason === 'right' && frame.kind === 'get' && frame.key === leaderProbeKey) {
       // A client without the right to the probe key must still be able to connect. The empty key is read
       // instead: it never exists, so the response is "absent".
       this.options.serve(caller, { ...frame, key: '' }, undefined);
@@ -236,7 +236,7 @@ export class AccessGate implements AccessChecks {
 
   private serveWhenFresh(caller: Caller, frame: RequestFrame): void {
     // Half of the timeout is left for another node.
-    this.freshness.await(frame.timeoutMs / 2, writeSize(frame), (isConfirmed) => {
+    this.freshness.awaitFresh(frame.timeoutMs / 2, writeSize(frame), (isConfirmed) => {
       if (caller.isGone || caller.isCancelled(frame.requestId)) {
         return caller.respond(errorResponse(frame.requestId, 'ABORTED', 'the client cancelled the request'));
       }

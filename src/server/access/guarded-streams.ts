@@ -53,7 +53,7 @@ export class GuardedStreams {
         stream.source = stream.open();
       } else {
         const bytes = stream.argument.length;
-        this.options.freshness.await(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
+        this.options.freshness.awaitFresh(Infinity, bytes, (isConfirmed) => this.decide(stream, isConfirmed));
       }
     } catch (error) {
       freeSlot();

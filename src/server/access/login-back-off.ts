@@ -11,15 +11,15 @@ const delayMsMax = 60_000;
 const forgetAfterMs = 15 * 60_000;
 const entriesMax = 10_000;
 
-interface Failures {
+interface LoginFailures {
   readonly count: number;
-  readonly lastMs: Millis;
+  readonly lastFailureMs: Millis;
 }
 
 export class LoginBackOff {
   private readonly clock: Pick<Clock, 'nowMs'>;
   /** In the order of their last failure. */
-  private readonly failures = new Map<string, Failures>();
+  private readonly failures = new Map<string, LoginFailures>();
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.clock = clock;
@@ -30,7 +30,7 @@ export class LoginBackOff {
     const found = this.failures.get(failureKey(address, user));
     if (found === undefined || found.count <= failuresBeforeDelay) return undefined;
     const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - failuresBeforeDelay - 1));
-    const leftMs = found.lastMs + delayMs - this.clock.nowMs();
+    const leftMs = found.lastFailureMs + delayMs - this.clock.nowMs();
     if (leftMs <= 0) return undefined;
     const message = `too many failed logins for this user from this address; retry in ${Math.ceil(leftMs / 1_000)} s`;
     return new KvorumError('OVERLOADED', message);
@@ -38,11 +38,11 @@ export class LoginBackOff {
 
   failed(address: string, user: string): void {
     const key = failureKey(address, user);
-    const lastMs = this.clock.nowMs();
+    const lastFailureMs = this.clock.nowMs();
     const before = this.failures.get(key);
-    const count = before === undefined || lastMs - before.lastMs > forgetAfterMs ? 1 : before.count + 1;
+    const count = before === undefined || lastFailureMs - before.lastFailureMs > forgetAfterMs ? 1 : before.count + 1;
     this.failures.delete(key);
-    this.failures.set(key, { count, lastMs });
+    this.failures.set(key, { count, lastFailureMs });
     const [oldest = key] = this.failures.keys();
     if (this.failures.size > entriesMax) this.failures.delete(oldest);
   }

@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { isSameHash, saltOf } from '../../certificates/passwords.js';
+import { isSameHash, extractSalt } from '../../certificates/passwords.js';
 import { mintToken } from '../../certificates/tokens.js';
 import { accessLimits, type Token } from '../../kv/access/model.js';
 import type { CommandResult } from '../../kv/commands.js';
@@ -31,12 +31,12 @@ interface Login {
 interface ProposedLogin extends Login {
   readonly term: Term;
   readonly token: Token;
-  readonly text: string;
+  readonly tokenText: string;
 }
 
 /** Limits on queued logins, in total and per remote address. */
-const waitingMax = 256;
-const addressWaitingMax = 64;
+const queuedLoginsMax = 256;
+const queuedLoginsPerAddressMax = 64;
 
 export const loginFailedMessage = 'the login failed: the user name or the password is wrong';
 
@@ -45,11 +45,11 @@ export class Logins {
   private readonly gate: AccessGate;
   private readonly hasher: PasswordHasher;
   private readonly backOff: LoginBackOff;
-  private readonly waiting: Login[] = [];
+  private readonly queuedLogins: Login[] = [];
   private isHashing = false;
   private isHalted = false;
   /** By log index. */
-  private readonly proposed = new Map<LogIndex, ProposedLogin>();
+  private readonly proposedByIndex = new Map<LogIndex, ProposedLogin>();
 
   constructor(replica: ReplicaHandle, gate: AccessGate, hasher: PasswordHasher) {
     this.replica = replica;
@@ -64,25 +64,25 @@ export class Logins {
     const login = { caller, frame, address, deadlineMs };
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
     // The ReadIndex round ensures that this node has applied any recent password change or format upgrade.
-    this.gate.freshness.await(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
+    this.gate.freshness.awaitFresh(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
       const error = isConfirmed ? this.findRejection(login) : new KvorumError('UNAVAILABLE', unconfirmedMessage);
       if (error !== undefined) return fail(login, error);
-      this.waiting.push(login);
+      this.queuedLogins.push(login);
       this.checkNext();
     });
   }
 
   applied(index: LogIndex, term: Term, [result]: readonly CommandResult[]): void {
-    const login = this.proposed.size === 0 ? undefined : this.proposed.get(index);
+    const login = this.proposedByIndex.size === 0 ? undefined : this.proposedByIndex.get(index);
     if (login === undefined) return;
-    this.proposed.delete(index);
+    this.proposedByIndex.delete(index);
     if (term !== login.term) return fail(login, this.replica.notLeader());
     if (result?.code === 'DENIED') return this.deny(login);
     if (result?.code !== 'OK') {
       const message = `the cluster has reached its limit of ${accessLimits.tokensMax} tokens; revoke some`;
       return fail(login, new KvorumError('TOO_LARGE', message));
     }
-    const { caller, frame, address, text, token } = login;
+    const { caller, frame, address, tokenText, token } = login;
     const principal = { name: caller.principal.name, tokenId: token.id };
     const rights = requiredRights(frame);
     this.gate.authorizer.observe?.({
@@ -93,7 +93,7 @@ export class Logins {
       outcome: 'applied',
       result,
     });
-    caller.respond({ kind: 'loggedIn', requestId: frame.requestId, token: text, expiresMs: token.expiresMs });
+    caller.respond({ kind: 'loggedIn', requestId: frame.requestId, token: tokenText, expiresMs: token.expiresMs });
   }
 
   /**
@@ -101,8 +101,8 @@ export class Logins {
    * receives it, and it expires.
    */
   leadershipEnded(): void {
-    const logins = [...this.waiting.splice(0), ...this.proposed.values()];
-    this.proposed.clear();
+    const logins = [...this.queuedLogins.splice(0), ...this.proposedByIndex.values()];
+    this.proposedByIndex.clear();
     for (const login of logins) fail(login, this.replica.notLeader());
   }
 
@@ -113,9 +113,9 @@ export class Logins {
   private findRejection({ address, frame }: Login): KvorumError | undefined {
     const { formatLevel, software } = this.replica.context;
     if (formatLevel < software.commandLevels.login) return unsupportedError('login');
-    const ofAddress = address === '' ? 0 : this.waiting.filter((other) => other.address === address).length;
-    if (this.waiting.length >= waitingMax || ofAddress >= addressWaitingMax) {
-      const message = `too many logins are waiting (the limit is ${waitingMax}, and ${addressWaitingMax} per address); retry later, and reuse tokens`;
+    const ofAddress = address === '' ? 0 : this.queuedLogins.filter((other) => other.address === address).length;
+    if (this.queuedLogins.length >= queuedLoginsMax || ofAddress >= queuedLoginsPerAddressMax) {
+      const message = `too many logins are waiting (the limit is ${queuedLoginsMax}, and ${queuedLoginsPerAddressMax} per address); retry later, and reuse tokens`;
       return new KvorumError('OVERLOADED', message);
     }
     return this.backOff.errorFor(address, frame.user);
@@ -124,7 +124,7 @@ export class Logins {
   private checkNext(): void {
     const { clock, timers } = this.replica.context.env;
     while (!this.isHashing && !this.isHalted) {
-      const login = this.waiting.shift();
+      const login = this.queuedLogins.shift();
       if (login === undefined) return;
       const { caller, frame, address, deadlineMs } = login;
       const isAbandoned = caller.isGone || caller.isCancelled(frame.requestId) || clock.nowMs() >= deadlineMs;
@@ -139,7 +139,7 @@ export class Logins {
       const stored = this.gate.authorizer.table.users.get(frame.user)?.passwordHash;
       this.isHashing = true;
       const done = (hash: ByteString | undefined): void => void timers.defer(() => this.onHashed(login, stored, hash));
-      this.hasher(frame.password, saltOf(stored), done, this.waiting.length > 0);
+      this.hasher(frame.password, extractSalt(stored), done, this.queuedLogins.length > 0);
     }
   }
 
@@ -157,14 +157,15 @@ export class Logins {
     const { user } = login.frame;
     this.backOff.succeeded(login.address, user);
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
-    const { id, sha256, text } = mintToken(env.entropy);
+    const { id, sha256, text: tokenText } = mintToken(env.entropy);
     const createdMs = Math.floor(env.clock.wallMs());
     const expiresMs = createdMs + accessLimits.loginTtlMs;
     const token = { id, user, sha256, createdMs, expiresMs, note: '', isLogin: true };
     const command = encodeCommand({ kind: 'login', token, passwordHash });
     const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, [command]);
     const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
-    if (result?.accepted === true) this.proposed.set(result.firstIndex, { ...login, term: result.term, token, text });
+    if (result?.accepted === true)
+      this.proposedByIndex.set(result.firstIndex, { ...login, term: result.term, token, tokenText });
     else fail(login, new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry"));
   }
 

@@ -13,16 +13,16 @@ import type { AuthorizerOptions } from './authorizer.js';
 import { describeSpan, missingRight } from './denials.js';
 import type { Rights } from './rights.js';
 
-type Table = AuthorizerOptions['table'];
+type AccessTableView = AuthorizerOptions['table'];
 
 /**
  * The size that each encoded value is assumed to add to a page. With this estimate, a page within the byte
  * limit also stays within the wire limit on the number of values.
  */
-const valueBytes = 32;
+const encodedValueEstimateBytes = 32;
 
 export function accessResponse(
-  table: Table,
+  table: AccessTableView,
   frame: AccessQuery,
   principal: Principal,
   wallTimeMs: number,
@@ -41,7 +41,7 @@ export function accessResponse(
 }
 
 function buildPage(
-  table: Table,
+  table: AccessTableView,
   { requestId, section, after, user }: ListAccessRequest,
   callers: () => CallerSummary[],
 ): AccessPage {
@@ -58,7 +58,11 @@ function buildPage(
   } as const;
   switch (section) {
     case 'users': {
-      const { items, more } = takePage(table.users, after, ({ roles }) => (12 + 3 * roles.length) * valueBytes);
+      const { items, more } = takePage(
+        table.users,
+        after,
+        ({ roles }) => (12 + 3 * roles.length) * encodedValueEstimateBytes,
+      );
       const users = items.map(({ passwordHash, ...rest }) => ({
         ...rest,
         hasPassword: passwordHash !== undefined,
@@ -67,13 +71,16 @@ function buildPage(
     }
     case 'roles': {
       const { items, more } = takePage(table.roles, after, ({ grants }) =>
-        grants.reduce((sum, { start, end = '' }) => sum + 5 * valueBytes + start.length + end.length, 8 * valueBytes),
+        grants.reduce(
+          (sum, { start, end = '' }) => sum + 5 * encodedValueEstimateBytes + start.length + end.length,
+          8 * encodedValueEstimateBytes,
+        ),
       );
       return { ...empty, roles: items, more };
     }
     case 'tokens': {
       const ofUser = user === undefined ? table.tokens : [...table.tokens].filter(([, one]) => one.user === user);
-      const { items, more } = takePage(ofUser, after, ({ note }) => 8 * valueBytes + note.length);
+      const { items, more } = takePage(ofUser, after, ({ note }) => 8 * encodedValueEstimateBytes + note.length);
       const tokens = items.map(({ sha256: _sha256, ...rest }) => rest);
       return { ...empty, tokens, more };
     }
@@ -132,7 +139,7 @@ function describeIdentity(
 type Explanation = Omit<AccessExplanation, 'kind' | 'requestId'>;
 
 /** Explains what the table decides while access control is on, even if it is off now. */
-function explain(table: Table, frame: ExplainAccessRequest, principal: Principal): Explanation {
+function explain(table: AccessTableView, frame: ExplainAccessRequest, principal: Principal): Explanation {
   const name = frame.user ?? userNameOf(principal.name) ?? principal.name;
   const user = table.users.get(name);
   const nothing = { roles: [], grants: [] };

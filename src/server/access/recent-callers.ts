@@ -12,11 +12,11 @@ import type { CallerSummary } from '../../wire/clients/access.js';
 const principalsMax = 20_000;
 
 export class RecentCallers {
-  private readonly seenMs = new Map<PrincipalName, Millis>();
+  private readonly lastSeenMsByPrincipal = new Map<PrincipalName, Millis>();
   /** The time of the last tick, which spares each request a reading of the clock. */
   private nowMs: Millis;
   /** The last principal that was recorded since that tick. */
-  private last: PrincipalName | undefined;
+  private lastPrincipal: PrincipalName | undefined;
 
   constructor(nowMs: Millis) {
     this.nowMs = nowMs;
@@ -24,21 +24,21 @@ export class RecentCallers {
 
   tick(nowMs: Millis): void {
     this.nowMs = nowMs;
-    this.last = undefined;
+    this.lastPrincipal = undefined;
   }
 
   record(principal: PrincipalName): void {
-    if (principal === this.last) return;
-    this.last = principal;
-    this.seenMs.set(principal, this.nowMs);
-    if (this.seenMs.size <= principalsMax) return;
-    const [earliest = principal] = this.seenMs.keys();
-    this.seenMs.delete(earliest);
+    if (principal === this.lastPrincipal) return;
+    this.lastPrincipal = principal;
+    this.lastSeenMsByPrincipal.set(principal, this.nowMs);
+    if (this.lastSeenMsByPrincipal.size <= principalsMax) return;
+    const [earliest = principal] = this.lastSeenMsByPrincipal.keys();
+    this.lastSeenMsByPrincipal.delete(earliest);
   }
 
   /** The most recent first. */
   list(): CallerSummary[] {
-    return [...this.seenMs]
+    return [...this.lastSeenMsByPrincipal]
       .map(([principal, seenMs]) => ({ principal, idleMs: Math.floor(this.nowMs - seenMs) }))
       .sort((a, b) => a.idleMs - b.idleMs);
   }

@@ -13,7 +13,7 @@ import type { ErrorBoundary } from '../error-boundary.js';
 import type { Requester } from './authorizer.js';
 import type { AccessGate } from './gate.js';
 import type { Rights } from './rights.js';
-import type { Authenticated } from './tokens.js';
+import type { AuthenticateCallback } from './tokens.js';
 import { UserRates, UserSlots } from './user-limits.js';
 
 /** Callbacks run inside the node, possibly before the call returns. They must not throw. */
@@ -21,12 +21,12 @@ export class AccessService {
   readonly connections: UserSlots;
   readonly rates: UserRates;
   private readonly gate: () => AccessGate | undefined;
-  private readonly marker: AccessMarker;
+  private readonly accessMarker: AccessMarker;
   private readonly runGuarded: ErrorBoundary;
 
   constructor(gate: () => AccessGate | undefined, marker: AccessMarker, runGuarded: ErrorBoundary, clock: Clock) {
     this.gate = gate;
-    this.marker = marker;
+    this.accessMarker = marker;
     this.runGuarded = runGuarded;
     const table = () => gate()?.authorizer.table;
     this.connections = new UserSlots('connections', table);
@@ -35,7 +35,7 @@ export class AccessService {
 
   /** As this node knows it. Without a replica, it is `undefined` unless access control was on before. */
   get isEnabled(): boolean | undefined {
-    return this.gate()?.isEnabled ?? (this.marker.isSet ? true : undefined);
+    return this.gate()?.isEnabled ?? (this.accessMarker.isSet ? true : undefined);
   }
 
   /** As this node knows them; `undefined` without a replica, and for a principal that is not a user. */
@@ -44,7 +44,7 @@ export class AccessService {
   }
 
   /** `address` is the client's, and empty for this machine. */
-  authenticate(token: string, address: string, done: Authenticated): void {
+  authenticate(token: string, address: string, done: AuthenticateCallback): void {
     const gate = this.gate();
     if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
     else this.runGuarded(() => gate.tokens.authenticate(token, address, done));
@@ -58,7 +58,7 @@ export class AccessService {
   }
 
   /** Reports to the observer that this node has created the principal's token to recover from a lock-out. */
-  recovered(principal: Principal): void {
+  reportRecovery(principal: Principal): void {
     this.gate()?.authorizer.observe?.({
       principal,
       address: '',

@@ -7,50 +7,50 @@ import type { Token } from '../../kv/access/model.js';
 import { anonymous, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
-import { badToken } from './denials.js';
+import { badTokenDenial } from './denials.js';
 
 /** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
-export type Authenticated = (result: Principal | KvorumError) => void;
+export type AuthenticateCallback = (result: Principal | KvorumError) => void;
 
 export interface TokensOptions {
   readonly authorizer: Authorizer;
   readonly freshness: FreshnessGuard;
   /** The cluster name in certificates, so that a user's token and certificate give the same principal. */
-  readonly cluster: string | undefined;
+  readonly certifiedCluster: string | undefined;
 }
 
 interface TokenWatchers {
   readonly principal: Principal;
-  readonly ended: Set<() => void>;
+  readonly endCallbacks: Set<() => void>;
 }
 
 export class Tokens {
   private readonly options: TokensOptions;
   /** By token id. */
-  private readonly watchers = new Map<string, TokenWatchers>();
+  private readonly watchersByTokenId = new Map<string, TokenWatchers>();
   /**
    * All connections with one token share its principal. Each request compares the name and the token id several
    * times, and V8 compares two strings by content unless they are the same object.
    */
-  private readonly principals = new WeakMap<Token, Principal>();
+  private readonly principalByToken = new WeakMap<Token, Principal>();
 
   constructor(options: TokensOptions) {
     this.options = options;
   }
 
   /** Calls `done` once: immediately for a known or malformed token, otherwise after a ReadIndex round. */
-  authenticate(text: string, address: string, done: Authenticated): void {
+  authenticate(text: string, address: string, done: AuthenticateCallback): void {
     const { authorizer, freshness } = this.options;
     const deny = (): void => {
       const rights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
-      authorizer.reportDecision({ principal: anonymous, address }, rights, badToken);
-      done(new KvorumError('DENIED', badToken.message, { details: { reason: badToken.reason } }));
+      authorizer.reportDecision({ principal: anonymous, address }, rights, badTokenDenial);
+      done(new KvorumError('DENIED', badTokenDenial.message, { details: { reason: badTokenDenial.reason } }));
     };
     const id = parseTokenId(text);
     if (id === undefined) return deny();
     const known = this.verifyToken(id, text);
     if (known !== undefined) return done(known);
-    freshness.await(Infinity, 0, (isConfirmed) => {
+    freshness.awaitFresh(Infinity, 0, (isConfirmed) => {
       const principal = this.verifyToken(id, text);
       if (principal !== undefined) done(principal);
       else if (isConfirmed) deny();
@@ -62,35 +62,36 @@ export class Tokens {
   watchToken(principal: Principal, ended: () => void): () => void {
     const { tokenId } = principal;
     if (tokenId === undefined) return () => undefined;
-    const holders = this.watchers.get(tokenId) ?? { principal, ended: new Set() };
-    this.watchers.set(tokenId, holders);
-    holders.ended.add(ended);
+    const holders = this.watchersByTokenId.get(tokenId) ?? { principal, endCallbacks: new Set() };
+    this.watchersByTokenId.set(tokenId, holders);
+    holders.endCallbacks.add(ended);
     return () => {
-      holders.ended.delete(ended);
-      if (holders.ended.size === 0 && this.watchers.get(tokenId) === holders) this.watchers.delete(tokenId);
+      holders.endCallbacks.delete(ended);
+      if (holders.endCallbacks.size === 0 && this.watchersByTokenId.get(tokenId) === holders)
+        this.watchersByTokenId.delete(tokenId);
     };
   }
 
   /** Notifies the holders of all tokens that are no longer valid. */
   reauthorizeAll(): void {
-    for (const tokenId of this.watchers.keys()) this.reauthorize(tokenId);
+    for (const tokenId of this.watchersByTokenId.keys()) this.reauthorize(tokenId);
   }
 
   reauthorize(tokenId: string): void {
-    const holders = this.watchers.get(tokenId);
+    const holders = this.watchersByTokenId.get(tokenId);
     if (holders === undefined || this.options.authorizer.hasValidToken(holders.principal)) return;
-    this.watchers.delete(tokenId);
-    for (const ended of [...holders.ended]) ended();
+    this.watchersByTokenId.delete(tokenId);
+    for (const ended of [...holders.endCallbacks]) ended();
   }
 
   private verifyToken(tokenId: string, text: string): Principal | undefined {
-    const { authorizer, cluster } = this.options;
+    const { authorizer, certifiedCluster } = this.options;
     const token = authorizer.table.tokens.get(tokenId);
     if (token === undefined || !tokenMatches(text, token.sha256)) return undefined;
-    let principal = this.principals.get(token);
+    let principal = this.principalByToken.get(token);
     if (principal === undefined) {
-      principal = { name: tokenUri(cluster, token.user), tokenId: token.id };
-      this.principals.set(token, principal);
+      principal = { name: tokenUri(certifiedCluster, token.user), tokenId: token.id };
+      this.principalByToken.set(token, principal);
     }
     return authorizer.hasValidToken(principal) ? principal : undefined;
   }

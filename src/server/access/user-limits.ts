@@ -14,43 +14,44 @@ type TableSource = () => AuthorizerOptions['table'] | undefined;
 
 /** Counts the connections or streams of each user, also while access control is off, because they outlast `enable`. */
 export class UserSlots {
-  private readonly limit: 'connections' | 'streams';
+  private readonly limitName: 'connections' | 'streams';
   private readonly table: TableSource;
   /**
    * The count per user name. Zero counts are deleted, so the node's own connection and stream limits bound
    * the size of the map.
    */
-  private readonly counts = new Map<string | undefined, number>();
+  private readonly countsByUser = new Map<string | undefined, number>();
 
   constructor(limit: 'connections' | 'streams', table: TableSource) {
-    this.limit = limit;
+    this.limitName = limit;
     this.table = table;
   }
 
   /** Returns the function that frees the slot, which may be called repeatedly, or `OVERLOADED`. */
   take(principal: Principal): (() => void) | KvorumError {
-    const { counts, limit } = this;
+    const { countsByUser, limitName } = this;
     const name = userNameOf(principal.name);
-    const count = counts.get(name) ?? 0;
+    const count = countsByUser.get(name) ?? 0;
     const user = findLimitedUser(this.table, principal);
-    if (user !== undefined && count >= (user.limits[limit] ?? Infinity)) return limitError(user, limit, 'close some');
-    counts.set(name, count + 1);
+    if (user !== undefined && count >= (user.limits[limitName] ?? Infinity))
+      return limitError(user, limitName, 'close some');
+    countsByUser.set(name, count + 1);
     let isHeld = true;
     return () => {
       if (!isHeld) return;
       isHeld = false;
-      const left = (counts.get(name) ?? 0) - 1;
-      if (left > 0) counts.set(name, left);
-      else counts.delete(name);
+      const left = (countsByUser.get(name) ?? 0) - 1;
+      if (left > 0) countsByUser.set(name, left);
+      else countsByUser.delete(name);
     };
   }
 }
 
 /** Two token buckets that each hold one second's allowance. A bucket without a limit is infinite. */
 interface RateBuckets {
-  requests: number;
+  availableRequests: number;
   /** May be negative: a write that is larger than the limit passes, and delays the next ones. */
-  bytes: number;
+  availableBytes: number;
   refilledAtMs: Millis;
 }
 
@@ -72,8 +73,8 @@ export class UserRates {
     if (user === undefined || buckets === undefined || isExempt(frame)) return undefined;
     const error = rateLimitError(user, buckets, frame.kind === 'write');
     if (error !== undefined) return error;
-    buckets.requests--;
-    if (frame.kind === 'write') buckets.bytes -= frame.command.length;
+    buckets.availableRequests--;
+    if (frame.kind === 'write') buckets.availableBytes -= frame.command.length;
     return undefined;
   }
 
@@ -85,15 +86,17 @@ export class UserRates {
   }
 
   private bucketsFor(user: User): RateBuckets | undefined {
-    const { requestsPerSecond: requests = Infinity, writeBytesPerSecond: bytes = Infinity } = user.limits;
-    if (requests === Infinity && bytes === Infinity) return undefined;
+    const { requestsPerSecond: availableRequests = Infinity, writeBytesPerSecond: availableBytes = Infinity } =
+      user.limits;
+    if (availableRequests === Infinity && availableBytes === Infinity) return undefined;
     const nowMs = this.clock.nowMs();
     let buckets = this.bucketsByUser.get(user);
-    if (buckets === undefined) this.bucketsByUser.set(user, (buckets = { requests, bytes, refilledAtMs: nowMs }));
+    if (buckets === undefined)
+      this.bucketsByUser.set(user, (buckets = { availableRequests, availableBytes, refilledAtMs: nowMs }));
     const seconds = (nowMs - buckets.refilledAtMs) / 1_000;
     if (seconds <= 0) return buckets;
-    buckets.requests = Math.min(requests, buckets.requests + seconds * requests);
-    buckets.bytes = Math.min(bytes, buckets.bytes + seconds * bytes);
+    buckets.availableRequests = Math.min(availableRequests, buckets.availableRequests + seconds * availableRequests);
+    buckets.availableBytes = Math.min(availableBytes, buckets.availableBytes + seconds * availableBytes);
     buckets.refilledAtMs = nowMs;
     return buckets;
   }
@@ -104,9 +107,13 @@ function findLimitedUser(source: TableSource, { name }: Principal): User | undef
   return table?.state.isEnabled === true ? table.permissions.of(name)?.user : undefined;
 }
 
-function rateLimitError(user: User, { requests, bytes }: RateBuckets, isWrite: boolean): KvorumError | undefined {
-  if (requests < 1) return limitError(user, 'requestsPerSecond', 'slow down');
-  return isWrite && bytes <= 0 ? limitError(user, 'writeBytesPerSecond', 'slow down') : undefined;
+function rateLimitError(
+  user: User,
+  { availableRequests, availableBytes }: RateBuckets,
+  isWrite: boolean,
+): KvorumError | undefined {
+  if (availableRequests < 1) return limitError(user, 'requestsPerSecond', 'slow down');
+  return isWrite && availableBytes <= 0 ? limitError(user, 'writeBytesPerSecond', 'slow down') : undefined;
 }
 
 /**

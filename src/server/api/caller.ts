@@ -80,39 +80,39 @@ export interface Caller {
  */
 export class PendingRequests {
   private readonly requestsMax: number;
-  private waiting = 0;
+  private waitingCount = 0;
   /** Holds only ids that may still get a response. */
-  private readonly cancelled = new Set<number>();
+  private readonly cancelledIds = new Set<number>();
 
   constructor(requestsMax: number) {
     this.requestsMax = requestsMax;
   }
 
   get count(): number {
-    return this.waiting;
+    return this.waitingCount;
   }
 
   /** Returns false, without counting the request, if the limit is reached. */
   begin(): boolean {
-    if (this.waiting >= this.requestsMax) return false;
-    this.waiting++;
+    if (this.waitingCount >= this.requestsMax) return false;
+    this.waitingCount++;
     return true;
   }
 
   cancel(requestId: number): void {
-    if (this.cancelled.size < this.waiting) this.cancelled.add(requestId);
+    if (this.cancelledIds.size < this.waitingCount) this.cancelledIds.add(requestId);
   }
 
   isCancelled(requestId: number): boolean {
-    return this.cancelled.size > 0 && this.cancelled.has(requestId);
+    return this.cancelledIds.size > 0 && this.cancelledIds.has(requestId);
   }
 
   /** Marks the request as finished. Returns false if it was cancelled. */
   end(requestId: number): boolean {
-    const isWanted = this.cancelled.size === 0 || !this.cancelled.delete(requestId);
-    this.waiting--;
+    const isWanted = this.cancelledIds.size === 0 || !this.cancelledIds.delete(requestId);
+    this.waitingCount--;
     // Any remaining ids refer to requests that do not exist.
-    if (this.waiting === 0) this.cancelled.clear();
+    if (this.waitingCount === 0) this.cancelledIds.clear();
     return isWanted;
   }
 }

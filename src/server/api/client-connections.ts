@@ -11,7 +11,7 @@ import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/re
 import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { isProtocol2Hello, protocol2Rejection, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
 import { healthLevel } from '../../wire/clients/status.js';
-import { agreedProtocol, largeValuesProtocol, ownVersions } from '../../wire/versions.js';
+import { agreedProtocol, largeValuesProtocol, localVersions } from '../../wire/versions.js';
 import { encodeServerMessages, encodeStreamDataPrefix } from '../../wire/clients/response-codec.js';
 import {
   errorResponse,
@@ -100,7 +100,7 @@ class Client implements StreamCaller {
   supportsHealth = false;
   isProtocol3 = false;
   /** The client cannot reach the leader, and has asked this node to relay its requests. */
-  isRelayed = false;
+  wantsForwarding = false;
   isGone = false;
   /** The client has sent no request since the current search for idle clients started. */
   isIdleCandidate = false;
@@ -139,13 +139,13 @@ class Client implements StreamCaller {
 
 export class ClientConnections {
   private readonly options: ClientConnectionsOptions;
-  private readonly byLink = new Map<LinkId, Client>();
+  private readonly clientsByLink = new Map<LinkId, Client>();
   private readonly scheduler: RequestScheduler<Client>;
-  private dirty: Client[] = [];
+  private clientsToFlush: Client[] = [];
   /**
    * Eviction candidates, found while the node was at its connection limit. The last element is evicted first.
    */
-  private idle: Client[] = [];
+  private evictionCandidates: Client[] = [];
   private isIdleScanRunning = false;
 
   constructor(options: ClientConnectionsOptions) {
@@ -161,19 +161,19 @@ export class ClientConnections {
   }
 
   get count(): number {
-    return this.byLink.size;
+    return this.clientsByLink.size;
   }
 
   /** Bytes buffered for sending over all connections. Takes time linear in their number. */
   get waitingBytes(): number {
     let bytes = 0;
-    for (const link of this.byLink.keys()) bytes += this.options.network.bufferedBytes(link);
+    for (const link of this.clientsByLink.keys()) bytes += this.options.network.bufferedBytes(link);
     return bytes;
   }
 
   accept(link: LinkId, principal = toPrincipal(this.options.network.identityOf(link))): void {
     const client = new Client(link, principal, this.options.limits, this);
-    this.byLink.set(link, client);
+    this.clientsByLink.set(link, client);
     this.options.timers.set(handshakeTimeoutMs, () => {
       if (client.isOutdated) this.disconnect(client, 'PROTOCOL', protocol2Rejection);
       else if (!client.isHandshakeDone)
@@ -182,24 +182,24 @@ export class ClientConnections {
   }
 
   has(link: LinkId): boolean {
-    return this.byLink.has(link);
+    return this.clientsByLink.has(link);
   }
 
   closed(link: LinkId): void {
-    const client = this.byLink.get(link);
+    const client = this.clientsByLink.get(link);
     if (client !== undefined) this.forget(client);
   }
 
   /** Called when the link's send buffer has drained. */
   drained(link: LinkId): void {
-    const client = this.byLink.get(link);
+    const client = this.clientsByLink.get(link);
     if (client === undefined) return;
     this.options.streams.drained(client);
     this.options.drained();
   }
 
   receive(link: LinkId, message: Uint8Array): void {
-    const client = this.byLink.get(link);
+    const client = this.clientsByLink.get(link);
     if (client === undefined) return;
     if (!client.isHandshakeDone && (client.isOutdated || isProtocol2Hello(message)))
       this.rejectOutdated(client, message);
@@ -218,7 +218,7 @@ export class ClientConnections {
 
   /** Notifies every client of the current leader. */
   notifyLeader(notice: LeaderNotice): void {
-    for (const client of this.byLink.values()) {
+    for (const client of this.clientsByLink.values()) {
       if (client.isHandshakeDone) this.enqueue(client, notice);
     }
   }
@@ -227,20 +227,20 @@ export class ClientConnections {
   resendHello(): void {
     const hello = this.options.hello();
     if (typeof hello === 'string') return;
-    for (const client of this.byLink.values()) if (client.isHandshakeDone) this.enqueue(client, hello);
+    for (const client of this.clientsByLink.values()) if (client.isHandshakeDone) this.enqueue(client, hello);
   }
 
   /** Sends the queued frames, packed into messages near the target size. */
   flush(): void {
     this.scheduler.tickEnded();
-    if (this.dirty.length === 0) return;
-    const clients = this.dirty;
-    this.dirty = [];
+    if (this.clientsToFlush.length === 0) return;
+    const clients = this.clientsToFlush;
+    this.clientsToFlush = [];
     for (const client of clients) this.flushOne(client);
   }
 
   closeAll(reason: string): void {
-    for (const client of this.byLink.values()) {
+    for (const client of this.clientsByLink.values()) {
       this.flushOne(client);
       this.forget(client);
       this.options.network.close(client.link, reason);
@@ -267,7 +267,7 @@ export class ClientConnections {
         this.ping(client, frame);
         return;
       case 'relay':
-        client.isRelayed = true;
+        client.wantsForwarding = true;
         return;
       case 'cancel':
         client.requests.cancel(frame.requestId);
@@ -302,7 +302,7 @@ export class ClientConnections {
     const excess = this.options.rates?.charge(client.principal, frame);
     if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
     if (client.requests.begin()) {
-      const mayLeave = client.isRelayed || frame.kind === 'status';
+      const mayLeave = client.wantsForwarding || frame.kind === 'status';
       if (!mayLeave || !this.options.forward(client, frame)) this.options.request(client, frame);
       return;
     }
@@ -313,7 +313,7 @@ export class ClientConnections {
   private handleHello(client: Client, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
     if (client.isHandshakeDone || client.releaseToken !== undefined)
       throw new KvorumError('PROTOCOL', 'a second hello on one connection');
-    client.isProtocol3 = agreedProtocol(ownVersions, hello, 'this node', 'the client') < largeValuesProtocol;
+    client.isProtocol3 = agreedProtocol(localVersions, hello, 'this node', 'the client') < largeValuesProtocol;
     const token = this.options.network.takeToken?.(client.link);
     if (token === undefined) return this.completeHandshake(client, hello);
     client.releaseToken = () => undefined;
@@ -370,18 +370,18 @@ export class ClientConnections {
    * `idleAfterMs`, so the first new clients to hit the limit are rejected and must retry.
    */
   private evictIdle(): boolean {
-    for (let client = this.idle.pop(); client !== undefined; client = this.idle.pop()) {
+    for (let client = this.evictionCandidates.pop(); client !== undefined; client = this.evictionCandidates.pop()) {
       if (!this.isIdle(client)) continue;
       this.disconnect(client, 'OVERLOADED', 'this idle connection was closed to free a slot for a new client');
       return true;
     }
     if (this.isIdleScanRunning) return false;
     this.isIdleScanRunning = true;
-    for (const client of this.byLink.values()) client.isIdleCandidate = client.isHandshakeDone;
+    for (const client of this.clientsByLink.values()) client.isIdleCandidate = client.isHandshakeDone;
     this.options.timers.set(idleAfterMs, () => {
       this.isIdleScanRunning = false;
       // The oldest connections are evicted first.
-      this.idle = [...this.byLink.values()].filter((client) => this.isIdle(client)).reverse();
+      this.evictionCandidates = [...this.clientsByLink.values()].filter((client) => this.isIdle(client)).reverse();
     });
     return false;
   }
@@ -395,8 +395,8 @@ export class ClientConnections {
   enqueue(client: Client, frame: ServerFrame): void {
     if (client.isGone) return;
     if (client.outbox.length === 0) {
-      if (this.dirty.length === 0) this.options.wake();
-      this.dirty.push(client);
+      if (this.clientsToFlush.length === 0) this.options.wake();
+      this.clientsToFlush.push(client);
     }
     client.outbox.push(frame);
   }
@@ -484,7 +484,7 @@ export class ClientConnections {
     client.releaseToken?.();
     client.freeSlot?.();
     client.outbox = [];
-    this.byLink.delete(client.link);
+    this.clientsByLink.delete(client.link);
     this.scheduler.forget(client);
     this.options.streams.release(client);
   }

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { Millis } from '../../base/env.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
-import type { Pace, StateMachine } from '../../kv/state-machine.js';
+import type { Throttle, StateMachine } from '../../kv/state-machine.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { Caller } from './caller.js';
 import type { HeavyRead } from './heavy-reads.js';
@@ -37,7 +37,7 @@ export function toHeavyRead(
   isHalted: () => boolean,
 ): HeavyRead {
   const { caller, requestId, deadlineMs, key, revision } = request;
-  const read = (pace: Pace, deliver: DeferredGet['deliver']): void => {
+  const read = (pace: Throttle, deliver: DeferredGet['deliver']): void => {
     const known = stateMachine.getCached(key, revision);
     if (known !== undefined) return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
     const query = { ...singleKeyQuery, start: key, end: `${key}\x00`, revision };

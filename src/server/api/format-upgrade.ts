@@ -20,7 +20,7 @@ export interface FormatUpgradeContext extends Pick<ReplicaContext, 'nodeId' | 's
   readonly view: Pick<ReplicaContext['view'], 'members'>;
 }
 
-interface Pending {
+interface PendingUpgrade {
   readonly caller: Caller;
   readonly requestId: number;
   readonly index: LogIndex;
@@ -30,7 +30,7 @@ interface Pending {
 export class FormatUpgrade {
   private readonly context: FormatUpgradeContext;
   private readonly clusterClock: Pick<ClusterClock, 'stamp'>;
-  private pending: Pending | undefined;
+  private pending: PendingUpgrade | undefined;
   /** The format level after the last applied entry. */
   private level: number;
 

@@ -8,7 +8,7 @@
 
 import type { Clock, Done, Millis, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Pace } from '../../kv/state-machine.js';
+import type { Throttle } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
 
 export interface HeavyRead {
@@ -16,7 +16,7 @@ export interface HeavyRead {
   readonly requestId: number;
   readonly deadlineMs: Millis;
   /** Starts the read. It calls `pace` between pieces, and `ended` after it has responded. */
-  begin(pace: Pace, ended: () => void): void;
+  begin(pace: Throttle, ended: () => void): void;
   /** Rejects a read that has not started. */
   reject(error: KvorumError): void;
 }
@@ -28,8 +28,8 @@ export interface HeavyReadsOptions {
 }
 
 /** Concurrent reads per node and per caller. Each may hold 2 MiB: a page and the records read to build it. */
-const runningMax = 16;
-const callerRunningMax = 4;
+const runningReadsMax = 16;
+const runningReadsPerCallerMax = 4;
 
 /**
  * The limit on bytes being read from the store at once, over all reads. A single larger piece is allowed.
@@ -54,8 +54,8 @@ interface ReadSlice {
 /** One caller's queued and running reads. */
 interface CallerQueue {
   readonly caller: Caller;
-  waiting: HeavyRead[];
-  running: number;
+  waitingReads: HeavyRead[];
+  runningCount: number;
 }
 
 // Shared instances: all reads of a connection may be rejected in one tick, and capturing a stack trace for
@@ -70,7 +70,7 @@ const slowReaderError = new KvorumError(
 export class HeavyReads {
   private readonly options: HeavyReadsOptions;
   /** The queue of each caller, in round-robin order. */
-  private readonly queues = new Map<Caller, CallerQueue>();
+  private readonly queuesByCaller = new Map<Caller, CallerQueue>();
   private runningCount = 0;
   private waitingCount = 0;
   private readingBytes = 0;
@@ -94,16 +94,16 @@ export class HeavyReads {
 
   /** Queues the read, or rejects it with `OVERLOADED` if the queue is full. */
   add(read: HeavyRead): void {
-    let queue = this.queues.get(read.caller);
+    let queue = this.queuesByCaller.get(read.caller);
     if (this.waitingCount >= heavyWaitingMax) return rejectQueueFull(read, heavyWaitingMax, 'on this node');
-    if (queue !== undefined && queue.waiting.length >= callerHeavyWaitingMax) {
+    if (queue !== undefined && queue.waitingReads.length >= callerHeavyWaitingMax) {
       return rejectQueueFull(read, callerHeavyWaitingMax, 'on this connection');
     }
     if (queue === undefined) {
-      queue = { caller: read.caller, waiting: [], running: 0 };
-      this.queues.set(read.caller, queue);
+      queue = { caller: read.caller, waitingReads: [], runningCount: 0 };
+      this.queuesByCaller.set(read.caller, queue);
     }
-    queue.waiting.push(read);
+    queue.waitingReads.push(read);
     this.waitingCount++;
     this.scheduleStart();
     this.armDeadlineTimer();
@@ -132,21 +132,22 @@ export class HeavyReads {
     });
   }
 
-  /** Starts one read per caller, round-robin, until `runningMax` is reached. */
+  /** Starts one read per caller, round-robin, until `runningReadsMax` is reached. */
   private startQueuedReads(): void {
     let begun: number;
     do {
       begun = 0;
-      for (const queue of [...this.queues.values()]) {
-        if (this.runningCount >= runningMax) return;
+      for (const queue of [...this.queuesByCaller.values()]) {
+        if (this.runningCount >= runningReadsMax) return;
         this.dropAborted(queue);
-        const read = queue.waiting[0];
-        if (read === undefined || queue.running >= callerRunningMax || queue.caller.writableBytes <= 0) continue;
-        queue.waiting.shift();
+        const read = queue.waitingReads[0];
+        if (read === undefined || queue.runningCount >= runningReadsPerCallerMax || queue.caller.writableBytes <= 0)
+          continue;
+        queue.waitingReads.shift();
         this.waitingCount--;
         // Move this caller to the end of the round-robin order.
-        this.queues.delete(queue.caller);
-        this.queues.set(queue.caller, queue);
+        this.queuesByCaller.delete(queue.caller);
+        this.queuesByCaller.set(queue.caller, queue);
         this.begin(queue, read);
         begun++;
       }
@@ -154,7 +155,7 @@ export class HeavyReads {
   }
 
   private begin(queue: CallerQueue, read: HeavyRead): void {
-    queue.running++;
+    queue.runningCount++;
     this.runningCount++;
     let readingBytes = 0;
     const releaseBytes = (): void => {
@@ -162,7 +163,7 @@ export class HeavyReads {
       readingBytes = 0;
       this.scheduleSlice();
     };
-    const pace: Pace = (proceed, bytes) => {
+    const pace: Throttle = (proceed, bytes) => {
       const begin: Done = (error) => {
         if (error === undefined) {
           readingBytes = bytes;
@@ -175,7 +176,7 @@ export class HeavyReads {
     };
     read.begin(pace, () => {
       releaseBytes();
-      queue.running--;
+      queue.runningCount--;
       this.runningCount--;
       this.dropIfEmpty(queue);
       this.retryQueued();
@@ -220,12 +221,12 @@ export class HeavyReads {
   /** Rejects the cancelled and expired reads at the head of the queue. */
   private dropAborted(queue: CallerQueue): void {
     const nowMs = this.options.clock.nowMs();
-    const kept = queue.waiting.findIndex((read) => abortReason(read, nowMs) === undefined);
+    const kept = queue.waitingReads.findIndex((read) => abortReason(read, nowMs) === undefined);
     // Usually the first read is still valid. Returning early avoids copying a long queue for each read that
     // starts.
     if (kept === 0) return;
-    this.rejectAll(queue, kept < 0 ? queue.waiting : queue.waiting.slice(0, kept), nowMs);
-    queue.waiting = kept < 0 ? [] : queue.waiting.slice(kept);
+    this.rejectAll(queue, kept < 0 ? queue.waitingReads : queue.waitingReads.slice(0, kept), nowMs);
+    queue.waitingReads = kept < 0 ? [] : queue.waitingReads.slice(kept);
     this.dropIfEmpty(queue);
   }
 
@@ -237,7 +238,7 @@ export class HeavyReads {
   }
 
   private dropIfEmpty(queue: CallerQueue): void {
-    if (queue.running === 0 && queue.waiting.length === 0) this.queues.delete(queue.caller);
+    if (queue.runningCount === 0 && queue.waitingReads.length === 0) this.queuesByCaller.delete(queue.caller);
   }
 
   private armDeadlineTimer(): void {
@@ -245,7 +246,7 @@ export class HeavyReads {
     this.checkTimer = this.options.timers.set(waitCheckMs, () => {
       this.checkTimer = undefined;
       if (this.halted) return;
-      for (const queue of [...this.queues.values()]) this.rejectExpired(queue);
+      for (const queue of [...this.queuesByCaller.values()]) this.rejectExpired(queue);
       this.scheduleStart();
       this.armDeadlineTimer();
     });
@@ -253,9 +254,9 @@ export class HeavyReads {
 
   private rejectExpired(queue: CallerQueue): void {
     const nowMs = this.options.clock.nowMs();
-    const late = queue.waiting.filter((read) => abortReason(read, nowMs) !== undefined);
+    const late = queue.waitingReads.filter((read) => abortReason(read, nowMs) !== undefined);
     if (late.length === 0) return;
-    queue.waiting = queue.waiting.filter((read) => abortReason(read, nowMs) === undefined);
+    queue.waitingReads = queue.waitingReads.filter((read) => abortReason(read, nowMs) === undefined);
     this.rejectAll(queue, late, nowMs);
     this.dropIfEmpty(queue);
   }

@@ -3,28 +3,28 @@
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
-import { isShared, mayUse } from '../../kv/tables/owner.js';
+import { isSharedOwner, mayUse } from '../../kv/tables/owner.js';
 import type { LeaseSummary, LeaseKeysResponse, LeasesResponse, Renewal } from '../../wire/clients/responses.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 import { anonymous, type Principal } from './caller.js';
 
 /** On the leader, `clusterTimeMs` is its running clock, which is ahead of the applied time. */
-export type LeaseState = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
+export type LeaseSource = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
 type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
 
 /** Whether the caller may see the lease. */
-type Visibility = (lease: Lease) => boolean;
+type LeaseFilter = (lease: Lease) => boolean;
 
 /** Leases fetched per batch, before those of other principals are filtered out. */
 const batchSize = 1_000;
 
 /** Lists the leases that the principal may use. Returns `undefined` while an entry is partly applied. */
 export function leasesResponse(
-  state: LeaseState,
+  state: LeaseSource,
   frame: LeasesRequest,
   principal: Principal,
-  isVisible: Visibility = (lease) => isAccessibleTo(lease, principal),
+  isVisible: LeaseFilter = (lease) => isAccessibleTo(lease, principal),
 ): LeasesResponse | undefined {
   const { requestId } = frame;
   const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);
@@ -48,10 +48,10 @@ export function leasesResponse(
  * `DENIED` for another principal's lease.
  */
 export function leaseKeysResponse(
-  state: LeaseState,
+  state: LeaseSource,
   frame: LeaseKeysRequest,
   principal: Principal,
-  isVisible: Visibility = (lease) => isAccessibleTo(lease, principal),
+  isVisible: LeaseFilter = (lease) => isAccessibleTo(lease, principal),
 ): LeaseKeysResponse | undefined {
   const { requestId, leaseId, after } = frame;
   const found = state.leasesAfter(leaseId - 1, 1);
@@ -61,7 +61,7 @@ export function leaseKeysResponse(
     throw new KvorumError('LEASE_NOT_FOUND', `lease ${leaseId} not found (expired, revoked or never granted)`);
   }
   if (!isVisible(lease)) {
-    const reason = isShared(lease.owner)
+    const reason = isSharedOwner(lease.owner)
       ? 'has keys that this user may not read'
       : 'belongs to another client identity';
     throw new KvorumError('DENIED', `lease ${leaseId} ${reason}`);
@@ -78,7 +78,7 @@ export function leaseKeysResponse(
 }
 
 /** The state of each lease after a renewal was applied. No entry may be partly applied. */
-export function buildRenewals(state: LeaseState, leaseIds: readonly LeaseId[], principal: Principal): Renewal[] {
+export function buildRenewals(state: LeaseSource, leaseIds: readonly LeaseId[], principal: Principal): Renewal[] {
   return leaseIds.map((id) => {
     const lease = state.leasesAfter(id - 1, 1)?.[0];
     if (lease?.id !== id) return { state: 'missing', remainingMs: 0 };
@@ -91,7 +91,7 @@ function isAccessibleTo({ owner }: Lease, principal: Principal): boolean {
   return mayUse(owner, principal === anonymous ? undefined : principal.name);
 }
 
-function toLeaseSummary({ clusterTimeMs }: LeaseState, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {
+function toLeaseSummary({ clusterTimeMs }: LeaseSource, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {
   const remainingMs = Math.max(0, deadlineMs - clusterTimeMs);
   return { leaseId: id, ttlMs, remainingMs, keyCount: keys.size };
 }

@@ -3,7 +3,12 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { usesSlot, kvLimits, type ClientCommand } from '../../kv/commands.js';
-import { newestFeatureOf, type CommandFeature, type LevelGatedKind, type Software } from '../../kv/format-level.js';
+import {
+  findNewestFeature,
+  type CommandFeature,
+  type LevelGatedKind,
+  type FormatSupport,
+} from '../../kv/format-level.js';
 import { anonymous, type Caller } from './caller.js';
 
 /**
@@ -15,7 +20,7 @@ export function checkCommandLevel(
   command: ClientCommand,
   formatLevel: number,
   isNewest: boolean,
-  { commandLevels }: Software,
+  { commandLevels }: FormatSupport,
 ): KvorumError | undefined {
   // The client uses a session slot (a short session id), which only an upgraded cluster hands out. So the
   // cluster's level has been upgraded and this node is stale. This is true even with `isNewest`, because the
@@ -27,7 +32,7 @@ export function checkCommandLevel(
       `short session IDs (session slots) need format level ${commandLevels.sessionSlot}, but this node is still at level ${formatLevel}; retry`,
     );
   }
-  const part = newestFeatureOf(command, commandLevels);
+  const part = findNewestFeature(command, commandLevels);
   const needed = commandLevels[part];
   if (needed <= formatLevel) return undefined;
   if (isNewest) return unsupportedError(part);
@@ -46,7 +51,7 @@ export function checkPrincipalLevel(
   { principal }: Pick<Caller, 'principal'>,
   formatLevel: number,
   isNewest: boolean,
-  { commandLevels }: Software,
+  { commandLevels }: FormatSupport,
 ): KvorumError | undefined {
   if (isNewest || principal === anonymous || commandLevels.principal <= formatLevel) return undefined;
   return new KvorumError('UNAVAILABLE', 'the new leader has not confirmed the format level yet; retry');

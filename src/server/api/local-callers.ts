@@ -37,7 +37,7 @@ class LocalLink implements StreamCaller {
    * The pending requests. They are keyed by an internal id, so that a caller that reuses an id still gets one
    * response per request.
    */
-  readonly pending = new Map<number, Pick<RequestFrame, 'kind' | 'requestId'>>();
+  readonly pendingRequests = new Map<number, Pick<RequestFrame, 'kind' | 'requestId'>>();
   readonly streamIds = new Set<number>();
   lastRequestId = 0;
   isClosed = false;
@@ -61,14 +61,14 @@ class LocalLink implements StreamCaller {
   }
 
   isCancelled(id: number): boolean {
-    const request = this.pending.get(id);
+    const request = this.pendingRequests.get(id);
     return request === undefined || this.caller.isCancelled(request.requestId);
   }
 
   respond(frame: ResponseFrame): void {
-    const request = this.pending.get(frame.requestId);
+    const request = this.pendingRequests.get(frame.requestId);
     if (request === undefined) return;
-    this.pending.delete(frame.requestId);
+    this.pendingRequests.delete(frame.requestId);
     this.caller.respond({ ...frame, requestId: request.requestId });
   }
 
@@ -84,7 +84,7 @@ class LocalLink implements StreamCaller {
  */
 export class LocalCallers {
   private readonly options: LocalCallersOptions;
-  private readonly links = new Map<Caller, LocalLink>();
+  private readonly linksByCaller = new Map<Caller, LocalLink>();
 
   constructor(options: LocalCallersOptions) {
     this.options = options;
@@ -98,13 +98,13 @@ export class LocalCallers {
       return;
     }
     const link = this.linkFor(caller);
-    if (link.pending.size >= link.limits.requestsMax) {
-      const message = `this caller has ${link.pending.size} pending requests, which is its limit; retry later`;
+    if (link.pendingRequests.size >= link.limits.requestsMax) {
+      const message = `this caller has ${link.pendingRequests.size} pending requests, which is its limit; retry later`;
       caller.respond(errorResponse(requestId, 'OVERLOADED', message));
       return;
     }
     const id = ++link.lastRequestId;
-    link.pending.set(id, { kind, requestId });
+    link.pendingRequests.set(id, { kind, requestId });
     this.options.runGuarded(() => this.options.dispatcher.request(link, { ...frame, requestId: id }));
   }
 
@@ -123,27 +123,27 @@ export class LocalCallers {
 
   /** Has no effect on a stream that has ended. */
   credit(caller: StreamCaller, frame: StreamCredit): void {
-    const link = this.links.get(caller);
+    const link = this.linksByCaller.get(caller);
     if (link?.streamIds.has(frame.requestId) !== true) return;
     this.endOnError(link, frame.requestId, true, () => this.options.dispatcher.streams.credit(link, frame));
   }
 
   /** Has no effect on a stream that has ended. */
   closeStream(caller: StreamCaller, frame: CloseStream): void {
-    const link = this.links.get(caller);
+    const link = this.linksByCaller.get(caller);
     if (link?.streamIds.delete(frame.requestId) !== true) return;
     this.options.runGuarded(() => this.options.dispatcher.streams.close(link, frame));
   }
 
   /** See `StreamSource.syncedRevision`. */
   syncedRevision(caller: StreamCaller, requestId: number): number | undefined {
-    const link = this.links.get(caller);
+    const link = this.linksByCaller.get(caller);
     return link === undefined ? undefined : this.options.dispatcher.streams.syncedRevision(link, requestId);
   }
 
   /** The caller's `writableBytes` is positive again. */
   drained(caller: Caller): void {
-    const link = this.links.get(caller);
+    const link = this.linksByCaller.get(caller);
     if (link === undefined) return;
     this.options.runGuarded(() => {
       this.options.dispatcher.streams.drained(link);
@@ -153,18 +153,18 @@ export class LocalCallers {
 
   /** Closes the caller's streams and drops the responses to its pending requests. */
   release(caller: Caller): void {
-    const link = this.links.get(caller);
+    const link = this.linksByCaller.get(caller);
     if (link === undefined) return;
-    this.links.delete(caller);
+    this.linksByCaller.delete(caller);
     link.isClosed = true;
-    link.pending.clear();
+    link.pendingRequests.clear();
     this.options.dispatcher.streams.release(link);
   }
 
   /** Ends all pending requests and open streams with `UNAVAILABLE`. The callers may be used again. */
   closeAll(reason: string): void {
-    for (const [caller, link] of [...this.links]) {
-      for (const [id, { kind }] of link.pending) {
+    for (const [caller, link] of [...this.linksByCaller]) {
+      for (const [id, { kind }] of link.pendingRequests) {
         link.respond(errorResponse(id, 'UNAVAILABLE', reason, isMutation(kind) ? 'unknown' : 'none'));
       }
       this.release(caller);
@@ -174,8 +174,8 @@ export class LocalCallers {
   }
 
   private linkFor(caller: Caller): LocalLink {
-    const link = this.links.get(caller) ?? new LocalLink(caller);
-    this.links.set(caller, link);
+    const link = this.linksByCaller.get(caller) ?? new LocalLink(caller);
+    this.linksByCaller.set(caller, link);
     return link;
   }
 

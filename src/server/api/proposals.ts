@@ -28,7 +28,7 @@ export interface Batch {
   readonly writes: readonly PendingWrite[];
 }
 
-interface InFlight {
+interface InFlightBatch {
   readonly term: Term;
   readonly batch: Batch;
 }
@@ -49,13 +49,13 @@ const proposalBytesMax = 2 * 1_048_576;
 
 export class Proposals {
   private readonly limits: ProposalLimits;
-  private readonly principalLevel: number;
+  private readonly principalFormatLevel: number;
   private readonly observer: ProposalObserver | undefined;
-  private queued: PendingWrite[] = [];
+  private queuedWrites: PendingWrite[] = [];
   /** Keyed by log index. */
-  private readonly inFlight = new AscendingMap<InFlight>();
+  private readonly inFlight = new AscendingMap<InFlightBatch>();
   /** Totals over all queued and in-flight writes, checked against the limits. */
-  private commands = 0;
+  private commandCount = 0;
   private bytes = 0;
   private growthBytes = 0;
 
@@ -63,11 +63,11 @@ export class Proposals {
   constructor(limits: ProposalLimits, principalLevel: number, observer?: ProposalObserver) {
     this.observer = observer;
     this.limits = limits;
-    this.principalLevel = principalLevel;
+    this.principalFormatLevel = principalLevel;
   }
 
   get pendingCommands(): number {
-    return this.commands;
+    return this.commandCount;
   }
 
   get pendingBytes(): number {
@@ -79,17 +79,17 @@ export class Proposals {
   }
 
   get hasQueued(): boolean {
-    return this.queued.length > 0;
+    return this.queuedWrites.length > 0;
   }
 
   /** Returns false, without queuing the write, if a limit is reached. */
   add(write: PendingWrite): boolean {
-    if (this.commands >= this.limits.pendingCommandsMax) return false;
-    if (this.commands > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax) return false;
-    this.commands++;
+    if (this.commandCount >= this.limits.pendingCommandsMax) return false;
+    if (this.commandCount > 0 && this.bytes + write.bytes.length > this.limits.pendingCommandBytesMax) return false;
+    this.commandCount++;
     this.bytes += write.bytes.length;
     this.growthBytes += write.growthBytes ?? 0;
-    this.queued.push(write);
+    this.queuedWrites.push(write);
     this.observer?.writeQueued(write.bytes.length);
     return true;
   }
@@ -117,10 +117,10 @@ export class Proposals {
       writes = [];
       bytes = 0;
     };
-    const logsPrincipals = formatLevel >= this.principalLevel;
+    const logsPrincipals = formatLevel >= this.principalFormatLevel;
     let taken = 0;
     let takenBytes = 0;
-    for (const queued of this.queued) {
+    for (const queued of this.queuedWrites) {
       const write = logsPrincipals ? withPrincipal(queued) : queued;
       const writeBytes = write.bytes.length + principalTagBytes(write.command.principal, write.command.authorization);
       takenBytes += writeBytes;
@@ -131,7 +131,7 @@ export class Proposals {
       bytes += writeBytes;
     }
     close();
-    this.queued = this.queued.slice(taken);
+    this.queuedWrites = this.queuedWrites.slice(taken);
     return batches;
   }
 
@@ -182,8 +182,8 @@ export class Proposals {
 
   /** Releases all writes after leadership is lost. `sent` means that the write is already in the log. */
   dropAll(respond: (write: PendingWrite, sent: boolean) => void): void {
-    const queued = this.queued;
-    this.queued = [];
+    const queued = this.queuedWrites;
+    this.queuedWrites = [];
     const batches = this.inFlight.values().map((entry) => entry.batch);
     this.inFlight.clear();
     for (const write of queued) {
@@ -194,7 +194,7 @@ export class Proposals {
   }
 
   private release(write: PendingWrite): void {
-    this.commands--;
+    this.commandCount--;
     this.bytes -= write.bytes.length;
     this.growthBytes -= write.growthBytes ?? 0;
   }

@@ -8,7 +8,7 @@ import type { Clock, Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
-import type { Heavy, StateMachine } from '../../kv/state-machine.js';
+import type { HeavyRead, StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { GetRequest, ReadFrame, ReadTransactionRequest, RevisionAtRequest } from '../../wire/clients/requests.js';
@@ -16,9 +16,9 @@ import { errorResponse, isStorageFailure, type ResponseFrame, type Caller, type 
 import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { toHeavyRead, type DeferredGet } from './deferred-get.js';
-import { leaseKeysResponse, leasesResponse, type LeaseState } from './lease-responses.js';
+import { leaseKeysResponse, leasesResponse, type LeaseSource } from './lease-responses.js';
 import { runScan, type ScanRequest } from './scans.js';
-import type { RoundTimes, SlowRequests } from './slow-requests.js';
+import type { ReadIndexTimes, SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
 
 interface Read {
@@ -34,21 +34,21 @@ interface Read {
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
   /** The phase times of the read's ReadIndex round, for the slow-request log. */
-  times: RoundTimes | undefined;
+  times: ReadIndexTimes | undefined;
 }
 
 /** Reads that share one ReadIndex. */
-interface Round {
+interface ReadIndexBatch {
   readonly requestId: number;
   reads: Read[];
   readonly startedMs: Millis;
-  readonly times: RoundTimes;
+  readonly times: ReadIndexTimes;
 }
 
 /** A confirmed round whose read index is not applied yet. */
-interface ConfirmedRound {
+interface ConfirmedReadBatch {
   readonly readIndex: LogIndex;
-  readonly round: Round;
+  readonly batch: ReadIndexBatch;
 }
 
 export interface ReadsOptions {
@@ -106,28 +106,28 @@ const waitCheckMs = 50;
 
 export class Reads {
   private readonly options: ReadsOptions;
-  private nextRoundReads: Read[] = [];
+  private nextBatchReads: Read[] = [];
   /** Reads for which the leader lease is enough. */
   private nextLeaseReads: Read[] = [];
-  private readonly rounds = new AscendingMap<Round>();
+  private readonly batchesByRequestId = new AscendingMap<ReadIndexBatch>();
   private lastRequestId: number;
   /** Confirmed rounds whose read index is not applied yet. */
-  private waitingForIndex: ConfirmedRound[] = [];
+  private waitingForIndex: ConfirmedReadBatch[] = [];
   private waitingForRevision: Read[] = [];
   private readonly revisionWaitersByCaller = new Map<Caller, number>();
-  private ready: Read[] = [];
+  private readyReads: Read[] = [];
   private readyPosition = 0;
   private readonly heavyReads: HeavyReads;
   readonly transactions: TransactionResponses;
   /** What remains of `tickValueBytesMax` in this tick. */
   private tickBudgetBytes = tickValueBytesMax;
-  private pending = 0;
-  private servedByLease = 0;
+  private pendingCount = 0;
+  private leaseReadCount = 0;
   /** The start time of the newest round whose index is applied. The local state is at least this fresh. */
   private freshAsOfMs = -Infinity;
-  private scheduled = false;
+  private isSliceScheduled = false;
   private revisionTimer: TimerHandle | undefined;
-  private waitingTimer: TimerHandle | undefined;
+  private deadlineTimer: TimerHandle | undefined;
   private halted = false;
 
   constructor(options: ReadsOptions) {
@@ -144,16 +144,16 @@ export class Reads {
   }
 
   get pendingReads(): number {
-    return this.pending;
+    return this.pendingCount;
   }
 
   /** The number of reads served under the leader lease, without a quorum round. */
   get leaseReads(): number {
-    return this.servedByLease;
+    return this.leaseReadCount;
   }
 
   /** The leases as of now. */
-  get leaseState(): LeaseState {
+  get leaseState(): LeaseSource {
     const { stateMachine } = this.options;
     return {
       leasesAfter: (id, limit) => stateMachine.leasesAfter(id, limit),
@@ -162,12 +162,12 @@ export class Reads {
   }
 
   submit(caller: Caller, frame: ReadFrame): void {
-    if (this.pending >= this.options.pendingReadsMax) {
+    if (this.pendingCount >= this.options.pendingReadsMax) {
       const message = `this node has more than ${this.options.pendingReadsMax} pending reads; retry or try another node`;
       caller.respond(errorFrame(frame, 'OVERLOADED', message));
       return;
     }
-    this.pending++;
+    this.pendingCount++;
     const nowMs = this.options.clock.nowMs();
     const canSkipReadIndex = this.canSkipReadIndex(frame);
     const rejectAtMs = nowMs + Math.min(canSkipReadIndex ? revisionWaitMsMax : waitMsMax, frame.timeoutMs / 2);
@@ -183,15 +183,15 @@ export class Reads {
       times: undefined,
     };
     if (canSkipReadIndex) {
-      this.ready.push(read);
+      this.readyReads.push(read);
       this.schedule();
       return;
     }
-    this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaseReads : this.nextRoundReads);
+    this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaseReads : this.nextBatchReads);
   }
 
   private enqueue(read: Read, into: Read[]): void {
-    if (this.nextRoundReads.length + this.nextLeaseReads.length === 0) this.options.wake();
+    if (this.nextBatchReads.length + this.nextLeaseReads.length === 0) this.options.wake();
     into.push(read);
   }
 
@@ -203,34 +203,34 @@ export class Reads {
     const forLease = this.nextLeaseReads;
     if (forLease.length > 0) {
       this.nextLeaseReads = [];
-      if (this.options.holdsLease()) this.beginRound(forLease, true);
-      else this.nextRoundReads.push(...forLease);
+      if (this.options.holdsLease()) this.beginBatch(forLease, true);
+      else this.nextBatchReads.push(...forLease);
     }
-    if (this.nextRoundReads.length === 0) return;
-    const { nextRoundReads } = this;
-    this.nextRoundReads = [];
-    this.beginRound(nextRoundReads, false);
+    if (this.nextBatchReads.length === 0) return;
+    const { nextBatchReads } = this;
+    this.nextBatchReads = [];
+    this.beginBatch(nextBatchReads, false);
   }
 
-  private beginRound(reads: Read[], mayUseLease: boolean): void {
+  private beginBatch(reads: Read[], mayUseLease: boolean): void {
     const requestId = ++this.lastRequestId;
     const startedMs = this.options.clock.nowMs();
     const times = { startedMs, confirmedMs: undefined, appliedMs: undefined };
     for (const read of reads) read.times = times;
-    this.rounds.set(requestId, { requestId, reads, startedMs, times });
+    this.batchesByRequestId.set(requestId, { requestId, reads, startedMs, times });
     this.options.requestReadIndex(requestId, mayUseLease);
     this.armDeadlineTimer();
   }
 
   confirm(confirmed: readonly ConfirmedRead[]): void {
     for (const { requestId, readIndex, isByLease = false } of confirmed) {
-      const round = this.rounds.get(requestId);
-      if (round === undefined) continue;
-      this.rounds.delete(requestId);
-      round.times.confirmedMs = this.options.slowRequests?.nowMs();
-      if (isByLease) for (const read of round.reads) read.isByLease = true;
-      if (readIndex <= this.options.stateMachine.appliedIndex) this.release(round);
-      else this.waitingForIndex.push({ readIndex, round });
+      const batch = this.batchesByRequestId.get(requestId);
+      if (batch === undefined) continue;
+      this.batchesByRequestId.delete(requestId);
+      batch.times.confirmedMs = this.options.slowRequests?.nowMs();
+      if (isByLease) for (const read of batch.reads) read.isByLease = true;
+      if (readIndex <= this.options.stateMachine.appliedIndex) this.release(batch);
+      else this.waitingForIndex.push({ readIndex, batch });
     }
     this.armDeadlineTimer();
     this.schedule();
@@ -238,9 +238,9 @@ export class Reads {
 
   fail(requestIds: readonly number[]): void {
     for (const requestId of requestIds) {
-      const round = this.rounds.get(requestId);
+      const round = this.batchesByRequestId.get(requestId);
       if (round === undefined) continue;
-      this.rounds.delete(requestId);
+      this.batchesByRequestId.delete(requestId);
       for (const read of round.reads) {
         this.finish(
           read,
@@ -256,12 +256,12 @@ export class Reads {
       const waiting = this.waitingForIndex;
       this.waitingForIndex = [];
       for (const entry of waiting) {
-        if (entry.readIndex <= index) this.release(entry.round);
+        if (entry.readIndex <= index) this.release(entry.batch);
         else this.waitingForIndex.push(entry);
       }
     }
     if (this.waitingForRevision.length > 0) {
-      for (const read of this.waitingForRevision) this.ready.push(read);
+      for (const read of this.waitingForRevision) this.readyReads.push(read);
       this.waitingForRevision = [];
       this.revisionWaitersByCaller.clear();
     }
@@ -277,15 +277,15 @@ export class Reads {
     this.halted = true;
     this.heavyReads.halt();
     if (this.revisionTimer !== undefined) this.options.timers.clear(this.revisionTimer);
-    if (this.waitingTimer !== undefined) this.options.timers.clear(this.waitingTimer);
+    if (this.deadlineTimer !== undefined) this.options.timers.clear(this.deadlineTimer);
   }
 
   /** Keeps a timer running to expire reads, as long as any read waits for confirmation or for apply. */
   private armDeadlineTimer(): void {
-    if (this.waitingTimer !== undefined || this.halted) return;
-    if (this.rounds.size === 0 && this.waitingForIndex.length === 0) return;
-    this.waitingTimer = this.options.timers.set(waitCheckMs, () => {
-      this.waitingTimer = undefined;
+    if (this.deadlineTimer !== undefined || this.halted) return;
+    if (this.batchesByRequestId.size === 0 && this.waitingForIndex.length === 0) return;
+    this.deadlineTimer = this.options.timers.set(waitCheckMs, () => {
+      this.deadlineTimer = undefined;
       if (this.halted) return;
       this.rejectUnconfirmed();
       this.rejectUnapplied();
@@ -294,23 +294,23 @@ export class Reads {
   }
 
   private rejectUnconfirmed(): void {
-    for (const round of this.rounds.values()) {
+    for (const round of this.batchesByRequestId.values()) {
       const isEmpty = this.rejectOverdue(round, () => 'no leader confirmed the read in time');
-      if (isEmpty) this.rounds.delete(round.requestId);
+      if (isEmpty) this.batchesByRequestId.delete(round.requestId);
     }
   }
 
   private rejectUnapplied(): void {
     const { stateMachine } = this.options;
-    this.waitingForIndex = this.waitingForIndex.filter(({ readIndex, round }) => {
+    this.waitingForIndex = this.waitingForIndex.filter(({ readIndex, batch }) => {
       const reason = (): string =>
         `this node has applied index ${stateMachine.appliedIndex}, but the read needs ${readIndex}`;
-      return !this.rejectOverdue(round, reason);
+      return !this.rejectOverdue(batch, reason);
     });
   }
 
   /** Rejects the round's overdue reads. Returns true if that empties the round. */
-  private rejectOverdue(round: Round, reason: () => string): boolean {
+  private rejectOverdue(round: ReadIndexBatch, reason: () => string): boolean {
     const nowMs = this.options.clock.nowMs();
     const late = round.reads.filter(({ rejectAtMs }) => rejectAtMs <= nowMs);
     if (late.length === 0) return false;
@@ -339,18 +339,18 @@ export class Reads {
     }
   }
 
-  private release(round: Round): void {
+  private release(round: ReadIndexBatch): void {
     this.freshAsOfMs = Math.max(this.freshAsOfMs, round.startedMs);
     round.times.appliedMs = this.options.slowRequests?.nowMs();
-    for (const read of round.reads) this.ready.push(read);
+    for (const read of round.reads) this.readyReads.push(read);
   }
 
   /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
   private schedule(isLong = false): void {
-    if (this.scheduled || this.halted || this.readyPosition >= this.ready.length) return;
-    this.scheduled = true;
+    if (this.isSliceScheduled || this.halted || this.readyPosition >= this.readyReads.length) return;
+    this.isSliceScheduled = true;
     const run = (): void => {
-      this.scheduled = false;
+      this.isSliceScheduled = false;
       if (!this.halted) this.slice();
     };
     if (isLong) this.options.timers.defer(run);
@@ -360,13 +360,13 @@ export class Reads {
   private slice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
-    for (let count = 1; this.readyPosition < this.ready.length; count++) {
-      this.execute(this.ready[this.readyPosition++] as Read);
+    for (let count = 1; this.readyPosition < this.readyReads.length; count++) {
+      this.execute(this.readyReads[this.readyPosition++] as Read);
       // Reading the clock after every short read would cost as much as the reads.
       if (count % 16 === 0 && clock.nowMs() - startedMs >= sliceMs) break;
     }
-    if (this.readyPosition >= this.ready.length) {
-      this.ready = [];
+    if (this.readyPosition >= this.readyReads.length) {
+      this.readyReads = [];
       this.readyPosition = 0;
     }
     this.schedule(true);
@@ -422,7 +422,7 @@ export class Reads {
   /** Queries of the lease and access tables may scan or sort a whole table, so they are scheduled as heavy reads. */
   private executeOnTable(
     read: Read,
-    buildResponse: (state: LeaseState, principal: Principal) => ResponseFrame | undefined,
+    buildResponse: (state: LeaseSource, principal: Principal) => ResponseFrame | undefined,
   ): void {
     const { caller, frame, deadlineMs } = read;
     this.heavyReads.add({
@@ -462,7 +462,7 @@ export class Reads {
   }
 
   /** Reads a key inline if it fits the size limits. Otherwise returns `'heavy'`. */
-  readNow(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
+  readNow(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead {
     const bytesMax = Math.min(smallValueBytes, this.tickBudgetBytes);
     const record = this.options.stateMachine.getWithinBudget(key, revision, bytesMax);
     if (record === undefined || record === 'heavy') return record;
@@ -566,7 +566,7 @@ export class Reads {
     // If a right was revoked while the read waited or ran, the newest access table decides: the read is
     // authorized again.
     if (read.accessRevision !== access.accessRevision && !access.allows(read.caller, read.frame)) {
-      this.pending--;
+      this.pendingCount--;
       access.request(read.caller, read.frame);
       return;
     }
@@ -575,12 +575,12 @@ export class Reads {
       // the read took. Otherwise repeat the read with a quorum round.
       if (!this.options.holdsLease()) {
         read.isByLease = false;
-        this.enqueue(read, this.nextRoundReads);
+        this.enqueue(read, this.nextBatchReads);
         return;
       }
-      this.servedByLease++;
+      this.leaseReadCount++;
     }
-    this.pending--;
+    this.pendingCount--;
     read.caller.respond(response);
     this.options.slowRequests?.readFinished(read, isSmallGet(response));
   }

@@ -15,7 +15,7 @@ const framesPerConnection = 128;
 /** Decoding this many frames is charged to the tick's budget like handling one frame. */
 const decodedFramesPerCharge = 8;
 /** A message up to this size is handled in one go. It cannot hold more frames than a tick's budget. */
-const smallBytesMax = 4_096;
+const smallMessageBytesMax = 4_096;
 /**
  * The limit on large messages that are decoded but only partly handled. A decoded message takes many times
  * its wire size in memory.
@@ -46,16 +46,16 @@ interface Inbox {
   isPaused: boolean;
   /** The decoded frames of the first message, once it has been started. */
   frames: OpenMessage<ClientFrame> | undefined;
-  at: number;
+  nextFrameIndex: number;
 }
 
 export class RequestScheduler<Connection extends ScheduledConnection> {
   private readonly options: RequestSchedulerOptions<Connection>;
   /** The remaining frame budget of this tick. */
-  private budget = tickFramesMax;
+  private frameBudget = tickFramesMax;
   /** The inbox of each connection, in round-robin order. */
   private readonly inboxes = new Map<Connection, Inbox>();
-  private partialCount = 0;
+  private partialMessageCount = 0;
   private isSliceDue = false;
   /** Whether the next slice serves small messages before large ones. */
   private isSmallNext = true;
@@ -66,13 +66,14 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
 
   receive(from: Connection, message: Uint8Array): void {
     const isFirst = this.inboxes.size === 0 || !this.inboxes.has(from);
-    if (isFirst && this.budget > 0 && message.length <= smallBytesMax) this.handleWholeMessage(from, message);
+    if (isFirst && this.frameBudget > 0 && message.length <= smallMessageBytesMax)
+      this.handleWholeMessage(from, message);
     else this.enqueue(from, message);
   }
 
   /** Resets the frame budget. Called when the tick's responses are flushed. */
   tickEnded(): void {
-    this.budget = tickFramesMax;
+    this.frameBudget = tickFramesMax;
   }
 
   /** Drops the queue of a closed connection. */
@@ -80,7 +81,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     const inbox = this.inboxes.get(from);
     if (inbox === undefined) return;
     this.inboxes.delete(from);
-    if (inbox.frames !== undefined) this.partialCount--;
+    if (inbox.frames !== undefined) this.partialMessageCount--;
   }
 
   private handleWholeMessage(from: Connection, message: Uint8Array): void {
@@ -89,7 +90,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
       for (let at = 0; at < frames.length && !from.isGone; at++) {
         this.options.handle(from, frames.frameAt(at));
       }
-      this.budget -= frames.length;
+      this.frameBudget -= frames.length;
     } catch (error) {
       this.options.failed(from, error);
     }
@@ -98,13 +99,13 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   private enqueue(from: Connection, message: Uint8Array): void {
     let inbox = this.inboxes.get(from);
     if (inbox === undefined) {
-      inbox = { messages: [], bytes: 0, isPaused: false, frames: undefined, at: 0 };
+      inbox = { messages: [], bytes: 0, isPaused: false, frames: undefined, nextFrameIndex: 0 };
       this.inboxes.set(from, inbox);
     }
     inbox.messages.push(message);
     inbox.bytes += message.length;
     // Start on a large message at once if nothing is queued before it. Most finish within the budget.
-    if (inbox.messages.length === 1 && this.budget > 0) this.drainInbox(from, inbox, 0);
+    if (inbox.messages.length === 1 && this.frameBudget > 0) this.drainInbox(from, inbox, 0);
     if (!this.inboxes.has(from)) return;
     this.scheduleSlice();
     if (inbox.bytes <= waitingBytesMax) return;
@@ -117,7 +118,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     this.isSliceDue = true;
     this.options.timers.defer(() => {
       this.isSliceDue = false;
-      this.budget = tickFramesMax;
+      this.frameBudget = tickFramesMax;
       this.slice();
       this.scheduleSlice();
     });
@@ -132,18 +133,18 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
     this.isSmallNext = !isSmallFirst;
     let before: number;
     do {
-      before = this.budget;
+      before = this.frameBudget;
       this.serveRound(isSmallFirst);
       this.serveRound(!isSmallFirst);
-    } while (this.budget < before);
+    } while (this.frameBudget < before);
   }
 
   /** Gives one share of the budget to each connection whose next message is of the given size class. */
   private serveRound(isSmall: boolean): void {
     for (const [from, inbox] of [...this.inboxes]) {
-      if (this.budget <= 0) return;
-      if ((inbox.messages[0]?.length ?? 0) <= smallBytesMax !== isSmall) continue;
-      this.drainInbox(from, inbox, Math.max(0, this.budget - framesPerConnection));
+      if (this.frameBudget <= 0) return;
+      if ((inbox.messages[0]?.length ?? 0) <= smallMessageBytesMax !== isSmall) continue;
+      this.drainInbox(from, inbox, Math.max(0, this.frameBudget - framesPerConnection));
       // Move this connection to the end of the round-robin order.
       if (this.inboxes.delete(from)) this.inboxes.set(from, inbox);
     }
@@ -152,10 +153,10 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   /** Handles a connection's queued frames until the budget falls to `budgetFloor`. */
   private drainInbox(from: Connection, inbox: Inbox, budgetFloor: number): void {
     try {
-      while (this.budget > budgetFloor && !from.isGone) {
+      while (this.frameBudget > budgetFloor && !from.isGone) {
         const message = inbox.messages[0];
         if (message === undefined) return this.finish(from, inbox);
-        if (message.length <= smallBytesMax) this.handleWholeMessage(from, message);
+        if (message.length <= smallMessageBytesMax) this.handleWholeMessage(from, message);
         else if (!this.handleWithinBudget(from, inbox, message, budgetFloor)) return;
         inbox.messages.shift();
         inbox.bytes -= message.length;
@@ -168,22 +169,22 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   /** Returns whether the message was handled completely. */
   private handleWithinBudget(from: Connection, inbox: Inbox, message: Uint8Array, budgetFloor: number): boolean {
     if (inbox.frames === undefined) {
-      if (this.partialCount >= partialMessagesMax) return false;
+      if (this.partialMessageCount >= partialMessagesMax) return false;
       inbox.frames = openClientMessage(message);
-      inbox.at = 0;
-      this.partialCount++;
-      this.budget -= Math.floor(inbox.frames.length / decodedFramesPerCharge);
+      inbox.nextFrameIndex = 0;
+      this.partialMessageCount++;
+      this.frameBudget -= Math.floor(inbox.frames.length / decodedFramesPerCharge);
     }
     const { frames } = inbox;
-    while (inbox.at < frames.length) {
-      if (this.budget <= budgetFloor || from.isGone) return false;
-      this.budget--;
-      this.options.handle(from, frames.frameAt(inbox.at++));
+    while (inbox.nextFrameIndex < frames.length) {
+      if (this.frameBudget <= budgetFloor || from.isGone) return false;
+      this.frameBudget--;
+      this.options.handle(from, frames.frameAt(inbox.nextFrameIndex++));
     }
     // The last frame may have closed the connection, in which case `forget` has already cleaned up.
     if (from.isGone) return false;
     inbox.frames = undefined;
-    this.partialCount--;
+    this.partialMessageCount--;
     return true;
   }
 

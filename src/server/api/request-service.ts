@@ -17,7 +17,7 @@ import { SessionLimiter } from './session-limiter.js';
 import { SlowRequests } from './slow-requests.js';
 import { StatusRequests } from './status-requests.js';
 
-export interface RequestServiceOptions extends Pick<RequestsOptions, 'members' | 'login' | 'access'> {
+export interface RequestServiceOptions extends Pick<RequestsOptions, 'handleMemberRequest' | 'login' | 'access'> {
   health(): NodeHealth;
 }
 
@@ -30,7 +30,7 @@ export class RequestService {
   private readonly formatUpgrade: FormatUpgrade;
   private readonly slowRequests: SlowRequests | undefined;
 
-  constructor(replica: ReplicaHandle, { members, login, access, health }: RequestServiceOptions) {
+  constructor(replica: ReplicaHandle, { handleMemberRequest, login, access, health }: RequestServiceOptions) {
     this.replica = replica;
     const { context } = replica;
     const { env, config, software, stateMachine, status, wake } = context;
@@ -65,11 +65,11 @@ export class RequestService {
       statuses: this.statuses,
       sessionLimiter: new SessionLimiter({ clock, addressPercent: config.limits.addressClientsPercent }),
       slotOf: (sessionId) => stateMachine.slotOf(sessionId),
-      raiseFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
-      members,
+      upgradeFormat: (caller, frame) => this.formatUpgrade.request(caller, frame),
+      handleMemberRequest,
       login,
       access,
-      corrupted: context.fail,
+      onCorruption: context.fail,
       wake,
     });
   }

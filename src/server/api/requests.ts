@@ -20,8 +20,8 @@ import {
   type SessionSlot,
   type TransactionOperation,
 } from '../../kv/commands.js';
-import { newestFeatureOf } from '../../kv/format-level.js';
-import type { Heavy } from '../../kv/state-machine.js';
+import { findNewestFeature } from '../../kv/format-level.js';
+import type { HeavyRead } from '../../kv/state-machine.js';
 import { soleKeyOf } from '../../kv/operations/index.js';
 import { executedSteps } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
@@ -65,13 +65,13 @@ export interface RequestsOptions {
    */
   slotOf(sessionId: SessionId): SessionSlot | undefined;
   /** Responds once the format level is upgraded, or with an error. */
-  raiseFormat(caller: Caller, frame: RaiseFormatRequest): void;
+  upgradeFormat(caller: Caller, frame: RaiseFormatRequest): void;
   /** Responds with the member list, or once the membership change is done. */
-  members(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
+  handleMemberRequest(caller: Caller, frame: MembersRequest | ChangeMemberRequest | JoinRequest): void;
   /** Responds with a token, or with an error. */
   login(caller: Caller, frame: LoginRequest): void;
   /** Stops the node because its store is corrupt. */
-  corrupted(error: Error): void;
+  onCorruption(error: Error): void;
   /** Requests that the queued writes be proposed at the end of this tick. */
   wake(): void;
 }
@@ -121,7 +121,7 @@ export class Requests {
       case 'members':
       case 'changeMember':
       case 'join':
-        this.options.members(caller, frame);
+        this.options.handleMemberRequest(caller, frame);
         return;
       default:
         assertNever(frame);
@@ -182,7 +182,7 @@ export class Requests {
       return;
     }
     this.upgradeCount++;
-    this.options.raiseFormat(caller, frame);
+    this.options.upgradeFormat(caller, frame);
   }
 
   private receiveWrite(caller: Caller, frame: WriteRequest, allowed: ClientCommand | undefined): void {
@@ -239,7 +239,7 @@ export class Requests {
   }
 
   private responseFailure(requestId: number, error: unknown): ErrorResponse {
-    if (KvorumError.is(error) && isStorageFailure(error)) this.options.corrupted(error);
+    if (KvorumError.is(error) && isStorageFailure(error)) this.options.onCorruption(error);
     const reason = error instanceof Error ? error.message : String(error);
     const message = `the write was committed, but its response cannot be built: ${reason}`;
     return errorResponse(requestId, KvorumError.is(error) ? error.code : 'INTERNAL', message, 'unknown');
@@ -284,7 +284,7 @@ export class Requests {
   }
 
   /** Returns `undefined` if the revision has been compacted. */
-  private readKeyAt(key: ByteString, revision: Revision): KeyRecord | undefined | Heavy {
+  private readKeyAt(key: ByteString, revision: Revision): KeyRecord | undefined | HeavyRead {
     try {
       return this.options.reads.readNow(key, revision);
     } catch (error) {
@@ -384,7 +384,7 @@ export class Requests {
       case 'UNAVAILABLE':
         return errorResponse(requestId, code, 'the access rules changed before the write was applied; retry');
       case 'UNSUPPORTED':
-        return errorResponse(requestId, code, unsupportedError(newestFeatureOf(command)).message);
+        return errorResponse(requestId, code, unsupportedError(findNewestFeature(command)).message);
       default:
         return assertNever(code);
     }

@@ -2,7 +2,7 @@
 // responses. Each runs as a heavy read.
 
 import { assertNever } from '../../base/assert.js';
-import type { Pace, StateMachine } from '../../kv/state-machine.js';
+import type { Throttle, StateMachine } from '../../kv/state-machine.js';
 import type { ChangesResponse, CountResponse, RangeResponse } from '../../wire/clients/responses.js';
 import type { ChangesRequest, CountRequest, KeyHistoryRequest, RangeRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -14,7 +14,7 @@ export type ScanResponse = RangeResponse | CountResponse | ChangesResponse;
 export function runScan(
   stateMachine: StateMachine,
   frame: ScanRequest,
-  pace: Pace,
+  pace: Throttle,
   done: (error: Error | undefined, response: ScanResponse) => void,
 ): void {
   const { requestId, revision } = frame;

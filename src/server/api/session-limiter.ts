@@ -18,15 +18,15 @@ export interface SessionLimiterOptions {
 
 export class SessionLimiter {
   private readonly clock: Clock;
-  private readonly addressMax: number;
+  private readonly sessionsPerAddressMax: number;
   /** The start of the counting window, which lasts one session TTL. */
-  private sinceMs = -Infinity;
+  private windowStartMs = -Infinity;
   private sessionsByConnection = new WeakMap<Caller, Set<SessionId>>();
   private readonly countByAddress = new Map<string, number>();
 
   constructor({ clock, addressPercent }: SessionLimiterOptions) {
     this.clock = clock;
-    this.addressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * addressPercent) / 100));
+    this.sessionsPerAddressMax = Math.max(1, Math.floor((kvLimits.sessionsMax * addressPercent) / 100));
   }
 
   /**
@@ -35,8 +35,8 @@ export class SessionLimiter {
    */
   claim(caller: Caller, sessionId: SessionId): void {
     const nowMs = this.clock.nowMs();
-    if (nowMs - this.sinceMs >= kvLimits.sessionTtlMs) {
-      this.sinceMs = nowMs;
+    if (nowMs - this.windowStartMs >= kvLimits.sessionTtlMs) {
+      this.windowStartMs = nowMs;
       this.sessionsByConnection = new WeakMap();
       this.countByAddress.clear();
     }
@@ -51,10 +51,10 @@ export class SessionLimiter {
       );
     }
     const countByAddress = this.countByAddress.get(address) ?? 0;
-    if (address !== '' && countByAddress >= this.addressMax) {
+    if (address !== '' && countByAddress >= this.sessionsPerAddressMax) {
       throw new KvorumError(
         'OVERLOADED',
-        `${address} has opened ${this.addressMax} sessions within ${seconds} s; use one client for many calls, or raise limits.addressClientsPercent`,
+        `${address} has opened ${this.sessionsPerAddressMax} sessions within ${seconds} s; use one client for many calls, or raise limits.addressClientsPercent`,
       );
     }
     this.sessionsByConnection.set(caller, own.add(sessionId));

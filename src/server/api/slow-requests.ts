@@ -26,13 +26,13 @@ interface TimedEntry {
 }
 
 /** The arrival time of the writes from number `sequence` on. */
-interface Arrival {
+interface WriteArrival {
   readonly sequence: number;
   readonly atMs: Millis;
 }
 
 /** The phases of a ReadIndex round. */
-export interface RoundTimes {
+export interface ReadIndexTimes {
   readonly startedMs: Millis;
   confirmedMs: Millis | undefined;
   appliedMs: Millis | undefined;
@@ -43,7 +43,7 @@ export interface TimedRead {
   readonly frame: { readonly kind: string; readonly timeoutMs: Millis };
   readonly deadlineMs: Millis;
   /** `undefined` for a read that needed no ReadIndex. */
-  readonly times: RoundTimes | undefined;
+  readonly times: ReadIndexTimes | undefined;
 }
 
 /**
@@ -52,19 +52,19 @@ export interface TimedRead {
  */
 const arrivalSampleBytes = 65_536;
 /** Small gets of one round are served together, so only the first and then one in this many is timed. */
-const getSampleCount = 64;
+const getsPerSample = 64;
 
 export class SlowRequests {
   private readonly options: SlowRequestsOptions;
   /** Both lists are in order of arrival, and bounded by the limits on pending writes. */
-  private arrivals: Arrival[] = [];
+  private arrivals: WriteArrival[] = [];
   private entries: TimedEntry[] = [];
   private queuedCount = 0;
   private takenCount = 0;
   private bytesSinceSample = 0;
   private syncStartedMs: Millis | undefined;
   private lastSyncMs: Millis = 0;
-  private lastRound: RoundTimes | undefined;
+  private lastReadIndexTimes: ReadIndexTimes | undefined;
   private untimedGets = 0;
 
   constructor(options: SlowRequestsOptions) {
@@ -127,8 +127,8 @@ export class SlowRequests {
 
   /** `isSmallGet`: the read was a successful get that was served inline. */
   readFinished({ caller, frame, deadlineMs, times }: TimedRead, isSmallGet: boolean): void {
-    if (isSmallGet && times === this.lastRound && ++this.untimedGets < getSampleCount) return;
-    this.lastRound = times;
+    if (isSmallGet && times === this.lastReadIndexTimes && ++this.untimedGets < getsPerSample) return;
+    this.lastReadIndexTimes = times;
     this.untimedGets = 0;
     const nowMs = this.nowMs();
     const arrivedMs = deadlineMs - frame.timeoutMs;

@@ -24,15 +24,15 @@ export interface StatusRequestsOptions {
 
 export class StatusRequests {
   private readonly options: StatusRequestsOptions;
-  private waiting: PendingStatus[] = [];
-  private readonly countOf = new Map<Caller, number>();
+  private waitingRequests: PendingStatus[] = [];
+  private readonly countByCaller = new Map<Caller, number>();
 
   constructor(options: StatusRequestsOptions) {
     this.options = options;
   }
 
   submit(caller: Caller, requestId: number): void {
-    const count = this.countOf.get(caller) ?? 0;
+    const count = this.countByCaller.get(caller) ?? 0;
     if (count >= callerStatusesMax) {
       caller.respond(
         errorResponse(
@@ -43,23 +43,23 @@ export class StatusRequests {
       );
       return;
     }
-    this.countOf.set(caller, count + 1);
-    if (this.waiting.length === 0) this.options.wake();
-    this.waiting.push({ caller, requestId });
+    this.countByCaller.set(caller, count + 1);
+    if (this.waitingRequests.length === 0) this.options.wake();
+    this.waitingRequests.push({ caller, requestId });
   }
 
   /** Called at the end of a tick. */
   flush(): void {
-    if (this.waiting.length === 0) return;
+    if (this.waitingRequests.length === 0) return;
     let status: NodeStatus | undefined;
     let health: NodeHealth | undefined;
     let sent = 0;
     let taken = 0;
-    while (taken < this.waiting.length && sent < tickStatusesMax) {
-      const { caller, requestId } = this.waiting[taken++] as PendingStatus;
-      const count = this.countOf.get(caller) ?? 0;
-      if (count > 1) this.countOf.set(caller, count - 1);
-      else this.countOf.delete(caller);
+    while (taken < this.waitingRequests.length && sent < tickStatusesMax) {
+      const { caller, requestId } = this.waitingRequests[taken++] as PendingStatus;
+      const count = this.countByCaller.get(caller) ?? 0;
+      if (count > 1) this.countByCaller.set(caller, count - 1);
+      else this.countByCaller.delete(caller);
       if (caller.isGone) continue;
       status ??= this.options.status();
       // Send the health field only to clients that can decode it. An older client would close its connection.
@@ -67,7 +67,7 @@ export class StatusRequests {
       caller.respond({ kind: 'status', requestId, status, ...later });
       sent++;
     }
-    this.waiting = this.waiting.slice(taken);
-    if (this.waiting.length > 0) this.options.wake();
+    this.waitingRequests = this.waitingRequests.slice(taken);
+    if (this.waitingRequests.length > 0) this.options.wake();
   }
 }

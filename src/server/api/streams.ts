@@ -69,12 +69,12 @@ const readerSliceBytes = 65_536;
 const streamSliceBytes = 16_384;
 
 /** The maximum framing overhead per payload. */
-const frameBytes = 32;
+const frameOverheadBytes = 32;
 
 class Stream implements StreamSink {
   readonly id: number;
   readonly topic: string;
-  readonly reader: Reader;
+  readonly reader: CallerStreams;
   /** Negative after a frame that was larger than the remaining credit. */
   creditBytes: number;
   sequence = 0;
@@ -84,38 +84,38 @@ class Stream implements StreamSink {
   isEmpty = false;
   /** A call into the source is in progress, so it must not be released now. */
   isCallingSource = false;
-  ending: StreamEnd | undefined;
+  pendingEnd: StreamEnd | undefined;
   /** The stream is in its reader's queue. */
   isQueued = false;
-  private readonly changed: (stream: Stream) => void;
+  private readonly onChanged: (stream: Stream) => void;
 
-  constructor(frame: OpenStream, reader: Reader, changed: (stream: Stream) => void) {
+  constructor(frame: OpenStream, reader: CallerStreams, changed: (stream: Stream) => void) {
     this.id = frame.requestId;
     this.topic = frame.topic;
     this.reader = reader;
     this.creditBytes = frame.creditBytes;
-    this.changed = changed;
+    this.onChanged = changed;
   }
 
   /** Whether a frame may be ready to send. */
   get isReady(): boolean {
-    return this.ending !== undefined || (this.source !== undefined && !this.isEmpty && this.creditBytes > 0);
+    return this.pendingEnd !== undefined || (this.source !== undefined && !this.isEmpty && this.creditBytes > 0);
   }
 
   wake(): void {
     this.isEmpty = false;
-    this.changed(this);
+    this.onChanged(this);
   }
 
   end(code: string, message: string): void {
-    if (this.ending !== undefined || (this.source === undefined && !this.isCallingSource)) return;
-    this.ending = { kind: 'streamEnd', requestId: this.id, code, message };
-    this.changed(this);
+    if (this.pendingEnd !== undefined || (this.source === undefined && !this.isCallingSource)) return;
+    this.pendingEnd = { kind: 'streamEnd', requestId: this.id, code, message };
+    this.onChanged(this);
   }
 }
 
 /** A caller with its streams. */
-class Reader {
+class CallerStreams {
   readonly caller: StreamCaller;
   readonly streams = new Map<number, Stream>();
   /** Streams that have a source. */
@@ -133,9 +133,9 @@ class Reader {
 
 export class Streams {
   private readonly options: StreamsOptions;
-  private readonly readers = new Map<StreamCaller, Reader>();
+  private readonly readers = new Map<StreamCaller, CallerStreams>();
   /** Readers with ready streams, in round-robin order. */
-  private queue: Reader[] = [];
+  private queue: CallerStreams[] = [];
   private openCount = 0;
   /** What the flushes of one backlog have used of the tick's budget. */
   private usedBytes = 0;
@@ -158,7 +158,7 @@ export class Streams {
 
   /** Throws `PROTOCOL`, with nothing changed, if the stream id does not ascend. */
   open(caller: StreamCaller, frame: OpenStream): void {
-    const reader = this.readers.get(caller) ?? new Reader(caller);
+    const reader = this.readers.get(caller) ?? new CallerStreams(caller);
     const { requestId } = frame;
     if (requestId <= reader.lastId) {
       throw new KvorumError(
@@ -178,7 +178,7 @@ export class Streams {
     }
     this.readers.set(caller, reader);
     reader.lastId = requestId;
-    const stream = new Stream(frame, reader, this.changed);
+    const stream = new Stream(frame, reader, this.onChanged);
     reader.streams.set(requestId, stream);
     this.openSource(stream, frame);
   }
@@ -195,7 +195,7 @@ export class Streams {
       );
     }
     stream.creditBytes = creditBytes;
-    this.changed(stream);
+    this.onChanged(stream);
   }
 
   /** See `StreamSource.syncedRevision`. `undefined` for a stream that is not open. */
@@ -238,7 +238,7 @@ export class Streams {
     let served = 0;
     for (; served < readers.length && this.usedBytes < tickBytesMax; served++) {
       if (served > 0 && this.isSliceOver(startedMs)) break;
-      this.usedBytes += this.serve(readers[served] as Reader, startedMs);
+      this.usedBytes += this.serve(readers[served] as CallerStreams, startedMs);
     }
     // Readers that were not served go first in the next tick.
     if (served < readers.length) this.queue = [...readers.slice(served), ...this.queue];
@@ -261,7 +261,7 @@ export class Streams {
   /**
    * Serves a reader's streams round-robin, within its byte budget and the time slice. Returns the bytes sent.
    */
-  private serve(reader: Reader, startedMs: Millis): number {
+  private serve(reader: CallerStreams, startedMs: Millis): number {
     reader.isQueued = false;
     const { caller } = reader;
     if (reader.queue.length === 0) return 0;
@@ -279,7 +279,7 @@ export class Streams {
       const stream = waiting[served] as Stream;
       stream.isQueued = false;
       bytes += this.pull(stream, Math.min(streamSliceBytes, sliceBytes - bytes), startedMs, frames);
-      this.changed(stream);
+      this.onChanged(stream);
     }
     if (served < waiting.length) reader.queue = [...waiting.slice(served), ...reader.queue];
     if (frames.length > 0) caller.sendFrames(frames);
@@ -290,19 +290,19 @@ export class Streams {
   /** Pulls frames from one stream, at least one if available. Returns their size in bytes. */
   private pull(stream: Stream, sliceBytes: number, startedMs: Millis, frames: (StreamData | StreamEnd)[]): number {
     let bytes = 0;
-    while (stream.isReady && stream.ending === undefined && bytes < sliceBytes) {
+    while (stream.isReady && stream.pendingEnd === undefined && bytes < sliceBytes) {
       if (bytes > 0 && this.isSliceOver(startedMs)) break;
       const payload = this.poll(stream);
       if (payload === undefined) break;
       stream.sequence++;
       stream.creditBytes -= payload.length;
-      bytes += payload.length + frameBytes;
+      bytes += payload.length + frameOverheadBytes;
       frames.push({ kind: 'streamData', requestId: stream.id, sequence: stream.sequence, payload });
     }
-    const { ending } = stream;
-    if (ending !== undefined) {
-      frames.push(ending);
-      bytes += frameBytes + ending.message.length;
+    const { pendingEnd } = stream;
+    if (pendingEnd !== undefined) {
+      frames.push(pendingEnd);
+      bytes += frameOverheadBytes + pendingEnd.message.length;
       this.forget(stream);
     }
     return bytes;
@@ -345,7 +345,7 @@ export class Streams {
     } finally {
       stream.isCallingSource = false;
     }
-    this.changed(stream);
+    this.onChanged(stream);
   }
 
   /** Throws if the topic is unknown or a stream limit is reached. */
@@ -395,7 +395,7 @@ export class Streams {
   /** Removes the stream. No more frames are sent for it or pulled from its source. */
   private forget(stream: Stream): void {
     stream.reader.streams.delete(stream.id);
-    stream.ending = undefined;
+    stream.pendingEnd = undefined;
     this.releaseSource(stream);
   }
 
@@ -414,16 +414,16 @@ export class Streams {
   }
 
   /** Queues the stream if it is ready to send. */
-  private readonly changed = (stream: Stream): void => {
+  private readonly onChanged = (stream: Stream): void => {
     if (stream.isCallingSource) return;
-    if (stream.ending !== undefined) this.releaseSource(stream);
+    if (stream.pendingEnd !== undefined) this.releaseSource(stream);
     if (stream.isQueued || !stream.isReady) return;
     stream.isQueued = true;
     stream.reader.queue.push(stream);
     this.enqueue(stream.reader);
   };
 
-  private enqueue(reader: Reader): void {
+  private enqueue(reader: CallerStreams): void {
     if (reader.isQueued || reader.queue.length === 0) return;
     reader.isQueued = true;
     this.queue.push(reader);

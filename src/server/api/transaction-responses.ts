@@ -6,7 +6,7 @@ import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { CachedResult, TransactionOperation } from '../../kv/commands.js';
 import { allSteps } from '../../kv/operations/transactions/walk.js';
-import type { Pace, RangeQuery, StateMachine } from '../../kv/state-machine.js';
+import type { Throttle, RangeQuery, StateMachine } from '../../kv/state-machine.js';
 import {
   readStepResults,
   readTransaction,
@@ -35,7 +35,7 @@ interface Requester {
   readonly requestId: number;
 }
 
-type Deliver = (error: Error | undefined, response: ResponseFrame | undefined) => void;
+type ResponseCallback = (error: Error | undefined, response: ResponseFrame | undefined) => void;
 
 /** How long the response to an applied transaction may wait in the heavy-read queue. */
 const responseWaitMsMax = 5_000;
@@ -57,7 +57,7 @@ export class TransactionResponses {
     operation: TransactionOperation,
     outcome: CachedResult,
     verifiesDeletes: boolean,
-    deliver: Deliver,
+    deliver: ResponseCallback,
   ): void {
     const { requestId } = requester;
     const { revision, path = '' } = outcome;
@@ -76,7 +76,12 @@ export class TransactionResponses {
   }
 
   /** Evaluates a read-only transaction at the requested revision, or at the latest. */
-  forReadOnly(requester: Requester, deadlineMs: number, frame: ReadTransactionRequest, deliver: Deliver): void {
+  forReadOnly(
+    requester: Requester,
+    deadlineMs: number,
+    frame: ReadTransactionRequest,
+    deliver: ResponseCallback,
+  ): void {
     const { requestId } = requester;
     const newest = this.options.stateMachine.revision;
     if (frame.revision > newest) {
@@ -117,7 +122,7 @@ export class TransactionResponses {
       deliver(undefined, first.value);
       return;
     }
-    const begin = (pace: Pace, ended: () => void): void => {
+    const begin = (pace: Throttle, ended: () => void): void => {
       const end = (error: Error | undefined, result?: T): void => {
         if (!this.options.isHalted()) deliver(error, result);
         ended();

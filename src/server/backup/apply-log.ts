@@ -3,7 +3,7 @@
 
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { currentSoftware } from '../../kv/format-level.js';
+import { currentFormatSupport } from '../../kv/format-level.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import { defaultNodeConfig } from '../config/node-config.js';
 import { guardTimers, type ErrorBoundary } from '../error-boundary.js';
@@ -34,7 +34,7 @@ export function applyLog(
   const context = {
     env: { clock: systemClock, timers: guardTimers(systemTimers, runGuarded) },
     config: defaultNodeConfig,
-    software: currentSoftware,
+    software: currentFormatSupport,
     stateMachine,
     store,
     fail: done,

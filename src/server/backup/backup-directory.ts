@@ -31,7 +31,7 @@ export interface StoredBackup {
 }
 
 /** Awaited after each piece of work. It rejects to cancel the operation. */
-export type Step = () => Promise<void>;
+export type YieldPoint = () => Promise<void>;
 
 /**
  * Free space is checked, and the file synced, after this many bytes. One large sync could stall the syncs of
@@ -42,15 +42,15 @@ const nameSuffixPattern = /^\d{8}T\d{9}Z\.backup$/;
 
 export class BackupDirectory {
   private readonly options: BackupDirectoryOptions;
-  private readonly prefix: string;
+  private readonly fileNamePrefix: string;
 
   constructor(options: BackupDirectoryOptions) {
     this.options = options;
-    this.prefix = `scheduled-${options.clusterId.slice(0, 8)}-${options.nodeName}-`;
+    this.fileNamePrefix = `scheduled-${options.clusterId.slice(0, 8)}-${options.nodeName}-`;
   }
 
   /** The newest backup that was saved by `untilMs` and is still intact. */
-  async newest(untilMs: number, step: Step): Promise<StoredBackup | undefined> {
+  async newest(untilMs: number, step: YieldPoint): Promise<StoredBackup | undefined> {
     for (const name of await this.listNamesUpTo(this.fileNameFor(untilMs))) {
       const file = join(this.options.directory, name);
       const header = await this.verify(file, step).catch(ignoreInvalid);
@@ -60,9 +60,9 @@ export class BackupDirectory {
   }
 
   /** Saves and verifies a backup. After a failure the directory holds the same backups as before. */
-  async save(source: AsyncIterable<Uint8Array>, step: Step): Promise<StoredBackup> {
+  async save(source: AsyncIterable<Uint8Array>, step: YieldPoint): Promise<StoredBackup> {
     const { directory } = this.options;
-    const partial = join(directory, `${this.prefix}next.partial`);
+    const partial = join(directory, `${this.fileNamePrefix}next.partial`);
     await mkdir(directory, { recursive: true, mode: 0o700 });
     await rm(partial, { force: true });
     try {
@@ -86,7 +86,7 @@ export class BackupDirectory {
    * does not count, so it never displaces a valid one. Backups with a later date, from a clock that was wrong,
    * neither count nor are deleted.
    */
-  async prune(newest: StoredBackup, keep: number, step: Step): Promise<void> {
+  async prune(newest: StoredBackup, keep: number, step: YieldPoint): Promise<void> {
     const names = await this.listNamesUpTo(this.fileNameFor(newest.header.savedMs));
     if (names.length <= keep) return;
     let count = 0;
@@ -101,7 +101,7 @@ export class BackupDirectory {
   }
 
   /** Reads the file only if it has changed since it was verified, or an older release has saved it. */
-  private async isRestorable(file: string, header: BackupHeader, step: Step): Promise<boolean> {
+  private async isRestorable(file: string, header: BackupHeader, step: YieldPoint): Promise<boolean> {
     const stats = await stat(file).catch(ignoreInvalid);
     if (stats?.mtimeMs === verifiedMarkMs(header)) return true;
     if ((await this.verify(file, step).catch(ignoreInvalid)) === undefined) return false;
@@ -110,7 +110,7 @@ export class BackupDirectory {
   }
 
   /** Verifies the file as `kvorum backup verify` does. Rejects with `CORRUPT` or `FORMAT` if it is invalid. */
-  private async verify(path: string, step: Step): Promise<BackupHeader> {
+  private async verify(path: string, step: YieldPoint): Promise<BackupHeader> {
     const { directory } = this.options;
     const verifier = new BackupVerifier({ directory, step, checkFreeSpace: () => this.checkFreeSpace() });
     try {
@@ -121,7 +121,7 @@ export class BackupDirectory {
     }
   }
 
-  private async write(path: string, source: AsyncIterable<Uint8Array>, step: Step): Promise<void> {
+  private async write(path: string, source: AsyncIterable<Uint8Array>, step: YieldPoint): Promise<void> {
     await this.checkFreeSpace();
     const file = await open(path, 'wx', 0o600);
     try {
@@ -166,14 +166,17 @@ export class BackupDirectory {
     return entries
       .filter((entry) => entry.isFile())
       .map(({ name }) => name)
-      .filter((name) => name.startsWith(this.prefix) && nameSuffixPattern.test(name.slice(this.prefix.length)))
+      .filter(
+        (name) =>
+          name.startsWith(this.fileNamePrefix) && nameSuffixPattern.test(name.slice(this.fileNamePrefix.length)),
+      )
       .filter((name) => name <= last)
       .sort()
       .reverse();
   }
 
   private fileNameFor(savedMs: number): string {
-    return `${this.prefix}${new Date(savedMs).toISOString().replace(/[-:.]/g, '')}.backup`;
+    return `${this.fileNamePrefix}${new Date(savedMs).toISOString().replace(/[-:.]/g, '')}.backup`;
   }
 
   private isOwnBackup(name: string, { clusterId, savedMs }: BackupHeader): boolean {

@@ -33,7 +33,7 @@ export class Backups implements StreamTopic {
   private readonly readBarrier: Pick<ReadBarrier, 'await'>;
   private readonly writer: Writer;
   private readonly clusterName: string | undefined;
-  private readonly active = new Set<OpenBackup>();
+  private readonly openBackups = new Set<OpenBackup>();
   private isHalted = false;
 
   constructor(
@@ -54,28 +54,28 @@ export class Backups implements StreamTopic {
   open(argument: Uint8Array, out: StreamSink): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
-    if (this.active.size >= backupsMax) {
+    if (this.openBackups.size >= backupsMax) {
       const message = `this node is already serving ${backupsMax} backups, its limit; try another node, or wait`;
       throw new KvorumError('OVERLOADED', message, { details: { backupsMax } });
     }
     const name = this.clusterName ?? null;
     const backup = new OpenBackup(this.context, this.writer, { currentOnly, name }, out, () =>
-      this.active.delete(backup),
+      this.openBackups.delete(backup),
     );
-    this.active.add(backup);
+    this.openBackups.add(backup);
     backup.startAt(this.readBarrier);
     return backup;
   }
 
   /** Called when the store's durable applied index has advanced. */
-  written(): void {
-    for (const backup of this.active) backup.onStoreWritten();
+  onStoreWritten(): void {
+    for (const backup of this.openBackups) backup.onStoreWritten();
   }
 
   /** Fails all backups, because the replica is stopping and its store will be closed. */
   halt(): void {
     this.isHalted = true;
-    for (const backup of this.active) backup.fail(new KvorumError('UNAVAILABLE', haltMessage));
+    for (const backup of this.openBackups) backup.fail(new KvorumError('UNAVAILABLE', haltMessage));
   }
 }
 
@@ -90,14 +90,14 @@ class OpenBackup implements StreamSource {
   private readonly writer: Writer;
   private readonly options: BackupOptions;
   private readonly out: StreamSink;
-  private readonly closed: () => void;
+  private readonly onClosed: () => void;
   private readonly encoder = new BackupEncoder();
   private cancelStart: () => void = () => undefined;
   /** The index that must be durable before the store is read. Set only while the backup waits for it. */
   private awaitedIndex: number | undefined;
   private reader: BackupStateReader | undefined;
   /** Frames that the stream has not pulled yet. */
-  private buffered: Uint8Array[] = [];
+  private bufferedFrames: Uint8Array[] = [];
   /** `busy`: a page is being read, or the backup is pausing after one. */
   private state: 'starting' | 'busy' | 'idle' | 'atEnd' | 'done' = 'starting';
   private pauseTimer: TimerHandle | undefined;
@@ -107,7 +107,7 @@ class OpenBackup implements StreamSource {
     this.context = context;
     this.options = options;
     this.out = out;
-    this.closed = closed;
+    this.onClosed = closed;
   }
 
   /** Starts reading once the store contains everything committed before this call. */
@@ -120,9 +120,9 @@ class OpenBackup implements StreamSource {
   }
 
   next(): Uint8Array | undefined {
-    const frame = this.buffered.shift();
+    const frame = this.bufferedFrames.shift();
     this.readNext();
-    if (this.buffered.length === 0 && this.state === 'atEnd') this.out.end('OK', '');
+    if (this.bufferedFrames.length === 0 && this.state === 'atEnd') this.out.end('OK', '');
     return frame;
   }
 
@@ -131,8 +131,8 @@ class OpenBackup implements StreamSource {
     this.cancelStart();
     if (this.pauseTimer !== undefined) this.context.env.timers.clear(this.pauseTimer);
     this.reader?.close();
-    this.buffered = [];
-    this.closed();
+    this.bufferedFrames = [];
+    this.onClosed();
   }
 
   fail(error: KvorumError): void {
@@ -152,7 +152,7 @@ class OpenBackup implements StreamSource {
     reader.readState((error, state) => {
       if (this.state === 'done') return;
       if (state === undefined) return this.failRead(error);
-      this.buffered.push(this.encoder.begin(this.buildHeader(state)));
+      this.bufferedFrames.push(this.encoder.begin(this.buildHeader(state)));
       this.state = 'idle';
       this.out.wake();
       this.readNext();
@@ -171,7 +171,7 @@ class OpenBackup implements StreamSource {
 
   /** Reads the next page while the previous one is being sent. */
   private readNext(): void {
-    if (this.state !== 'idle' || this.buffered.length >= readAheadFrames) return;
+    if (this.state !== 'idle' || this.bufferedFrames.length >= readAheadFrames) return;
     this.state = 'busy';
     this.reader?.next((error, part) => {
       if (this.state === 'done') return;
@@ -179,13 +179,13 @@ class OpenBackup implements StreamSource {
       const { clock } = this.context.env;
       const startedMs = clock.nowMs();
       if (part === undefined) {
-        this.buffered.push(this.encoder.end());
+        this.bufferedFrames.push(this.encoder.end());
         this.state = 'atEnd';
       } else {
-        this.buffered.push(...this.encoder.part(part));
+        this.bufferedFrames.push(...this.encoder.part(part));
         this.pauseAfter(clock.nowMs() - startedMs);
       }
-      if (this.buffered.length > 0) this.out.wake();
+      if (this.bufferedFrames.length > 0) this.out.wake();
     });
   }
 

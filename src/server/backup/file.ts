@@ -6,7 +6,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { corruptBackup, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { checkKnownLevel, currentSoftware } from '../../kv/format-level.js';
+import { checkKnownLevel, currentFormatSupport } from '../../kv/format-level.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
@@ -75,7 +75,7 @@ async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: bo
       if (kind !== 'header' || compression !== 'plain') continue;
       const header = decodeHeader(body);
       if (typeof header === 'string') throw corruptBackup(offset, header);
-      checkKnownLevel(header.formatLevel, currentSoftware, 'the backup has');
+      checkKnownLevel(header.formatLevel, currentFormatSupport, 'the backup has');
       checkComplete(header, acceptDataLoss);
     }
   }

@@ -18,7 +18,7 @@ import { isLegacyDirectory, readLegacyMember } from '../../legacy/directory.js';
 import { LegacyState } from '../../legacy/state.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
-import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
+import { initialCurrentFile, readCurrent } from '../../storage/data-dir/current.js';
 import { readIdentity } from '../../storage/data-dir/identity.js';
 import { LevelStores } from '../../storage/leveldb/stores.js';
 import { openReadOnlyWal, type ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
@@ -83,7 +83,7 @@ export async function openOfflineBackup(options: OfflineBackupOptions): Promise<
 export type Member = Pick<BackupHeader, 'nodeId' | 'clusterId' | 'earlierIds'>;
 
 /** A node's state at the end of its log. */
-export interface Contents {
+export interface OfflineContents {
   readonly state: SavedState;
   /** The highest index that the node knew to be committed. */
   readonly commitIndex: number;
@@ -100,7 +100,7 @@ class DataDirCopy {
   private readonly cleanups: (() => Promise<void>)[] = [];
   private member: Member | undefined;
   private guard: ReadGuard | undefined;
-  private current = firstCurrent;
+  private current = initialCurrentFile;
 
   constructor(options: OfflineBackupOptions) {
     this.options = options;
@@ -118,12 +118,12 @@ class DataDirCopy {
     this.cleanups.push(() => guard.release());
     this.member = member;
     this.guard = guard;
-    this.current = readCurrent(readOnlyDisk(this.disk)) ?? firstCurrent;
+    this.current = readCurrent(readOnlyDisk(this.disk)) ?? initialCurrentFile;
     return { member, isBehind: this.current.catchingUp };
   }
 
   /** Finishes all reads of the data directory. The returned parts are read from the copy. */
-  async read(): Promise<Contents> {
+  async read(): Promise<OfflineContents> {
     const { dataDirectory, scratchDirectory } = this.options;
     const { store } = this.current;
     // Touch the scratch directory only under the lock: it may belong to another run that holds the lock.
@@ -138,20 +138,20 @@ class DataDirCopy {
     }
   }
 
-  private async readCurrentFormat(): Promise<Contents> {
+  private async readCurrentFormat(): Promise<OfflineContents> {
     const { scratchDirectory, currentOnly } = this.options;
     const stores = new LevelStores(scratchDirectory);
     this.cleanups.push(() => stores.closeAll());
     return await replayOntoStore(stores, this.current.store, currentOnly, (index) => this.openLog(index).log);
   }
 
-  private async readLegacy(): Promise<Contents> {
+  private async readLegacy(): Promise<OfflineContents> {
     const { dataDirectory, scratchDirectory, currentOnly } = this.options;
-    const original = join(dataDirectory, this.current.store);
+    const originalStore = join(dataDirectory, this.current.store);
     const copy = join(scratchDirectory, this.current.store);
-    const state = await LegacyState.open({ original, copy, scratch: join(scratchDirectory, 'keys') });
+    const state = await LegacyState.open({ originalStore, copy, scratch: join(scratchDirectory, 'keys') });
     this.cleanups.push(() => state.close());
-    const { log, commitIndex } = reportStoreGap(original, () => this.openLog(state.appliedIndex));
+    const { log, commitIndex } = reportStoreGap(originalStore, () => this.openLog(state.appliedIndex));
     await state.replay(log);
     return { state: state.savedState(currentOnly), commitIndex, parts: state.parts(currentOnly) };
   }
@@ -185,7 +185,7 @@ export async function replayOntoStore(
   name: string,
   currentOnly: boolean,
   openLog: (appliedIndex: number, appliedTerm: number) => ReadOnlyWal,
-): Promise<Contents> {
+): Promise<OfflineContents> {
   let settle: Done = () => undefined;
   const runGuarded = (run: () => void): void => {
     try {

@@ -3,7 +3,7 @@
 import { promisify } from 'node:util';
 import { defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
-import { currentSoftware } from '../../kv/format-level.js';
+import { currentFormatSupport } from '../../kv/format-level.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { stagingStoreName } from '../../storage/data-dir/current.js';
 import { defaultNodeConfig } from '../config/node-config.js';
@@ -12,7 +12,7 @@ import { copyOlderStore, isUnverified } from '../lifecycle/store-rebuild.js';
 
 /** Rejects with the errors of `openStore`. */
 export async function openStandaloneStore(stores: Stores, name: string): Promise<OpenedStore> {
-  const options = { stores, software: currentSoftware, config: defaultNodeConfig };
+  const options = { stores, software: currentFormatSupport, config: defaultNodeConfig };
   const open = promisify<OpenedStore | undefined>((done) => openStore(options, name, done));
   return defined(await open(), `the opened store ${name}`);
 }
@@ -21,7 +21,7 @@ export async function openStandaloneStore(stores: Stores, name: string): Promise
  * Like `openStandaloneStore`, for a scratch directory. A store that an older release has opened is rebuilt first.
  */
 export async function openScratchStore(stores: Stores, name: string): Promise<OpenedStore> {
-  const options = { stores, software: currentSoftware, config: defaultNodeConfig };
+  const options = { stores, software: currentFormatSupport, config: defaultNodeConfig };
   const open = promisify<OpenStore | undefined>((done) => stores.open(name, done));
   const store = defined(await open(), `the store ${name}`);
   if (isUnverified(store)) {

@@ -16,7 +16,7 @@ export interface ReadGuard extends DirectoryLock {
  * Matches the names of the files that a node writes: its JSON files, stores and logs. Other files are
  * ignored, because a backup may be written to the same directory.
  */
-const nodeFile = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
+const nodeFilePattern = /^(\w+\.json|db(-\d+)?|wal(-\d+)?)$/;
 
 /** Rejects with `IDENTITY` while a node runs on the directory. */
 export async function guardForReading(dataDirectory: string): Promise<ReadGuard> {
@@ -46,7 +46,7 @@ async function tryLock(dataDirectory: string): Promise<DirectoryLock | undefined
 }
 
 async function listFiles(dataDirectory: string): Promise<string> {
-  const top = (await readdir(dataDirectory, { withFileTypes: true })).filter(({ name }) => nodeFile.test(name));
+  const top = (await readdir(dataDirectory, { withFileTypes: true })).filter(({ name }) => nodeFilePattern.test(name));
   const lines: string[] = [];
   for (const entry of top) {
     const path = join(dataDirectory, entry.name);

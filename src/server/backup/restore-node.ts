@@ -8,9 +8,9 @@
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { currentSoftware } from '../../kv/format-level.js';
+import { currentFormatSupport } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
-import { firstCurrent, readCurrent } from '../../storage/data-dir/current.js';
+import { initialCurrentFile, readCurrent } from '../../storage/data-dir/current.js';
 import { openDataDirectory } from '../../storage/data-dir/identity.js';
 import { walExists } from '../../storage/wal/wal.js';
 import { readClusterRecord, writeClusterRecord } from '../cluster/cluster-record.js';
@@ -60,7 +60,7 @@ export function checkNoMember(disk: Disk): void {
       'the data directory already belongs to a cluster member: restore into an empty directory, or omit --restore to start the node on its existing data',
     );
   }
-  if (readCurrent(disk) !== undefined || walExists(disk, firstCurrent.log)) {
+  if (readCurrent(disk) !== undefined || walExists(disk, initialCurrentFile.log)) {
     throw new KvorumError(
       'CONFIG',
       "the data directory holds a member's data, although its cluster.json is missing: restore into an empty directory, and keep this one until it is no longer needed",
@@ -101,7 +101,7 @@ export function restoreFirstStore(
         (error: unknown) => setImmediate(done, error as Error, undefined),
       );
     };
-    const options = { stores, storeName: firstCurrent.store, software: currentSoftware, wallTimeMs, read };
+    const options = { stores, storeName: initialCurrentFile.store, software: currentFormatSupport, wallTimeMs, read };
     restoreStore({ ...options, acceptDataLoss }, (error, restored) => {
       if (restored === undefined) reject(error ?? new Error('nothing was restored'));
       else resolve(restored);

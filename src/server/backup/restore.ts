@@ -5,7 +5,7 @@ import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { BackupDecoder, type BackupPart } from '../../backup/decoder.js';
 import type { BackupHeader } from '../../backup/header.js';
-import type { Software } from '../../kv/format-level.js';
+import type { FormatSupport } from '../../kv/format-level.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 
@@ -13,7 +13,7 @@ export interface RestoreOptions {
   readonly stores: Stores;
   /** The store to create. An existing store of this name is removed. */
   readonly storeName: string;
-  readonly software: Software;
+  readonly software: FormatSupport;
   /** The current wall-clock time on this machine. */
   readonly wallTimeMs: number;
   /** Bytes of records per write batch. Default 32 MiB. */

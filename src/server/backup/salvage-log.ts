@@ -3,7 +3,7 @@
 
 import { visitTouches } from '../../kv/operations/index.js';
 import type { ByteString } from '../../base/bytes.js';
-import { currentSoftware } from '../../kv/format-level.js';
+import { currentFormatSupport } from '../../kv/format-level.js';
 import type { LogEntry, LogIndex } from '../../raft/types.js';
 import type { ReadOnlyWal } from '../../storage/wal/read-only-wal.js';
 import type { SalvagedLog } from '../../storage/wal/salvage.js';
@@ -40,10 +40,10 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
   const anything = 'with any writes and access changes in them';
   if (log.lastIndex > savedIndex) {
     const detail = unreadable === 0 ? 'all readable' : `of which ${unreadable} are unreadable, ${anything}`;
-    report.lost(`log entries ${savedIndex + 1} to ${log.lastIndex}, ${detail}`);
+    report.addLoss(`log entries ${savedIndex + 1} to ${log.lastIndex}, ${detail}`);
   }
   if (!log.hasEnd || log.lastIndex < savedIndex) {
-    report.lost(`log entries after ${Math.max(savedIndex, log.lastIndex)}, if there were any, ${anything}`);
+    report.addLoss(`log entries after ${Math.max(savedIndex, log.lastIndex)}, if there were any, ${anything}`);
   }
   const listed = new Set<ByteString>();
   let changesAccess = false;
@@ -51,9 +51,9 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
     const list = (access: string, key: ByteString, what: string): void => {
       if (access !== 'write' || listed.has(what + key)) return;
       listed.add(what + key);
-      report.key('uncertain', key, `log entry ${index}, which is not applied, may write ${what}`);
+      report.addKeyFinding('uncertain', key, `log entry ${index}, which is not applied, may write ${what}`);
     };
-    for (const command of kind === 'command' ? decodeEntryPayload(payload, currentSoftware).commands : []) {
+    for (const command of kind === 'command' ? decodeEntryPayload(payload, currentFormatSupport).commands : []) {
       if (command.kind !== 'client') continue;
       changesAccess ||= command.operation.kind === 'changeAccess';
       visitTouches(command.operation, {
@@ -62,6 +62,6 @@ export function reportUnapplied(log: SalvagedLog, savedIndex: LogIndex, report: 
       });
     }
   }
-  if (changesAccess) report.lost('changes to access control in those log entries');
+  if (changesAccess) report.addLoss('changes to access control in those log entries');
   return changesAccess;
 }

@@ -34,13 +34,13 @@ export class SalvageReport {
     for (const text of problems) this.findings.push({ kind: 'corrupt', text });
   }
 
-  lost(text: string): void {
+  addLoss(text: string): void {
     this.losses.push(text);
     this.findings.push({ kind: 'lost', text });
   }
 
   /** Records that access control is off in the backup. Throws `CORRUPT` without the operator's consent. */
-  loseAccess(isAllowed: boolean): void {
+  recordAccessLoss(isAllowed: boolean): void {
     if (!isAllowed) {
       throw new KvorumError(
         'CORRUPT',
@@ -48,11 +48,11 @@ export class SalvageReport {
       );
     }
     this.isAccessLost = true;
-    this.lost('access control: it is off in a cluster that is restored from this backup');
+    this.addLoss('access control: it is off in a cluster that is restored from this backup');
   }
 
-  key(kind: 'missing' | 'uncertain', key: ByteString, text: string): void {
+  addKeyFinding(kind: 'missing' | 'uncertain', key: ByteString, text: string): void {
     if (++this.keyCount <= listedKeysMax) this.findings.push({ kind, key, text });
-    else if (this.keyCount === listedKeysMax + 1) this.lost(`more keys than the ${listedKeysMax} that are listed`);
+    else if (this.keyCount === listedKeysMax + 1) this.addLoss(`more keys than the ${listedKeysMax} that are listed`);
   }
 }

@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import { readSavedAccess, type SavedAccess } from '../../kv/backup/access.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
-import { accessLevel, checkKnownLevel, isLarge, currentSoftware } from '../../kv/format-level.js';
+import { accessLevel, checkKnownLevel, isLarge, currentFormatSupport } from '../../kv/format-level.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import { recordKindOf, recordKinds } from '../../kv/record-kinds.js';
 import {
@@ -51,7 +51,7 @@ const newestPrefix = 'k/';
 const savedPrefix = 's/';
 const pageBytes = 262_144;
 
-type Newest = [revision: number, sub: number, isDeleted: boolean];
+type NewestVersion = [revision: number, sub: number, isDeleted: boolean];
 
 /** Throws `CORRUPT` if nothing is readable, and `FORMAT` for a store of newer software. */
 export async function salvageStore(
@@ -64,15 +64,16 @@ export async function salvageStore(
   report.corruptFiles([...ofMain, ...ofHistory]);
   const appliedBytes = records.get(appliedKey);
   const applied = appliedBytes && unlessCorrupt(() => decodeApplied(appliedBytes));
-  if (applied !== undefined) checkKnownLevel(applied.formatLevel, currentSoftware, 'the store has');
+  if (applied !== undefined) checkKnownLevel(applied.formatLevel, currentFormatSupport, 'the store has');
   const { revision, isValid } = await findNewest(records, applied?.revision ?? 0);
   if (applied === undefined && revision === 0) {
     throw new KvorumError('CORRUPT', `nothing can be salvaged: the store ${directory} has no readable record`);
   }
   const headsThrough = ofMain.length === 0 && isValid ? (applied?.revision ?? 0) : 0;
   const found = await selectVersions(records, report, headsThrough, ofHistory.length === 0 && isValid);
-  const isExact = applied !== undefined && found.contentHash === hashHex(applied.contentHigh, applied.contentLow);
-  report.lost(
+  const isExact =
+    applied !== undefined && found.contentHash === hashHex(applied.contentHashHigh, applied.contentHashLow);
+  report.addLoss(
     isExact
       ? `history; the current keys match the store's content hash at revision ${revision}`
       : "history, and keys: the saved keys do not match the store's content hash, and a key whose newest records are all unreadable is absent or outdated without being listed",
@@ -82,7 +83,7 @@ export async function salvageStore(
     term: Math.max(1, applied?.term ?? 0),
     revision,
     compactedRevision: revision,
-    formatLevel: applied?.formatLevel ?? currentSoftware.formatLevelMax,
+    formatLevel: applied?.formatLevel ?? currentFormatSupport.formatLevelMax,
     clusterTimeMs: applied?.clusterTimeMs ?? 0,
     wallTimeMs: applied?.wallTimeMs ?? 0,
     supersededBytes: applied?.supersededBytes ?? 0,
@@ -139,10 +140,11 @@ async function selectVersions(
     if (isDeleted || (!hasHead && revision <= headsThrough)) continue;
     const found = versionAt(records, versionKey(revision, sub));
     if (found?.key !== key) {
-      report.key('missing', key, `its value of revision ${revision} is unreadable`);
+      report.addKeyFinding('missing', key, `its value of revision ${revision} is unreadable`);
       continue;
     }
-    if (!hasHead && !isHistoryIntact) report.key('uncertain', key, `it may have changed after revision ${revision}`);
+    if (!hasHead && !isHistoryIntact)
+      report.addKeyFinding('uncertain', key, `it may have changed after revision ${revision}`);
     content.add(...hashRecord(key, found.value, found.createRevision, revision, found.version, found.leaseId));
     hasLargeValues ||= isLarge(found.value);
     await records.put(savedPrefix + versionKey(revision, sub), new Uint8Array(0));
@@ -181,7 +183,7 @@ async function verifiedAccess(records: SalvagedRecords, applied: AppliedRecord):
       if (prefix === accessPrefix) items.push(record);
     }
   }
-  if (hashHex(hash.high, hash.low) !== hashHex(applied.tablesHigh, applied.tablesLow)) return undefined;
+  if (hashHex(hash.high, hash.low) !== hashHex(applied.tablesHashHigh, applied.tablesHashLow)) return undefined;
   const view: Pick<StoreView, 'fetchRange'> = {
     fetchRange: ({ start }, done) =>
       done(
@@ -197,8 +199,8 @@ function versionAt(records: SalvagedRecords, storeKey: ByteString): Version | un
   return record && unlessCorrupt(() => recordKinds.version.decode(storeKey, record));
 }
 
-function decodeNewest(bytes: Uint8Array): Newest {
-  return JSON.parse(Buffer.from(bytes).toString()) as Newest;
+function decodeNewest(bytes: Uint8Array): NewestVersion {
+  return JSON.parse(Buffer.from(bytes).toString()) as NewestVersion;
 }
 
 /** Returns `undefined` if `read` throws `CORRUPT`. */

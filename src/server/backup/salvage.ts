@@ -11,7 +11,7 @@ import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import type { SavedPart } from '../../kv/backup/types.js';
 import { isLegacyDirectory } from '../../legacy/directory.js';
-import { readCurrent, type Current } from '../../storage/data-dir/current.js';
+import { readCurrent, type CurrentFile } from '../../storage/data-dir/current.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../../storage/disk/read-only-disk.js';
 import { SalvagedRecords } from '../../storage/leveldb/salvage.js';
@@ -20,7 +20,7 @@ import { LevelStores } from '../../storage/leveldb/stores.js';
 import { salvageLog, type SalvagedLog } from '../../storage/wal/salvage.js';
 import { systemClock } from '../platform.js';
 import { encodeBackup, readMember, openOfflineBackup, replayOntoStore } from './offline.js';
-import type { Contents, Member, OfflineBackup, OfflineBackupOptions } from './offline.js';
+import type { OfflineContents, Member, OfflineBackup, OfflineBackupOptions } from './offline.js';
 import { guardForReading } from './read-guard.js';
 import { applicableLog, reportUnapplied } from './salvage-log.js';
 import { SalvageReport, type SalvageFinding } from './salvage-report.js';
@@ -121,7 +121,7 @@ class Salvage {
     for (let cleanup = this.cleanups.pop(); cleanup !== undefined; cleanup = this.cleanups.pop()) await cleanup();
   }
 
-  private async read(store: string, log: SalvagedLog): Promise<Contents & { hasHistory: boolean }> {
+  private async read(store: string, log: SalvagedLog): Promise<OfflineContents & { hasHistory: boolean }> {
     const directory = join(this.options.dataDirectory, store);
     const hasWholeLog = log.hasEnd && applicableLog(log, 0, 0).lastIndex === log.lastIndex;
     const replayed =
@@ -129,12 +129,17 @@ class Salvage {
       (hasWholeLog && log.lastIndex > 0 ? await this.replay('log', undefined, log) : undefined);
     if (replayed === undefined) return { ...(await this.readRecords(directory, log)), hasHistory: false };
     const changesAccess = reportUnapplied(log, replayed.state.index, this.report);
-    if (changesAccess && replayed.state.isAccessEnabled !== true) this.report.loseAccess(this.options.mayLoseAccess);
+    if (changesAccess && replayed.state.isAccessEnabled !== true)
+      this.report.recordAccessLoss(this.options.mayLoseAccess);
     return { ...replayed, hasHistory: true };
   }
 
   /** Applies the log to a copy of `store`, or to an empty store. Returns `undefined` if the result is corrupt. */
-  private async replay(name: string, store: string | undefined, log: SalvagedLog): Promise<Contents | undefined> {
+  private async replay(
+    name: string,
+    store: string | undefined,
+    log: SalvagedLog,
+  ): Promise<OfflineContents | undefined> {
     const scratch = join(this.options.scratchDirectory, name);
     const stores = new LevelStores(scratch);
     this.cleanups.push(() => stores.closeAll());
@@ -157,13 +162,13 @@ class Salvage {
     }
   }
 
-  private async readRecords(directory: string, log: SalvagedLog): Promise<Contents> {
+  private async readRecords(directory: string, log: SalvagedLog): Promise<OfflineContents> {
     const records = await SalvagedRecords.create(join(this.options.scratchDirectory, 'records'));
     this.cleanups.push(() => records.close());
     const { state, appliedIndex, access, versions } = await salvageStore(directory, records, this.report);
     const changesAccess = reportUnapplied(log, appliedIndex, this.report);
     if (access === undefined || (changesAccess && !access.isEnabled))
-      this.report.loseAccess(this.options.mayLoseAccess);
+      this.report.recordAccessLoss(this.options.mayLoseAccess);
     const { pages = [], isEnabled: isAccessEnabled = false } = access ?? {};
     const accessItems = pages.flat().length;
     const parts = async function* (): AsyncGenerator<SavedPart, void> {
@@ -192,7 +197,7 @@ function identify(dataDirectory: string, { owner }: SalvagedLog): Member | undef
 }
 
 /** The store and the log in use. Without a valid current.json, there must be only one of each. */
-function findStoreAndLog(dataDirectory: string): Current {
+function findStoreAndLog(dataDirectory: string): CurrentFile {
   const current = unlessCorrupt(() => readCurrent(readOnlyDisk(new NodeDisk(dataDirectory))));
   if (current !== undefined) return current;
   const only = (first: string): string => {

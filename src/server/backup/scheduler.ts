@@ -5,7 +5,7 @@ import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.
 import { KvorumError } from '../../base/errors.js';
 import type { BackupSchedule } from '../config/backup.js';
 import type { NodeEvent } from '../events.js';
-import type { BackupDirectory, Step, StoredBackup } from './backup-directory.js';
+import type { BackupDirectory, YieldPoint, StoredBackup } from './backup-directory.js';
 
 type Directory = Pick<BackupDirectory, 'newest' | 'save' | 'prune'>;
 
@@ -33,11 +33,11 @@ export interface BackupStats {
 /** How often the scheduler checks whether the node has started. */
 const pollMs: Millis = 200;
 /** An attempt that makes no progress for this long has failed. */
-const stallMs: Millis = 60_000;
+const stallTimeoutMs: Millis = 60_000;
 const retryMsMin: Millis = 5_000;
 const retryMsMax: Millis = 900_000;
 /** How long `stop` waits for an attempt to remove its partial file. */
-const stopMs: Millis = 1_000;
+const stopTimeoutMs: Millis = 1_000;
 /** After a restart, a backup that is dated more than this far in the future does not count as the newest. */
 const clockSkewMsMax: Millis = 60_000;
 
@@ -48,20 +48,25 @@ export class BackupScheduler {
   private hasReadDirectory = false;
   private savedMs: number | undefined;
   /** On the monotonic clock: when the newest backup was saved, or else when the scheduler was created. */
-  private sinceMs: Millis;
-  private failure: string | undefined;
+  private intervalStartMs: Millis;
+  private lastFailure: string | undefined;
   private retryMs = retryMsMin;
   private isStopped = false;
 
   constructor(options: BackupSchedulerOptions) {
     this.options = options;
-    this.sinceMs = options.clock.nowMs();
+    this.intervalStartMs = options.clock.nowMs();
   }
 
   get stats(): BackupStats {
     const { schedule, clock } = this.options;
-    const { savedMs, failure } = this;
-    return { intervalMs: schedule.intervalMs, ageMs: clock.nowMs() - this.sinceMs, savedMs, failure };
+    const { savedMs, lastFailure } = this;
+    return {
+      intervalMs: schedule.intervalMs,
+      ageMs: clock.nowMs() - this.intervalStartMs,
+      savedMs,
+      failure: lastFailure,
+    };
   }
 
   start(): void {
@@ -76,7 +81,7 @@ export class BackupScheduler {
     attempt.aborter.abort(new KvorumError('ABORTED', 'the node is stopping'));
     const { timers } = this.options;
     await new Promise<void>((resolve) => {
-      const deadline = timers.set(stopMs, resolve);
+      const deadline = timers.set(stopTimeoutMs, resolve);
       void attempt.ended.then(() => timers.clear(deadline)).then(resolve);
     });
   }
@@ -134,10 +139,10 @@ export class BackupScheduler {
   }
 
   /** Aborts the attempt if it stalls. Each step restarts that timeout and yields to the event loop. */
-  private watchProgress(aborter: AbortController): Step {
+  private watchProgress(aborter: AbortController): YieldPoint {
     const arm = (): void =>
-      this.setTimer(stallMs, () => {
-        const message = `no progress for ${stallMs} ms: the directory does not respond, or the node has no quorum`;
+      this.setTimer(stallTimeoutMs, () => {
+        const message = `no progress for ${stallTimeoutMs} ms: the directory does not respond, or the node has no quorum`;
         const error = new KvorumError('TIMEOUT', message);
         this.onFailure(error);
         aborter.abort(error);
@@ -153,7 +158,7 @@ export class BackupScheduler {
   private setNewest({ header: { savedMs } }: StoredBackup): void {
     const { clock } = this.options;
     this.savedMs = savedMs;
-    this.sinceMs = clock.nowMs() - Math.max(0, clock.wallMs() - savedMs);
+    this.intervalStartMs = clock.nowMs() - Math.max(0, clock.wallMs() - savedMs);
   }
 
   private dueInMs(): Millis {
@@ -161,14 +166,14 @@ export class BackupScheduler {
   }
 
   private onSuccess(): void {
-    this.failure = undefined;
+    this.lastFailure = undefined;
     this.retryMs = retryMsMin;
   }
 
   private onFailure(cause: unknown, prefix = ''): void {
     const { directory } = this.options.schedule;
     const error = prefix + (cause instanceof Error ? cause.message : String(cause));
-    this.failure = `the scheduled backup to ${directory} failed: ${error}`;
+    this.lastFailure = `the scheduled backup to ${directory} failed: ${error}`;
     this.options.report({ kind: 'backupFailed', directory, error });
   }
 

@@ -20,7 +20,7 @@ import {
 import type { IndexedMembers } from './cluster-record.js';
 
 /** A change of a member's address. */
-export interface Move {
+export interface AddressChange {
   readonly nodeId: NodeId;
   readonly from: string;
   readonly to: string;
@@ -56,18 +56,18 @@ export class ClusterView {
   private effectiveMembers: ClusterMembers | undefined;
   private effectiveIndex: LogIndex = 0;
   /** The membership of the last applied configuration entry, if any. */
-  private applied: ClusterMembers | undefined;
+  private appliedMembers: ClusterMembers | undefined;
   private appliedIndex: LogIndex = 0;
   /** The newest committed membership that an authenticated member has reported. */
-  private committed: ReportedMembers | undefined;
+  private committedReport: ReportedMembers | undefined;
   /**
    * The membership that each member reported in its last handshake, if it did not know it to be committed.
    */
-  private readonly uncommitted = new Map<NodeId, ReportedMembers>();
+  private readonly uncommittedReportsByPeer = new Map<NodeId, ReportedMembers>();
   /** Members that were unreachable at the address given by an uncommitted entry of the local log. */
-  private readonly unreachable = new Set<NodeId>();
-  private admitted: readonly NodeId[] = [];
-  private readonly readFrom = new WeakMap<Configuration, ClusterMembers>();
+  private readonly unreachableIds = new Set<NodeId>();
+  private admittedIds: readonly NodeId[] = [];
+  private readonly membersByConfiguration = new WeakMap<Configuration, ClusterMembers>();
 
   /**
    * `name` is this node's name in the cluster file. It differs from `nodeId` if another member has used it as
@@ -106,8 +106,8 @@ export class ClusterView {
    */
   get others(): Member[] {
     const ids = new Set(this.members.map((member) => member.nodeId));
-    for (const nodeId of this.admitted) if (!this.isRemoved(nodeId)) ids.add(nodeId);
-    for (const more of [this.applied, this.reported?.members]) {
+    for (const nodeId of this.admittedIds) if (!this.isRemoved(nodeId)) ids.add(nodeId);
+    for (const more of [this.appliedMembers, this.reported?.members]) {
       for (const { nodeId } of more?.members ?? []) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     }
     ids.delete(this.nodeId);
@@ -124,24 +124,24 @@ export class ClusterView {
   }
 
   addressOf(nodeId: NodeId): string | undefined {
-    const usesPreviousAddress = this.unreachable.has(nodeId) && this.effectiveIndex > this.appliedIndex;
+    const usesPreviousAddress = this.unreachableIds.has(nodeId) && this.effectiveIndex > this.appliedIndex;
     const member = usesPreviousAddress
-      ? this.applied?.members.find((candidate) => candidate.nodeId === nodeId)
+      ? this.appliedMembers?.members.find((candidate) => candidate.nodeId === nodeId)
       : this.memberOf(nodeId);
     if (member?.isMoved === true) return member.address;
     return this.addresses.get(nodeId) ?? member?.address;
   }
 
   /** The nodes that may join a restored cluster without a token and have never been members. */
-  get notJoined(): NodeId[] {
+  get unjoinedIds(): NodeId[] {
     const { members, removed } = this.current;
     const isMember = (nodeId: NodeId): boolean => members.some((member) => member.nodeId === nodeId);
-    return this.admitted.filter((nodeId) => !isMember(nodeId) && !removed.includes(nodeId));
+    return this.admittedIds.filter((nodeId) => !isMember(nodeId) && !removed.includes(nodeId));
   }
 
   /** Sets the nodes that may join without a token (`ClusterRecord.admits`). */
   admit(nodeIds: readonly NodeId[]): void {
-    this.admitted = nodeIds;
+    this.admittedIds = nodeIds;
   }
 
   /**
@@ -151,7 +151,7 @@ export class ClusterView {
   mayJoin(nodeId: NodeId, instanceId: string): boolean {
     const member = this.effectiveMembers?.members.find((candidate) => candidate.nodeId === nodeId);
     if (member !== undefined) return member.isMoved && member.instanceId === instanceId;
-    return this.admitted.includes(nodeId) && !this.isRemoved(nodeId);
+    return this.admittedIds.includes(nodeId) && !this.isRemoved(nodeId);
   }
 
   /**
@@ -160,18 +160,18 @@ export class ClusterView {
    */
   mayBeAdmitted(nodeId: NodeId): boolean {
     const isMember = this.effectiveMembers?.members.some((member) => member.nodeId === nodeId) ?? false;
-    const isElsewhere = this.admitted.length === 0;
+    const isElsewhere = this.admittedIds.length === 0;
     return isElsewhere && this.memberIds.includes(nodeId) && !isMember && !this.isRemoved(nodeId);
   }
 
   /** Whether the applied membership contains the data directory with this instance id. */
   hasApplied(instanceId: string): boolean {
-    return this.applied?.members.some((member) => member.instanceId === instanceId) ?? false;
+    return this.appliedMembers?.members.some((member) => member.instanceId === instanceId) ?? false;
   }
 
   /** Whether the node's removal has been applied, and is therefore final. */
   isRemoved(nodeId: NodeId): boolean {
-    return this.applied?.removed.includes(nodeId) ?? false;
+    return this.appliedMembers?.removed.includes(nodeId) ?? false;
   }
 
   /** Decodes a configuration entry for the Raft core. Throws `CORRUPT`. */
@@ -186,9 +186,9 @@ export class ClusterView {
 
   /** Records an applied configuration entry. */
   apply({ index, payload }: IndexedMembers): void {
-    this.applied = decodeMembers(payload);
+    this.appliedMembers = decodeMembers(payload);
     this.appliedIndex = index;
-    this.unreachable.clear();
+    this.unreachableIds.clear();
   }
 
   /**
@@ -201,14 +201,14 @@ export class ClusterView {
     if (claim === undefined) {
       // Stop dialing the addresses in the member's earlier report, but keep the report for `voters`. A member
       // with a corrupt log also reports no change, so a repair must still wait for the voters in that report.
-      const earlier = this.uncommitted.get(from);
+      const earlier = this.uncommittedReportsByPeer.get(from);
       if (earlier !== undefined) earlier.isSuspect = true;
       return this.reported !== before;
     }
     const reported = { index: claim.membersIndex, members: decodeMembers(claim.members), isSuspect: false };
-    this.uncommitted.delete(from);
-    if (!claim.areMembersDecided) this.uncommitted.set(from, reported);
-    else if (reported.index > (this.committed?.index ?? 0)) this.committed = reported;
+    this.uncommittedReportsByPeer.delete(from);
+    if (!claim.areMembersDecided) this.uncommittedReportsByPeer.set(from, reported);
+    else if (reported.index > (this.committedReport?.index ?? 0)) this.committedReport = reported;
     return this.reported !== before;
   }
 
@@ -222,13 +222,13 @@ export class ClusterView {
     if (this.suspectReported(nodeId)) return true;
     if (this.effectiveIndex <= this.appliedIndex) return false;
     const before = this.addressOf(nodeId);
-    if (!this.unreachable.delete(nodeId)) this.unreachable.add(nodeId);
+    if (!this.unreachableIds.delete(nodeId)) this.unreachableIds.add(nodeId);
     return this.addressOf(nodeId) !== before;
   }
 
   private suspectReported(nodeId: NodeId): boolean {
     const { reported } = this;
-    if (reported === undefined || reported === this.committed) return false;
+    if (reported === undefined || reported === this.committedReport) return false;
     const dialedAddress = (): string | undefined => this.others.find((other) => other.nodeId === nodeId)?.address;
     const before = dialedAddress();
     reported.isSuspect = true;
@@ -242,9 +242,9 @@ export class ClusterView {
    * bootstrap configuration.
    */
   setConfiguration(configuration: Configuration, index: LogIndex): void {
-    this.effectiveMembers = defined(this.readFrom.get(configuration), 'the members of a configuration');
+    this.effectiveMembers = defined(this.membersByConfiguration.get(configuration), 'the members of a configuration');
     this.effectiveIndex = index;
-    this.unreachable.clear();
+    this.unreachableIds.clear();
   }
 
   /**
@@ -265,9 +265,10 @@ export class ClusterView {
    */
   get voters(): readonly (readonly NodeId[])[] {
     const own = { index: this.effectiveIndex, members: this.current, isSuspect: false };
-    const committed = this.committed === undefined || this.committed.index < own.index ? own : this.committed;
+    const committed =
+      this.committedReport === undefined || this.committedReport.index < own.index ? own : this.committedReport;
     const { removed } = committed.members;
-    const later = [...this.uncommitted.values()].filter(({ index, members: { members } }) => {
+    const later = [...this.uncommittedReportsByPeer.values()].filter(({ index, members: { members } }) => {
       return index > committed.index && !members.some(({ nodeId }) => removed.includes(nodeId));
     });
     return [committed, ...later].flatMap(({ members }) => {
@@ -280,7 +281,7 @@ export class ClusterView {
    * Adopts the addresses of a reloaded cluster file and returns the changes. Throws `CONFIG` and changes
    * nothing if the file lists different nodes, since a file cannot add or remove members.
    */
-  move(given: readonly Member[]): Move[] {
+  move(given: readonly Member[]): AddressChange[] {
     const members = this.resolveListedMembers(given);
     const listed = members.map((member) => member.nodeId).sort();
     if (listed.join() !== this.memberIds.join()) {
@@ -289,7 +290,7 @@ export class ClusterView {
         `the cluster file lists ${listed.join(', ')}, but this node was started with ${this.memberIds.join(', ')}: a reload can only change member addresses`,
       );
     }
-    const moves: Move[] = [];
+    const moves: AddressChange[] = [];
     for (const { nodeId, address } of members) {
       const from = this.addressOf(nodeId);
       this.addresses.set(nodeId, address);
@@ -301,8 +302,8 @@ export class ClusterView {
 
   /** The newest membership reported by a member. It may contain members that this node does not know yet. */
   private get reported(): ReportedMembers | undefined {
-    let newest = this.committed;
-    for (const reported of this.uncommitted.values()) {
+    let newest = this.committedReport;
+    for (const reported of this.uncommittedReportsByPeer.values()) {
       if (!reported.isSuspect && reported.index > (newest?.index ?? 0)) newest = reported;
     }
     return newest;
@@ -323,7 +324,7 @@ export class ClusterView {
     const newestFirst = [
       this.isReportedNewer ? this.reported?.members : undefined,
       this.effectiveMembers,
-      this.applied,
+      this.appliedMembers,
     ];
     for (const members of [...newestFirst, this.reported?.members]) {
       const found = members?.members.find((member) => member.nodeId === nodeId);
@@ -334,7 +335,7 @@ export class ClusterView {
 
   private toConfiguration(members: ClusterMembers): Configuration {
     const configuration = toRaftConfiguration(members);
-    this.readFrom.set(configuration, members);
+    this.membersByConfiguration.set(configuration, members);
     return configuration;
   }
 }

@@ -8,14 +8,14 @@ import { hasProcFiles } from '../../base/platform.js';
 /** Returns the text of a file, or an empty string if it cannot be read. */
 export type ReadText = (path: string) => string;
 
-interface Hierarchy {
+interface CgroupHierarchy {
   /** Tests the controllers of a line in /proc/self/cgroup. */
   hasControllers(controllers: readonly string[]): boolean;
   isMount(type: string, options: readonly string[]): boolean;
   readonly limitFiles: readonly string[];
 }
 
-const hierarchies: readonly Hierarchy[] = [
+const hierarchies: readonly CgroupHierarchy[] = [
   {
     hasControllers: (controllers) => controllers.includes('memory'),
     isMount: (type, options) => type === 'cgroup' && options.includes('memory'),
@@ -41,7 +41,7 @@ export function cgroupMemoryLimit(read: ReadText = readText): number {
   return Math.min(...limits);
 }
 
-function limitFilePaths(hierarchy: Hierarchy, groups: readonly string[], mounts: readonly string[]): string[] {
+function limitFilePaths(hierarchy: CgroupHierarchy, groups: readonly string[], mounts: readonly string[]): string[] {
   const group = groups
     .map((line) => /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [])
     .find(([, controllers]) => controllers !== undefined && hierarchy.hasControllers(controllers.split(',')));

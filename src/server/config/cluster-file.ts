@@ -11,7 +11,7 @@ import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, ValuesOf } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
-import { parseIdentityPath, isName, nameRule } from '../../certificates/identity.js';
+import { parseIdentityPath, isName, nameRuleText } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
@@ -62,7 +62,7 @@ function settingsSchema<S extends Settings>(settings: S): z.ZodType<Partial<Valu
   return z.strictObject(Object.fromEntries(fields)) as unknown as z.ZodType<Partial<ValuesOf<S>>>;
 }
 
-const groups = {
+const settingGroups = {
   raft: settingsSchema(nodeSettings.raft).optional(),
   wal: settingsSchema(nodeSettings.wal).optional(),
   limits: settingsSchema(nodeSettings.limits).optional(),
@@ -95,7 +95,7 @@ const tlsFields = z.strictObject({
 
 /** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
 export const clusterFile = z.strictObject({
-  name: z.string().refine(isName, `must be ${nameRule}`).optional(),
+  name: z.string().refine(isName, `must be ${nameRuleText}`).optional(),
   tls: tlsFields.optional(),
   members: z
     .array(
@@ -109,7 +109,7 @@ export const clusterFile = z.strictObject({
     .min(1)
     .max(membersMax),
   leaderLease: z.boolean().optional(),
-  ...groups,
+  ...settingGroups,
   http: httpFields.optional(),
   etcd: etcdFields.optional(),
   audit: auditFields.optional(),

@@ -31,7 +31,7 @@ const derivedBytesMin = mebibyte;
  * The largest fraction of a cgroup's memory limit that the default budget takes. The rest is for Node,
  * LevelDB's buffers and requests in flight.
  */
-const limitFraction = 1 / 4;
+const cgroupLimitFraction = 1 / 4;
 
 const { budgetBytes: budget } = nodeSettings.memory;
 const { cacheBytesMax: cache, groupBytesMax: group } = nodeSettings.store;
@@ -60,7 +60,7 @@ export function divideMemory(options: MemoryOptions, limitBytes = Infinity): Mem
   const sumBytes = otherBytes + cacheBytesMax;
   const parts = { cacheBytesMax, groupBytesMax, entryCacheBytesMax };
   const bounds = { budgetBytes: budgetBytes ?? Math.max(budget.min, sumBytes), ...parts };
-  if (sumBytes > bounds.budgetBytes) throw overBudget(options, bounds, sumBytes);
+  if (sumBytes > bounds.budgetBytes) throw overBudgetError(options, bounds, sumBytes);
   return bounds;
 }
 
@@ -75,7 +75,7 @@ export function partBytesMax({ store, raft }: NodeConfig): Record<MemoryPart, nu
 
 /** The fraction of their defaults, at most 1, that all parts get under a memory limit and without a budget. */
 function fractionUnderLimit(limitBytes: number): number {
-  return Math.min(1, Math.max(budget.min, limitBytes * limitFraction) / budget.default);
+  return Math.min(1, Math.max(budget.min, limitBytes * cgroupLimitFraction) / budget.default);
 }
 
 /**
@@ -90,7 +90,7 @@ function fractionUnderBudget(options: MemoryOptions, budgetBytes: number): numbe
   return Math.min(1, budgetBytes / budget.default, (budgetBytes - takenBytes) / Math.max(1, wantedBytes));
 }
 
-function overBudget(options: MemoryOptions, bounds: MemoryBounds, sumBytes: number): KvorumError {
+function overBudgetError(options: MemoryOptions, bounds: MemoryBounds, sumBytes: number): KvorumError {
   const describePart = (name: keyof MemoryBounds): string =>
     `${formatBytes(bounds[name])} (${options[name] === undefined ? 'not set' : 'set'})`;
   return new KvorumError(

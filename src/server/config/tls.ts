@@ -79,8 +79,8 @@ export function loadTlsPolicy(
   checkOpenSslAccepts(credentials, certificate);
   const rules: IdentityRules = {
     cluster: tls.cluster,
-    names: tls.names,
-    denied: checkDenyList(readDenyList(tls, nodeId), tls.cluster),
+    identityByDnsName: tls.names,
+    denyList: checkDenyList(readDenyList(tls, nodeId), tls.cluster),
   };
   if (credentials.chain !== undefined) {
     const identity = checkOwnIdentity(credentials.chain, rules, certificate);
@@ -100,7 +100,7 @@ export function loadTlsPolicy(
  * Returns the valid lines of the deny list, even if other lines or other TLS files are invalid. Throws
  * `CONFIG`.
  */
-export function loadDenied(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string> {
+export function loadDenyList(tls: TlsConfig, nodeId: NodeId): ReadonlySet<string> {
   return parseDenyList(readDenyList(tls, nodeId), tls.cluster).entries;
 }
 
@@ -114,7 +114,7 @@ function readDenyList(tls: TlsConfig, nodeId: NodeId): NamedText {
 type FileField = keyof TlsFiles;
 
 function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<FileField, string> {
-  const { caFile, denied } = commonFiles(tls.folder);
+  const { caFile, denyListFile } = commonFiles(tls.folder);
   const { certificate, key } = identityFiles(tls.folder, { kind: 'node', name: nodeId });
   const pathOf = (field: FileField): string | undefined => {
     const name = tls.files?.[field]?.replaceAll('{id}', nodeId);
@@ -124,7 +124,7 @@ function tlsFilePaths(tls: TlsConfig, nodeId: NodeId): Record<FileField, string>
     ca: pathOf('ca') ?? caFile,
     cert: pathOf('cert') ?? certificate,
     key: pathOf('key') ?? key,
-    denied: pathOf('denied') ?? denied,
+    denied: pathOf('denied') ?? denyListFile,
   };
 }
 

@@ -21,7 +21,7 @@ import type { Membership } from '../cluster/cluster-record.js';
 import { checkBootstrap, type LocalIdentity } from '../cluster/identity.js';
 
 export interface BootstrapperOptions {
-  readonly own: LocalIdentity;
+  readonly localIdentity: LocalIdentity;
   readonly view: ClusterView;
   newClusterId(): string;
   newSecret(): ClusterSecret;
@@ -47,9 +47,9 @@ export class Bootstrapper {
   }
 
   /** Members that have not responded yet. */
-  get missing(): NodeId[] {
-    const { own } = this.options;
-    return own.memberIds.filter((nodeId) => nodeId !== own.nodeId && !this.emptyPeers.has(nodeId));
+  get missingMembers(): NodeId[] {
+    const { localIdentity } = this.options;
+    return localIdentity.memberIds.filter((nodeId) => nodeId !== localIdentity.nodeId && !this.emptyPeers.has(nodeId));
   }
 
   /** The first step, before any peer has responded. A single-node cluster bootstraps immediately. */
@@ -74,12 +74,12 @@ export class Bootstrapper {
    * of the link.
    */
   receiveMembership(nodeId: NodeId, frame: PeerBootstrap): BootstrapStep {
-    const { own } = this.options;
+    const { localIdentity } = this.options;
     const bootstrap = decodeBootstrap(frame.bootstrap);
     const { formatLevel, members: payload, membersIndex: index = 0 } = frame;
     const members = payload && { index, payload: new Uint8Array(payload) };
     const known = payload === undefined ? bootstrap : decodeMembers(payload);
-    const error = checkBootstrap(own, known, {
+    const error = checkBootstrap(localIdentity, known, {
       nodeId,
       formatLevel: Math.max(formatLevel, bootstrap.formatLevel),
     });
@@ -87,20 +87,21 @@ export class Bootstrapper {
     const membership = { bootstrap, secret: new ClusterSecret(frame.secret) };
     return {
       kind: 'join',
-      membership: members === undefined ? membership : { ...membership, memberId: own.nodeId, members },
+      membership: members === undefined ? membership : { ...membership, memberId: localIdentity.nodeId, members },
     };
   }
 
   private bootstrapIfComplete(): BootstrapStep {
-    const { own, view } = this.options;
-    if (own.nodeId !== own.memberIds[0] || this.missing.length > 0) return { kind: 'wait' };
-    const members = own.memberIds.map((nodeId) => ({
+    const { localIdentity, view } = this.options;
+    if (localIdentity.nodeId !== localIdentity.memberIds[0] || this.missingMembers.length > 0) return { kind: 'wait' };
+    const members = localIdentity.memberIds.map((nodeId) => ({
       nodeId,
-      instanceId: nodeId === own.nodeId ? own.instanceId : (this.emptyPeers.get(nodeId)?.instanceId ?? ''),
+      instanceId:
+        nodeId === localIdentity.nodeId ? localIdentity.instanceId : (this.emptyPeers.get(nodeId)?.instanceId ?? ''),
       address: view.addressOf(nodeId) ?? '',
     }));
     const onEmptyPeer = [...this.emptyPeers.values()].map((peer) => peer.formatLevelMax);
-    const formatLevel = Math.min(own.formatLevelMax, ...onEmptyPeer);
+    const formatLevel = Math.min(localIdentity.formatLevelMax, ...onEmptyPeer);
     assert(formatLevel >= formatLevels.min, `cannot bootstrap at format level ${formatLevel}`);
     const bootstrap = { clusterId: this.options.newClusterId(), members, formatLevel };
     return { kind: 'join', membership: { bootstrap, secret: this.options.newSecret() } };

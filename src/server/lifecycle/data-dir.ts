@@ -5,16 +5,16 @@
 import type { Disk, NodeId, Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { termMax } from '../../base/term-limit.js';
-import { checkKnownLevel, type Software } from '../../kv/format-level.js';
+import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { RecoveredState } from '../../raft/types.js';
 import {
   clearLog,
-  firstCurrent,
+  initialCurrentFile,
   nextLogName,
   readCurrent,
   writeCurrent,
-  type Current,
+  type CurrentFile,
 } from '../../storage/data-dir/current.js';
 import {
   clearCorruptionMarker,
@@ -37,7 +37,7 @@ import {
 } from '../cluster/cluster-record.js';
 import type { Member } from '../../wire/clients/responses.js';
 import type { NodeConfig } from '../config/node-config.js';
-import type { Diverged } from '../replica/divergence.js';
+import type { DivergenceKind } from '../replica/divergence.js';
 import { checkLogLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
 import { spareSegmentLimit } from '../resources/log-retention.js';
@@ -47,7 +47,7 @@ export interface DataDirMetadata {
   readonly instanceId: string;
   /** Absent for a node that was never part of a cluster. */
   readonly record: ClusterRecord | undefined;
-  readonly current: Current;
+  readonly current: CurrentFile;
   /** Corruption recorded by an earlier process of this node. */
   readonly corruption: Corruption | undefined;
 }
@@ -68,7 +68,7 @@ export interface BootOptions {
    */
   readonly name?: string | undefined;
   readonly config: NodeConfig;
-  readonly software: Software;
+  readonly software: FormatSupport;
   onFailure(error: Error): void;
 }
 
@@ -99,7 +99,7 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
   // peers may rely on that log.
   if (inUse === undefined && record?.hasCurrentFile === true)
     throw missingError('current.json', 'cluster.json', undefined);
-  const current = inUse ?? firstCurrent;
+  const current = inUse ?? initialCurrentFile;
   const marker = readCorruptionMarker(disk, current);
   if (marker === undefined) clearCorruptionMarker(disk);
   const corruption = readMarkedCorruption(disk, current, marker);
@@ -116,7 +116,7 @@ export function openDataDir({ env, nodeId, name = nodeId, software }: BootOption
  */
 function readMarkedCorruption(
   disk: Disk,
-  current: Current,
+  current: CurrentFile,
   marker: CorruptionMarker | undefined,
 ): Corruption | undefined {
   if (marker?.what !== 'history') return marker;
@@ -130,7 +130,7 @@ function divergedError({ name, message }: DivergedHistory): KvorumError {
     'DIVERGED',
     `this node cannot start because its log has diverged: ${message}. To adopt the other members' data, remove the directory ${name}. To keep this node's data, first restore it on the other members, then remove the file ${corruptionMarkerPath}`,
     {
-      details: { diverged: 'history' satisfies Diverged },
+      details: { diverged: 'history' satisfies DivergenceKind },
     },
   );
 }
@@ -161,7 +161,7 @@ export function openDataDirLog(
 export function bootstrapOnDisk(
   options: BootOptions,
   membership: Membership,
-  current: Current,
+  current: CurrentFile,
   stateMachine: StateMachine,
 ): OpenedLog {
   writeClusterRecord(options.env.disk, { state: 'forming', ...membership });
@@ -175,7 +175,7 @@ export function bootstrapOnDisk(
 export function makeNextLog(
   options: BootOptions,
   bootstrap: BootstrapRecord,
-  current: Current,
+  current: CurrentFile,
   hardState: RecoveredState['hardState'],
   base: LogBase | undefined,
 ): string {
@@ -190,7 +190,7 @@ export function makeNextLog(
 export function openLog(
   options: BootOptions,
   bootstrap: BootstrapRecord,
-  { log: directory }: Current,
+  { log: directory }: CurrentFile,
   appliedIndexFloor: number,
 ): OpenedLog {
   const { env, config, software, onFailure } = options;
@@ -220,7 +220,7 @@ export function openLog(
 function finishBootstrap(
   options: BootOptions,
   membership: Membership,
-  current: Current,
+  current: CurrentFile,
   stateMachine: StateMachine,
   hasLog: boolean,
 ): OpenedLog {

@@ -4,7 +4,7 @@ import { encodeBootstrap } from '../../wire/commands/entry-codec.js';
 import type { ServerHello } from '../../wire/clients/responses.js';
 import type { PeerBootstrap } from '../../wire/peers/frames.js';
 import type { PeerClaim } from '../../wire/peers/auth-transcript.js';
-import { ownVersions } from '../../wire/versions.js';
+import { localVersions } from '../../wire/versions.js';
 import type { ClusterView } from '../cluster/cluster-view.js';
 import type { Membership } from '../cluster/cluster-record.js';
 import type { LocalIdentity } from '../cluster/identity.js';
@@ -45,18 +45,18 @@ export function bootstrapFrame(
 
 /** `view` supplies the members' current addresses. */
 export function buildServerHello(view: ClusterView, running: Running): ServerHello {
-  const { own, bootstrap, replica, opened } = running;
+  const { localIdentity, bootstrap, replica, opened } = running;
   const { compactedRevision } = opened.stateMachine;
   const { earlierIds } = bootstrap;
   const { leaderId, currentTerm: term } = replica.raft;
   return {
     kind: 'hello',
-    ...ownVersions,
-    formatLevelMax: own.formatLevelMax,
+    ...localVersions,
+    formatLevelMax: localIdentity.formatLevelMax,
     formatLevel: formatLevelOf(running),
     clusterId: bootstrap.clusterId,
     ...(earlierIds === undefined ? {} : { earlierIds, compactedRevision }),
-    nodeId: own.nodeId,
+    nodeId: localIdentity.nodeId,
     members: view.servingMembers,
     leaderId,
     term,

@@ -18,7 +18,7 @@ import {
   nextLogName,
   prepareCurrent,
   stagingStoreName,
-  type Current,
+  type CurrentFile,
 } from '../../storage/data-dir/current.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
@@ -30,9 +30,9 @@ import { SnapshotReceiver, type StagedSnapshot } from '../snapshots/receiver.js'
 import { StagingSpace } from '../snapshots/staging-space.js';
 
 /** The parts of the running state that an install needs. */
-export interface Installed {
+export interface InstallTarget {
   readonly bootstrap: BootstrapRecord;
-  readonly current: Current;
+  readonly current: CurrentFile;
   readonly replica: { readonly raft: Raft; readonly hardState: HardState };
 }
 
@@ -40,12 +40,12 @@ export interface Installed {
 export interface InstallHost {
   /** The node is stopping, so no install may begin. */
   isEnding(): boolean;
-  running(): Installed;
+  installTarget(): InstallTarget;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /** Delays the node's shutdown until `ended`. */
   onStarted(): void;
   /** Stops the replica and closes its log and store, then passes its final hard state to `done`. */
-  endReplica(done: EndDone): void;
+  endReplica(done: ReplicaEndCallback): void;
   /**
    * Called when the install has ended. `storage` is the new store and log, or `undefined` if the replica
    * continues unchanged. Calls `released` after cleanup.
@@ -74,10 +74,10 @@ export class Installer {
       timers,
       report,
       hasSpace: () => space.hasSpace(),
-      stagingName: () => stagingStoreName(host.running().current),
+      stagingName: () => stagingStoreName(host.installTarget().current),
       isNeeded: (index, term) => this.isNeeded(index, term),
       send: (peer, frame) => host.send(peer, frame),
-      staged: (snapshot, released) => this.install(snapshot, released),
+      onStaged: (snapshot, released) => this.install(snapshot, released),
     });
   }
 
@@ -86,7 +86,7 @@ export class Installer {
    * term as snapshot's last included entry" (Figure 13). The local log and store then cover it.
    */
   private isNeeded(index: LogIndex, term: Term): boolean {
-    const { raft } = this.host.running().replica;
+    const { raft } = this.host.installTarget().replica;
     return index > raft.commitIndex && raft.termAt(index) !== term;
   }
 
@@ -95,13 +95,13 @@ export class Installer {
     // The node is stopping. The staging store, which holds the received snapshot, is left for the next start.
     if (host.isEnding()) return;
     host.onStarted();
-    const { bootstrap, current, replica } = host.running();
-    const replaced: Replaced = {
+    const { bootstrap, current, replica } = host.installTarget();
+    const replaced: ReplacedReplica = {
       bootstrap,
       current,
       isNeeded: (index: LogIndex, term: Term) => this.isNeeded(index, term),
       hardState: () => replica.hardState,
-      end: (done: EndDone) => {
+      end: (done: ReplicaEndCallback) => {
         this.report('snapshotInstalling', staged);
         host.endReplica(done);
       },
@@ -130,17 +130,17 @@ export class Installer {
 }
 
 type InstallDone = (error: Error | undefined, outcome: InstallOutcome | undefined) => void;
-type EndDone = (error: Error | undefined, hardState: HardState | undefined) => void;
+type ReplicaEndCallback = (error: Error | undefined, hardState: HardState | undefined) => void;
 
 /** What an install needs of the replica that it replaces. */
-export interface Replaced {
+export interface ReplacedReplica {
   readonly bootstrap: BootstrapRecord;
-  readonly current: Current;
+  readonly current: CurrentFile;
   /** Whether the entry with this index and term is neither in the local log nor already committed. */
   isNeeded(index: LogIndex, term: Term): boolean;
   /** The replica's current hard state. */
   hardState(): HardState;
-  end(done: EndDone): void;
+  end(done: ReplicaEndCallback): void;
 }
 
 /**
@@ -161,7 +161,7 @@ export type InstallOutcome =
  */
 export function installSnapshot(
   options: StorageOptions,
-  replaced: Replaced,
+  replaced: ReplacedReplica,
   staged: StagedSnapshot,
   done: InstallDone,
 ): void {
@@ -211,7 +211,7 @@ export function installSnapshot(
 /** Calls `onNoSpace` if the disk is full. Nothing has changed then, and the replica continues. */
 function replace(
   options: StorageOptions,
-  replaced: Replaced,
+  replaced: ReplacedReplica,
   { storeName, index, term }: StagedSnapshot,
   opened: OpenedStore,
   done: InstallDone,

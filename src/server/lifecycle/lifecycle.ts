@@ -9,7 +9,7 @@ import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { memberChangesLevel } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
-import { clearLog, firstCurrent, nextLogName, writeCurrent } from '../../storage/data-dir/current.js';
+import { clearLog, initialCurrentFile, nextLogName, writeCurrent } from '../../storage/data-dir/current.js';
 import {
   markerForError,
   readCorruptionMarker,
@@ -97,20 +97,20 @@ const idBytes = 16;
 export class Lifecycle {
   private readonly options: LifecycleOptions;
   private readonly env: ServerEnv;
-  private readonly disk: StorageOptions;
+  private readonly storageOptions: StorageOptions;
   private readonly storageSwaps = new StorageSwaps();
-  private currentState: LifecycleState = { kind: 'opening', current: firstCurrent };
+  private currentState: LifecycleState = { kind: 'opening', current: initialCurrentFile };
   private generationCount = 0;
-  private readonly record: ClusterRecordWriter;
+  private readonly recordWriter: ClusterRecordWriter;
 
   constructor(options: LifecycleOptions) {
     this.options = options;
     const { env, nodeId, name, config, software, stores } = options;
     this.env = env;
     const onFailure = (error: Error): void => options.fail(error);
-    this.disk = { env, nodeId, name, config, software, onFailure, stores };
+    this.storageOptions = { env, nodeId, name, config, software, onFailure, stores };
     const { disk, timers } = env;
-    this.record = new ClusterRecordWriter({ disk, timers, isEnding: () => this.storageSwaps.isEnding });
+    this.recordWriter = new ClusterRecordWriter({ disk, timers, isEnding: () => this.storageSwaps.isEnding });
   }
 
   get state(): LifecycleState {
@@ -135,14 +135,14 @@ export class Lifecycle {
   /** Opens the data directory and enters the matching state. Calls `opened` once peers may connect. */
   open(opened: () => void): void {
     const { nodeId, view } = this.options;
-    const directory = openDataDir(this.disk);
+    const directory = openDataDir(this.storageOptions);
     this.currentState = { kind: 'opening', current: directory.current };
     const incarnation = toHex(this.env.entropy.bytes(idBytes));
     const { formatLevelMax } = this.options.software;
     const { memberIds } = view;
     const own = { nodeId, instanceId: directory.instanceId, incarnation, formatLevelMax, memberIds };
-    removeUnusedStores(this.env, this.disk.stores, directory.current, () => {
-      openStorage(this.disk, directory, (error, found, current) => {
+    removeUnusedStores(this.env, this.storageOptions.stores, directory.current, () => {
+      openStorage(this.storageOptions, directory, (error, found, current) => {
         if (found === undefined) throw error ?? new KvorumError('INTERNAL', 'opening the storage returned no result');
         if (this.storageSwaps.isEnding) return;
         this.currentState = { kind: 'opening', current };
@@ -188,13 +188,13 @@ export class Lifecycle {
   // ---- handshakes with peers and clients
 
   /** This node's identity in peer handshakes. */
-  own(): LocalPeerIdentity {
+  peerIdentity(): LocalPeerIdentity {
     const state = this.currentState;
     switch (state.kind) {
       case 'opening':
         throw stillOpeningError();
       case 'forming':
-        return emptyIdentity(state.own);
+        return emptyIdentity(state.localIdentity);
       case 'recovering':
         return this.localIdentity(state, undefined, true);
       case 'running': {
@@ -218,20 +218,20 @@ export class Lifecycle {
     const state = this.currentState;
     if (state.kind === 'opening') throw stillOpeningError();
     const { view } = this.options;
-    return checkPeer(state.own, bootstrapOf(state), hello, view);
+    return checkPeer(state.localIdentity, bootstrapOf(state), hello, view);
   }
 
   /** Validates an authenticated member. */
   checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined {
     const state = this.memberState();
-    const { own } = state;
+    const { localIdentity } = state;
     if (this.options.view.isRemoved(peer.nodeId)) return removedRejection(peer.nodeId);
     // Once the membership has changed, peers must support membership changes. Older software would ignore
     // them and use the bootstrap configuration.
     const least = this.options.view.claim === undefined ? 0 : memberChangesLevel;
-    const rejection = checkPeerLevel(own, Math.max(least, formatLevelOf(state)), peer);
+    const rejection = checkPeerLevel(localIdentity, Math.max(least, formatLevelOf(state)), peer);
     if (rejection !== undefined) return rejection;
-    const error = outdatedSoftwareError(own, peer);
+    const error = outdatedSoftwareError(localIdentity, peer);
     if (error === undefined) return undefined;
     this.options.fail(error);
     // The rejection does not use `FORMAT`, because that code would stop the peer although its software is new
@@ -250,7 +250,7 @@ export class Lifecycle {
         this.env.report({ kind: 'peerReset', peer: peer.nodeId });
         if (state.kind === 'running') state.replica.peerReset(peer.nodeId);
       }
-      if (state.kind === 'recovering') state.wait.record(peer);
+      if (state.kind === 'recovering') state.recoveryWait.record(peer);
     });
   }
 
@@ -285,12 +285,12 @@ export class Lifecycle {
     const { view } = this.options;
     const level = formatLevelOf(state);
     if (state.bootstrap.members.some((member) => member.instanceId === instanceId)) {
-      return bootstrapFrame(this.record.membership, level, echoes, undefined);
+      return bootstrapFrame(this.recordWriter.membership, level, echoes, undefined);
     }
     if (view.hasApplied(instanceId)) {
       // The peer persists this membership and can never roll it back, so it must be committed.
       if (view.claim?.areMembersDecided !== true) return undefined;
-      return bootstrapFrame(this.record.membership, level, echoes, view.claim);
+      return bootstrapFrame(this.recordWriter.membership, level, echoes, view.claim);
     }
     const address = view.addressOf(peer);
     if (state.kind === 'running' && address !== undefined) {
@@ -323,14 +323,14 @@ export class Lifecycle {
   ): LocalPeerIdentity {
     const { claim: members } = this.options.view;
     const claim = { formatLevel: formatLevelOf(state), currentTerm, catchingUp, ...members };
-    return memberIdentity(state.own, this.record.membership, claim);
+    return memberIdentity(state.localIdentity, this.recordWriter.membership, claim);
   }
 
   // ---- from the data directory to a running replica
 
   private begin(own: LocalIdentity, { record, current }: DataDirMetadata, found: OpenedStorage): void {
     const bootstrap = record?.bootstrap;
-    if (record !== undefined) this.record.begin(record);
+    if (record !== undefined) this.recordWriter.begin(record);
     // A node that has just joined has only this record to find its peers.
     this.useRecordedMembers(record?.members);
     this.options.view.admit(record?.admittedNodes ?? []);
@@ -346,18 +346,18 @@ export class Lifecycle {
     view.recordClaim(nodeId, { members: noted.payload, membersIndex: noted.index, areMembersDecided: true });
   }
 
-  private beginBootstrap(own: LocalIdentity, opened: OpenedStore): void {
+  private beginBootstrap(localIdentity: LocalIdentity, opened: OpenedStore): void {
     const { current } = this.currentState;
     const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
     const newSecret = (): ClusterSecret => ClusterSecret.generate(this.env.entropy);
-    const firstStart = new Bootstrapper({ own, view: this.options.view, newClusterId, newSecret });
-    const forming: Bootstrapping = { kind: 'forming', own, current, opened, bootstrapper: firstStart };
+    const firstStart = new Bootstrapper({ localIdentity, view: this.options.view, newClusterId, newSecret });
+    const forming: Bootstrapping = { kind: 'forming', localIdentity, current, opened, bootstrapper: firstStart };
     this.currentState = forming;
     this.takeBootstrapStep(forming, firstStart.begin());
     this.reportMissingMembers(forming);
   }
 
-  private takeBootstrapStep({ own, current, opened }: Bootstrapping, step: BootstrapStep): void {
+  private takeBootstrapStep({ localIdentity, current, opened }: Bootstrapping, step: BootstrapStep): void {
     if (this.storageSwaps.isEnding) return;
     switch (step.kind) {
       case 'wait':
@@ -366,10 +366,10 @@ export class Lifecycle {
         throw step.error;
       case 'join': {
         const { bootstrap } = step.membership;
-        const log = bootstrapOnDisk(this.disk, step.membership, current, opened.stateMachine);
-        this.record.begin(step.membership);
+        const log = bootstrapOnDisk(this.storageOptions, step.membership, current, opened.stateMachine);
+        this.recordWriter.begin(step.membership);
         this.useRecordedMembers(step.membership.members);
-        this.run(own, bootstrap, { current, opened, log });
+        this.run(localIdentity, bootstrap, { current, opened, log });
         // All handshakes presented this node as empty. Repeating them also announces the cluster to the
         // peers.
         this.options.peers.reconnectAll('the cluster was bootstrapped');
@@ -383,14 +383,14 @@ export class Lifecycle {
   private reportMissingMembers(forming: Bootstrapping): void {
     this.env.timers.set(missingMembersReportMs, () => {
       if (this.currentState !== forming) return;
-      const { missing } = forming.bootstrapper;
-      this.env.report({ kind: 'formingWaits', missing });
+      const { missingMembers } = forming.bootstrapper;
+      this.env.report({ kind: 'formingWaits', missing: missingMembers });
       this.reportMissingMembers(forming);
     });
   }
 
   private recover(
-    own: LocalIdentity,
+    localIdentity: LocalIdentity,
     bootstrap: BootstrapRecord | undefined,
     { corruption, opened }: Extract<OpenedStorage, { kind: 'corrupt' }>,
   ): void {
@@ -404,7 +404,7 @@ export class Lifecycle {
     const rebuild = (termFloor: number): void => {
       if (this.storageSwaps.isEnding) return;
       this.storageSwaps.begin();
-      repairStorage(this.disk, { bootstrap, current, corruption, opened, termFloor }, (error, storage) => {
+      repairStorage(this.storageOptions, { bootstrap, current, corruption, opened, termFloor }, (error, storage) => {
         if (storage === undefined) {
           if (!isNoSpace(error)) throw error ?? new KvorumError('INTERNAL', 'the repair returned no result');
           report({ kind: 'repairHasNoRoom', error: error?.message ?? '', againMs: noSpacePauseMs });
@@ -412,13 +412,13 @@ export class Lifecycle {
           this.storageSwaps.end(() => undefined);
           return;
         }
-        this.replaceStorage(own, bootstrap, storage, () => undefined);
+        this.replaceStorage(localIdentity, bootstrap, storage, () => undefined);
         // The earlier handshakes carried no term.
         this.options.peers.reconnectAll('the corrupt data is being replaced');
       });
     };
     const hasStore = opened !== undefined;
-    const wait = new RecoveryWait({
+    const recoveryWait = new RecoveryWait({
       nodeId,
       view,
       corruption,
@@ -428,31 +428,31 @@ export class Lifecycle {
       rebuild,
       repeatHandshakes: () => this.options.peers.closeInbound('this node is waiting for the current membership'),
     });
-    this.currentState = { kind: 'recovering', own, bootstrap, current, opened, wait };
+    this.currentState = { kind: 'recovering', localIdentity, bootstrap, current, opened, recoveryWait };
   }
 
   /** Without a usable log, uses the newer of the memberships in the store and in `cluster.json`. */
   private followKnownMembers(bootstrap: BootstrapRecord, opened: OpenedStore | undefined): void {
     const { view } = this.options;
     const stored = opened?.stateMachine.configuration;
-    const noted = this.record.membership.members;
+    const noted = this.recordWriter.membership.members;
     const known = (stored?.index ?? 0) > (noted?.index ?? 0) ? stored : noted;
     if (known !== undefined) view.apply(known);
     view.setConfiguration(view.firstConfiguration(bootstrap, known?.payload), known?.index ?? 0);
   }
 
-  private run(own: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
+  private run(localIdentity: LocalIdentity, bootstrap: BootstrapRecord, storage: NewStorage): void {
     const before = this.running;
     const { current, opened, log } = storage;
     const { peers } = this.options;
     this.env.report({ kind: 'replicaStarted', clusterId: bootstrap.clusterId });
     // A snapshot may have changed the membership.
     const { configuration } = opened.stateMachine;
-    if (configuration !== undefined) this.record.update(configuration);
+    if (configuration !== undefined) this.recordWriter.update(configuration);
     const replica = this.createReplica(bootstrap, current.catchingUp, opened, log);
     const running: Running = {
       kind: 'running',
-      own,
+      localIdentity,
       bootstrap,
       current,
       opened,
@@ -489,8 +489,8 @@ export class Lifecycle {
       isCatchingUp,
       createServices: this.options.createServices,
       caughtUp: () => this.noteCaughtUp(),
-      membership: () => this.record.membership,
-      noteMembers: (members) => this.record.update(members),
+      membership: () => this.recordWriter.membership,
+      noteMembers: (members) => this.recordWriter.update(members),
       membersChanged: () => this.options.membersChanged(),
       markCorruption: (error) => this.markCorruption(error),
       status: () => this.status(),
@@ -513,9 +513,9 @@ export class Lifecycle {
 
   private createInstaller(): Installer {
     const { peers, clients } = this.options;
-    return new Installer(this.disk, {
+    return new Installer(this.storageOptions, {
       isEnding: () => this.storageSwaps.isEnding,
-      running: () => this.runningState(),
+      installTarget: () => this.runningState(),
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
       onStarted: () => {
         this.storageSwaps.begin();
@@ -533,7 +533,7 @@ export class Lifecycle {
         const running = this.runningState();
         running.isInstalling = false;
         if (storage === undefined) this.storageSwaps.end(released);
-        else this.replaceStorage(running.own, running.bootstrap, storage, released);
+        else this.replaceStorage(running.localIdentity, running.bootstrap, storage, released);
       },
     });
   }
@@ -554,7 +554,7 @@ export class Lifecycle {
     this.options.membersChanged();
     // Clear the old log synchronously, because the next replacement creates its log in the same directory.
     clearLog(this.env.disk, nextLogName(storage.current));
-    removeUnusedStores(this.env, this.disk.stores, storage.current, () => this.storageSwaps.end(done));
+    removeUnusedStores(this.env, this.storageOptions.stores, storage.current, () => this.storageSwaps.end(done));
   }
 }
 

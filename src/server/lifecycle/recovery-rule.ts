@@ -33,42 +33,42 @@ export type RecoveryStep =
 export class RecoveryRule {
   private readonly options: RecoveryRuleOptions;
   /** The highest term reported by each member that has responded; `undefined` if it has lost its term. */
-  private readonly terms = new Map<NodeId, Term | undefined>();
+  private readonly termsByMember = new Map<NodeId, Term | undefined>();
   /** Members whose log may lack the entry that makes this node a voter. */
-  private readonly catchingUp = new Set<NodeId>();
+  private readonly catchingUpMembers = new Set<NodeId>();
 
   constructor(options: RecoveryRuleOptions) {
     this.options = options;
   }
 
   /** The members whose response is still required. */
-  get missing(): NodeId[] {
+  get missingMembers(): NodeId[] {
     const { nodeId, voters } = this.options;
     const open = voters().filter((all) => all.includes(nodeId) || this.termFloor(all) === undefined);
-    return [...new Set(open.flat())].filter((id) => id !== nodeId && !this.terms.has(id));
+    return [...new Set(open.flat())].filter((id) => id !== nodeId && !this.termsByMember.has(id));
   }
 
   /** Members that responded without a term, because their disk is corrupt too. */
-  get damaged(): NodeId[] {
-    return [...this.terms].filter(([, term]) => term === undefined).map(([nodeId]) => nodeId);
+  get corruptMembers(): NodeId[] {
+    return [...this.termsByMember].filter(([, term]) => term === undefined).map(([nodeId]) => nodeId);
   }
 
   /** Records what an authenticated member reported. */
   record({ nodeId, currentTerm, catchingUp = false }: MemberReport): RecoveryStep {
     if (nodeId === this.options.nodeId) return this.step();
-    if (catchingUp) this.catchingUp.add(nodeId);
-    else this.catchingUp.delete(nodeId);
+    if (catchingUp) this.catchingUpMembers.add(nodeId);
+    else this.catchingUpMembers.delete(nodeId);
     // Keep the maximum: a reported term remains valid evidence even if the member loses it later.
-    const known = this.terms.get(nodeId);
-    this.terms.set(nodeId, currentTerm === undefined ? known : Math.max(currentTerm, known ?? 0));
+    const known = this.termsByMember.get(nodeId);
+    this.termsByMember.set(nodeId, currentTerm === undefined ? known : Math.max(currentTerm, known ?? 0));
     return this.step();
   }
 
   private step(): RecoveryStep {
-    const { missing } = this;
+    const { missingMembers } = this;
     const floors = this.options.voters().map((voters) => this.termFloor(voters));
     const known = floors.filter((floor) => floor !== undefined);
-    if (missing.length > 0 || known.length < floors.length) return { kind: 'wait', missing };
+    if (missingMembers.length > 0 || known.length < floors.length) return { kind: 'wait', missing: missingMembers };
     return { kind: 'rebuild', termFloor: Math.max(...known) };
   }
 
@@ -78,8 +78,8 @@ export class RecoveryRule {
    */
   private termFloor(voters: readonly NodeId[]): Term | undefined {
     const votes = voters.includes(this.options.nodeId);
-    const counted = voters.filter((voter) => votes || !this.catchingUp.has(voter));
-    const known = counted.map((voter) => this.terms.get(voter)).filter((term) => term !== undefined);
+    const counted = voters.filter((voter) => votes || !this.catchingUpMembers.has(voter));
+    const known = counted.map((voter) => this.termsByMember.get(voter)).filter((term) => term !== undefined);
     return known.length >= voters.length / 2 ? Math.max(...known) : undefined;
   }
 }

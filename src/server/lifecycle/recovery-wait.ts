@@ -28,23 +28,23 @@ const waitingReportMs = 5_000;
 export class RecoveryWait {
   private readonly options: RecoveryWaitOptions;
   private readonly rule: RecoveryRule;
-  private isOver = false;
+  private isFinished = false;
 
   constructor(options: RecoveryWaitOptions) {
     this.options = options;
     const { nodeId, view, corruption, hasStore, report } = options;
     this.rule = new RecoveryRule({ nodeId, voters: () => view.voters });
-    const { missing } = this.rule;
-    report({ kind: 'damageFound', damage: corruption, keepsStore: hasStore, missing });
+    const { missingMembers } = this.rule;
+    report({ kind: 'damageFound', damage: corruption, keepsStore: hasStore, missing: missingMembers });
     this.reportWaiting();
   }
 
   /** Called when another member has authenticated or has reported a different membership. */
   record(peer: MemberReport): void {
-    if (this.isOver) return;
+    if (this.isFinished) return;
     const step = this.rule.record(peer);
     if (step.kind === 'wait') return;
-    this.isOver = true;
+    this.isFinished = true;
     const { termFloor } = step;
     const { corruption, report, rebuild } = this.options;
     report({ kind: 'repairBegins', what: corruption.what, term: termFloor });
@@ -53,11 +53,11 @@ export class RecoveryWait {
 
   private reportWaiting(): void {
     this.options.timers.set(waitingReportMs, () => {
-      if (this.isOver) return;
-      const { missing, damaged } = this.rule;
+      if (this.isFinished) return;
+      const { missingMembers, corruptMembers } = this.rule;
       const { report, repeatHandshakes } = this.options;
-      if (missing.length > 0) report({ kind: 'repairWaits', missing, damaged });
-      else report({ kind: 'repairImpossible', damaged });
+      if (missingMembers.length > 0) report({ kind: 'repairWaits', missing: missingMembers, damaged: corruptMembers });
+      else report({ kind: 'repairImpossible', damaged: corruptMembers });
       this.reportWaiting();
       repeatHandshakes();
     });

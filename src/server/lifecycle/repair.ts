@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Term } from '../../raft/types.js';
-import { commitCurrent, prepareCurrent, stagingStoreName, type Current } from '../../storage/data-dir/current.js';
+import { commitCurrent, prepareCurrent, stagingStoreName, type CurrentFile } from '../../storage/data-dir/current.js';
 import { clearCorruptionMarker, type Corruption } from '../../storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { LogBase } from '../../storage/wal/wal.js';
@@ -14,7 +14,7 @@ import { openStore, type OpenedStore, type StorageOptions } from './storage.js';
 
 export interface RepairRequest {
   readonly bootstrap: BootstrapRecord;
-  readonly current: Current;
+  readonly current: CurrentFile;
   readonly corruption: Corruption;
   /** Present when the store is intact. */
   readonly opened: OpenedStore | undefined;
@@ -24,7 +24,7 @@ export interface RepairRequest {
 
 /** The store and log that are in use from now on. */
 export interface NewStorage {
-  readonly current: Current;
+  readonly current: CurrentFile;
   readonly opened: OpenedStore;
   readonly log: OpenedLog;
 }
@@ -71,7 +71,7 @@ function prepare(
   { bootstrap, current, termFloor }: RepairRequest,
   store: string,
   opened: OpenedStore,
-): Current | KvorumError {
+): CurrentFile | KvorumError {
   const { disk } = options.env;
   const { appliedIndex: index, appliedTerm: term } = opened.stateMachine;
   const base: LogBase | undefined = index > 0 ? { index, term } : undefined;
@@ -80,7 +80,7 @@ function prepare(
   const hardState = { currentTerm, votedFor: options.nodeId, commitIndex: base?.index ?? 1 };
   try {
     const log = makeNextLog(options, bootstrap, current, hardState, base);
-    const next: Current = { store, log, catchingUp: true };
+    const next: CurrentFile = { store, log, catchingUp: true };
     prepareCurrent(disk, next);
     return next;
   } catch (error) {
@@ -90,7 +90,12 @@ function prepare(
 }
 
 /** Switches to the prepared storage. */
-function commit(options: StorageOptions, { bootstrap }: RepairRequest, next: Current, opened: OpenedStore): NewStorage {
+function commit(
+  options: StorageOptions,
+  { bootstrap }: RepairRequest,
+  next: CurrentFile,
+  opened: OpenedStore,
+): NewStorage {
   const { disk } = options.env;
   commitCurrent(disk);
   clearCorruptionMarker(disk);

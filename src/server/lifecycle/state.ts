@@ -5,7 +5,7 @@
 // `recovering` after a repair. A snapshot install replaces one `running` state with another.
 
 import { assertNever } from '../../base/assert.js';
-import type { Current } from '../../storage/data-dir/current.js';
+import type { CurrentFile } from '../../storage/data-dir/current.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import { stateFormatLevel } from '../replica/format-level.js';
@@ -23,14 +23,14 @@ export type LifecycleState = Opening | Bootstrapping | Recovering | Running;
 export interface Opening {
   readonly kind: 'opening';
   /** The defaults of a new directory, until `current.json` has been read. */
-  readonly current: Current;
+  readonly current: CurrentFile;
 }
 
 /** Not part of a cluster yet. */
 export interface Bootstrapping {
   readonly kind: 'forming';
-  readonly own: LocalIdentity;
-  readonly current: Current;
+  readonly localIdentity: LocalIdentity;
+  readonly current: CurrentFile;
   readonly opened: OpenedStore;
   readonly bootstrapper: Bootstrapper;
 }
@@ -38,21 +38,21 @@ export interface Bootstrapping {
 /** The log or store is corrupt, and the node is waiting for its peers to respond. */
 export interface Recovering {
   readonly kind: 'recovering';
-  readonly own: LocalIdentity;
+  readonly localIdentity: LocalIdentity;
   readonly bootstrap: BootstrapRecord;
-  readonly current: Current;
+  readonly current: CurrentFile;
   /** `undefined` if the store is corrupt. */
   readonly opened: OpenedStore | undefined;
-  readonly wait: RecoveryWait;
+  readonly recoveryWait: RecoveryWait;
 }
 
 /** A replica runs on one store and one log. Replacing them creates a new `Running`. */
 export interface Running {
   readonly kind: 'running';
-  readonly own: LocalIdentity;
+  readonly localIdentity: LocalIdentity;
   readonly bootstrap: BootstrapRecord;
   /** The names of the store and log in use. Updated when the replica has caught up after a repair. */
-  current: Current;
+  current: CurrentFile;
   readonly opened: OpenedStore;
   readonly wal: Wal;
   readonly replica: Replica;

@@ -2,10 +2,10 @@
 
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
-import type { Software } from '../../kv/format-level.js';
+import type { FormatSupport } from '../../kv/format-level.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import { fieldLimits } from '../../wire/limits.js';
-import { ownVersions } from '../../wire/versions.js';
+import { localVersions } from '../../wire/versions.js';
 import { formatLevelOf, bootstrapOf, storeOf, type LifecycleState } from './state.js';
 
 /** The state hash of a node that has no state yet. */
@@ -15,7 +15,7 @@ const noHash = '0'.repeat(fieldLimits.hashDigits);
 export interface ProcessInfo {
   readonly nodeId: NodeId;
   /** The formats that this build supports. */
-  readonly software: Software;
+  readonly software: FormatSupport;
   readonly version: string;
   readonly pid: number;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
@@ -41,7 +41,7 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatu
     dbBytes: opened?.store.bytesOnDisk() ?? 0,
     formatLevel: statusFormatLevel(state),
     formatLevelMax: software.formatLevelMax,
-    protocolMax: ownVersions.protocolMax,
+    protocolMax: localVersions.protocolMax,
     difference: describeHashDifference(state),
     trouble: statusWarnings(info, state),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,

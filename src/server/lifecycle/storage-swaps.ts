@@ -3,30 +3,30 @@
 // Shutdown waits for all of them and allows no new one.
 
 export class StorageSwaps {
-  private count = 0;
-  private isOver = false;
+  private activeCount = 0;
+  private isClosed = false;
   private onIdle: (() => void) | undefined;
 
   /** The node is stopping, so no replacement may begin. */
   get isEnding(): boolean {
-    return this.isOver;
+    return this.isClosed;
   }
 
   begin(): void {
-    this.count++;
+    this.activeCount++;
   }
 
   /** Ends one replacement. `then` runs before a waiting shutdown continues. */
   end(then: () => void): void {
-    this.count--;
+    this.activeCount--;
     then();
-    if (this.count === 0) this.onIdle?.();
+    if (this.activeCount === 0) this.onIdle?.();
   }
 
   /** Blocks new replacements and calls `done` once none is in progress. */
   settle(done: () => void): void {
-    this.isOver = true;
-    if (this.count > 0) this.onIdle = done;
+    this.isClosed = true;
+    if (this.activeCount > 0) this.onIdle = done;
     else done();
   }
 }

@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { StateMachine } from '../../kv/state-machine.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
-import { stagingStoreName, type Current } from '../../storage/data-dir/current.js';
+import { stagingStoreName, type CurrentFile } from '../../storage/data-dir/current.js';
 import { corruptionFromError, type Corruption } from '../../storage/data-dir/corruption-marker.js';
 import type { ServerEnv } from '../events.js';
 import { openDataDirLog, type BootOptions, type DataDirMetadata, type OpenedLog } from './data-dir.js';
@@ -37,7 +37,7 @@ export type OpenedStorage =
 export function openStorage(
   options: StorageOptions,
   directory: DataDirMetadata,
-  done: (error: Error | undefined, opened: OpenedStorage | undefined, current: Current) => void,
+  done: (error: Error | undefined, opened: OpenedStorage | undefined, current: CurrentFile) => void,
 ): void {
   const { current, corruption } = directory;
   const finish = (error: Error | undefined, opened: OpenedStorage | undefined): void => done(error, opened, current);
@@ -98,7 +98,7 @@ function notOpenedError(name: string): KvorumError {
  * Removes all stores, one at a time, except the one in use and the staging store, which receives snapshots. A
  * failure is logged, and the next start retries.
  */
-export function removeUnusedStores(env: ServerEnv, stores: Stores, current: Current, done: () => void): void {
+export function removeUnusedStores(env: ServerEnv, stores: Stores, current: CurrentFile, done: () => void): void {
   const failed = (error: Error): void => {
     env.report({ kind: 'unusedStoreNotRemoved', error: error.message });
     done();
@@ -139,7 +139,7 @@ function openCurrentLog(
 
 function classifyOpenFailure(
   error: Error | undefined,
-  current: Current,
+  current: CurrentFile,
   opened: OpenedStore | undefined,
   done: (error: Error | undefined, opened: OpenedStorage | undefined) => void,
 ): void {

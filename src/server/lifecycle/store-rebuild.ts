@@ -13,7 +13,7 @@ import { copyVerified } from '../../kv/snapshot/copy.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
 import { tableKinds } from '../../kv/tables/index.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
-import { stagingStoreName, writeCurrent, type Current } from '../../storage/data-dir/current.js';
+import { stagingStoreName, writeCurrent, type CurrentFile } from '../../storage/data-dir/current.js';
 import type { BootOptions } from './data-dir.js';
 
 type CopyOptions = Pick<BootOptions, 'software'> & { readonly stores: Stores };
@@ -29,14 +29,14 @@ export function isUnverified(store: OpenStore): boolean {
 
 /**
  * Copies `source`, the open store that `current` names, and switches to the copy. `source` is closed before
- * `done` is called. `done` gets the new `Current`, or an error if nothing has changed: `CORRUPT` (naming the
+ * `done` is called. `done` gets the new `CurrentFile`, or an error if nothing has changed: `CORRUPT` (naming the
  * store) if verification fails, `FORMAT` or `DISK`. Throws `DISK` if `current.json` cannot be written.
  */
 export function rebuildStore(
   options: RebuildOptions,
-  current: Current,
+  current: CurrentFile,
   source: OpenStore,
-  done: (error: Error | undefined, rebuilt: Current | undefined) => void,
+  done: (error: Error | undefined, rebuilt: CurrentFile | undefined) => void,
 ): void {
   const { env, stores } = options;
   const next = { ...current, store: stagingStoreName(current) };
@@ -98,7 +98,7 @@ function copyInto(
     stores.open(name, (openError, target) => {
       if (target === undefined)
         return done(openError ?? new KvorumError('INTERNAL', `the store ${name} was not opened`));
-      copyVerified({ source, target, software, kinds: tableKinds, dropsCompacted }, (error) => {
+      copyVerified({ source, target, software, tableKinds, dropsCompacted }, (error) => {
         target.close((closeError) => done(error ?? closeError));
       });
     });

@@ -18,28 +18,28 @@ export type ExpectedNode = Pick<Extract<MemberChange, { kind: 'join' }>, 'name' 
  * How long an expected node is remembered after its last handshake. An empty node repeats its handshake every
  * few seconds, so one that stops is down or has joined a cluster.
  */
-const expectedMs: Millis = 15_000;
+const expectedNodeTtlMs: Millis = 15_000;
 
 export class AutoPromoter {
   private readonly context: MemberChangesContext;
   private readonly propose: (change: MemberChange) => void;
-  private readonly rounds: CatchUpRounds;
+  private readonly catchUpRounds: CatchUpRounds;
   /**
    * The nodes that wait to be added, by name. Only the admitted nodes listed in `cluster.json` can appear
    * here, which bounds the size.
    */
-  private readonly expected = new Map<string, ExpectedNode & { readonly lastContactMs: Millis }>();
+  private readonly expectedNodesByName = new Map<string, ExpectedNode & { readonly lastContactMs: Millis }>();
 
   /** `propose` throws a `KvorumError` if the change is not possible now. */
   constructor(context: MemberChangesContext, propose: (change: MemberChange) => void) {
     this.context = context;
     this.propose = propose;
-    this.rounds = new CatchUpRounds(context.config.raft.electionTimeoutMsMin);
+    this.catchUpRounds = new CatchUpRounds(context.config.raft.electionTimeoutMsMin);
   }
 
   /** Queues the node. It is added once no other change is in progress, if this node is then the leader. */
   expect(node: ExpectedNode): void {
-    this.expected.set(node.name, { ...node, lastContactMs: this.context.env.clock.nowMs() });
+    this.expectedNodesByName.set(node.name, { ...node, lastContactMs: this.context.env.clock.nowMs() });
   }
 
   /** Called periodically. */
@@ -50,12 +50,12 @@ export class AutoPromoter {
   }
 
   leadershipEnded(): void {
-    this.rounds.keep([]);
+    this.catchUpRounds.retainOnly([]);
   }
 
   /** Whether a non-voter could be promoted without delaying commits. */
   hasCaughtUp(nodeId: NodeId): boolean {
-    return this.rounds.isReady(nodeId);
+    return this.catchUpRounds.isReady(nodeId);
   }
 
   /**
@@ -76,7 +76,7 @@ export class AutoPromoter {
       throw new KvorumError('OVERLOADED', `the change needs a recent response from ${nodeId}; retry`);
     }
     const entriesBehind = raft.lastIndex - matchIndex;
-    if (isReachable && (appliedIndex >= raft.lastIndex || this.rounds.isReady(nodeId))) return;
+    if (isReachable && (appliedIndex >= raft.lastIndex || this.catchUpRounds.isReady(nodeId))) return;
     if (isReachable && entriesBehind === 0) {
       throw new KvorumError('OVERLOADED', `the change is waiting for ${nodeId} to apply its log; retry`);
     }
@@ -88,30 +88,30 @@ export class AutoPromoter {
   }
 
   private admitExpected(): void {
-    const [next] = this.expected.values();
+    const [next] = this.expectedNodesByName.values();
     if (next === undefined || !isLastChangeApplied(this.context)) return;
-    this.expected.delete(next.name);
+    this.expectedNodesByName.delete(next.name);
     const { lastContactMs, ...node } = next;
     const { env, view } = this.context;
     // An old handshake must not overwrite the address of a member, which may have moved since.
     const isMember = findByInstanceId(view.current, node.instanceId) !== undefined;
-    if (isMember || env.clock.nowMs() - lastContactMs > expectedMs) return;
+    if (isMember || env.clock.nowMs() - lastContactMs > expectedNodeTtlMs) return;
     this.tryPropose({ kind: 'join', ...node, isLearner: false, replaces: undefined, token: undefined });
   }
 
   private promoteReady(): void {
     const { raft, view, env } = this.context;
     const waiting = view.current.members.filter(({ role }) => role === 'newcomer' || role === 'learner');
-    this.rounds.keep(waiting.map(({ nodeId }) => nodeId));
+    this.catchUpRounds.retainOnly(waiting.map(({ nodeId }) => nodeId));
     if (waiting.length === 0 || !isLastChangeApplied(this.context)) return;
     const nowMs = env.clock.nowMs();
     for (const { peer, appliedIndex } of raft.progress()) {
       if (!waiting.some(({ nodeId }) => nodeId === peer)) continue;
-      this.rounds.recordProgress(peer, appliedIndex, raft.appliedIndex, nowMs);
+      this.catchUpRounds.recordProgress(peer, appliedIndex, raft.appliedIndex, nowMs);
       if (appliedIndex < raft.appliedIndex) probeApplied(this.context, peer);
     }
     const learners = waiting.filter(({ role }) => role === 'newcomer');
-    const ready = learners.filter(({ nodeId }) => this.rounds.isReady(nodeId));
+    const ready = learners.filter(({ nodeId }) => this.catchUpRounds.isReady(nodeId));
     const nodeIds = nextVoters(ready, raft.configuration.voters);
     if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
   }

@@ -6,14 +6,14 @@
 import type { Millis, NodeId } from '../../base/env.js';
 import type { LogIndex } from '../../raft/types.js';
 
-interface Round {
+interface CatchUpRound {
   readonly throughIndex: LogIndex;
   readonly sinceMs: Millis;
 }
 
 export class CatchUpRounds {
-  private readonly rounds = new Map<NodeId, Round>();
-  private readonly ready = new Set<NodeId>();
+  private readonly roundsByLearner = new Map<NodeId, CatchUpRound>();
+  private readonly caughtUpLearners = new Set<NodeId>();
   private readonly roundMsMax: Millis;
 
   constructor(roundMsMax: Millis) {
@@ -22,26 +22,26 @@ export class CatchUpRounds {
 
   /** The node has applied through `appliedIndex`, and the leader through `leaderIndex`. */
   recordProgress(nodeId: NodeId, appliedIndex: LogIndex, leaderIndex: LogIndex, nowMs: Millis): void {
-    const round = this.rounds.get(nodeId);
+    const round = this.roundsByLearner.get(nodeId);
     if (round !== undefined && appliedIndex < round.throughIndex) {
       // A node that was ready stops being ready when a round takes too long.
-      if (nowMs - round.sinceMs > this.roundMsMax) this.ready.delete(nodeId);
+      if (nowMs - round.sinceMs > this.roundMsMax) this.caughtUpLearners.delete(nodeId);
       return;
     }
-    if (round !== undefined && nowMs - round.sinceMs <= this.roundMsMax) this.ready.add(nodeId);
-    this.rounds.set(nodeId, { throughIndex: leaderIndex, sinceMs: nowMs });
+    if (round !== undefined && nowMs - round.sinceMs <= this.roundMsMax) this.caughtUpLearners.add(nodeId);
+    this.roundsByLearner.set(nodeId, { throughIndex: leaderIndex, sinceMs: nowMs });
   }
 
   isReady(nodeId: NodeId): boolean {
-    return this.ready.has(nodeId);
+    return this.caughtUpLearners.has(nodeId);
   }
 
   /** Forgets all nodes except `nodeIds`. */
-  keep(nodeIds: readonly NodeId[]): void {
-    for (const nodeId of this.rounds.keys()) {
+  retainOnly(nodeIds: readonly NodeId[]): void {
+    for (const nodeId of this.roundsByLearner.keys()) {
       if (nodeIds.includes(nodeId)) continue;
-      this.rounds.delete(nodeId);
-      this.ready.delete(nodeId);
+      this.roundsByLearner.delete(nodeId);
+      this.caughtUpLearners.delete(nodeId);
     }
   }
 }

@@ -37,7 +37,7 @@ export type MemberChange =
   | { readonly kind: 'remove'; readonly nodeId: NodeId }
   | { readonly kind: 'move'; readonly nodeId: NodeId; readonly address: string };
 
-type Join = Extract<MemberChange, { kind: 'join' }>;
+type JoinChange = Extract<MemberChange, { kind: 'join' }>;
 
 /** What the leader knows of the members. */
 export interface LeaderView {
@@ -104,7 +104,7 @@ export function displacedVoters(
   );
 }
 
-function join(now: ClusterMembers, change: Join, leaderView: LeaderView): ClusterMembers | undefined {
+function join(now: ClusterMembers, change: JoinChange, leaderView: LeaderView): ClusterMembers | undefined {
   const { name, instanceId, address, isLearner, token } = change;
   const { members, usedTokens } = now;
   checkAddress(address);
@@ -165,7 +165,7 @@ function resolveReplaced(now: ClusterMembers, name: string): NodeId {
  * Throws if a repeated join request asks for a different role or replacement, which would otherwise be
  * ignored.
  */
-function checkSameOptions(member: ClusterMember, change: Join): void {
+function checkSameOptions(member: ClusterMember, change: JoinChange): void {
   const mismatch = describeJoinMismatch(member, change);
   if (mismatch === undefined) return;
   throw new KvorumError(
@@ -175,7 +175,7 @@ function checkSameOptions(member: ClusterMember, change: Join): void {
 }
 
 /** Throws if the name or address is taken, or the cluster has too many non-voters. */
-function checkCanAdd(members: readonly ClusterMember[], { name, address, replaces }: Join): void {
+function checkCanAdd(members: readonly ClusterMember[], { name, address, replaces }: JoinChange): void {
   const addressOwner = members.find((member) => member.address === address && member.nodeId !== replaces);
   if (addressOwner !== undefined) {
     throw new KvorumError(

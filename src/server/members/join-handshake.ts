@@ -46,19 +46,19 @@ type JoinFields = Omit<JoinRequest, 'kind' | 'requestId' | 'timeoutMs'>;
 export class JoinHandshake {
   readonly request: JoinFields;
   private readonly token: JoinToken;
-  private readonly own: KeyObject;
+  private readonly privateKey: KeyObject;
 
   constructor(node: JoiningNode, token: JoinToken, entropy: Entropy) {
     this.token = token;
-    this.own = privateKeyFromSeed(entropy.bytes(keyBytes));
+    this.privateKey = privateKeyFromSeed(entropy.bytes(keyBytes));
     const { tokenId, expiresMs } = token;
-    const fields = { ...node, tokenId, expiresMs, publicKey: publicBytes(this.own) };
+    const fields = { ...node, tokenId, expiresMs, publicKey: publicBytes(this.privateKey) };
     this.request = { ...fields, proof: computeProof(token.key, fields) };
   }
 
   /** Throws `IDENTITY` if the responder does not know the token's key. */
   open({ publicKey, sealed }: Pick<JoinResponse, 'publicKey' | 'sealed'>): JoinedMembership {
-    const key = sharedKey(this.own, publicKey, this.token.key);
+    const key = sharedKey(this.privateKey, publicKey, this.token.key);
     const nonce = sealed.subarray(0, nonceBytes);
     const tag = sealed.subarray(sealed.length - tagBytes);
     const decipher = createDecipheriv('aes-256-gcm', key, nonce).setAuthTag(tag);

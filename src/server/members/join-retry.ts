@@ -3,7 +3,7 @@
 import type { ClusterMember } from '../../wire/commands/members.js';
 import { hasNodeName } from '../../wire/node-id.js';
 
-type Joined = Pick<ClusterMember, 'nodeId' | 'replaces'> & {
+type JoinedMember = Pick<ClusterMember, 'nodeId' | 'replaces'> & {
   readonly role: ClusterMember['role'] | undefined;
 };
 
@@ -12,7 +12,7 @@ type Joined = Pick<ClusterMember, 'nodeId' | 'replaces'> & {
  * original options. Otherwise returns `undefined`.
  */
 export function describeJoinMismatch(
-  { nodeId, role, replaces }: Joined,
+  { nodeId, role, replaces }: JoinedMember,
   requested: { readonly isLearner: boolean; readonly replaces: string | undefined },
 ): string | undefined {
   // A voter has been promoted since, so its original options no longer matter.

@@ -27,7 +27,7 @@ interface PendingTransfer extends Transfer {
    * The current catch-up round: the target must apply the log through `index` within one election timeout
    * after `sinceMs`.
    */
-  round: { readonly index: LogIndex; readonly sinceMs: Millis };
+  catchUpRound: { readonly index: LogIndex; readonly sinceMs: Millis };
 }
 
 export class LeadershipTransfers {
@@ -65,17 +65,17 @@ export class LeadershipTransfers {
     }
     const waitMs = Math.min(timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
     const deadlineMs = env.clock.nowMs() + waitMs;
-    this.pending.add({ caller, requestId, to: nodeId, deadlineMs, round: this.beginRound(nodeId) });
+    this.pending.add({ caller, requestId, to: nodeId, deadlineMs, catchUpRound: this.beginCatchUpRound(nodeId) });
   }
 
   /** The peer has applied the log through `index`. */
   peerApplied(peer: NodeId, index: LogIndex): void {
     const { env, config, loop } = this.context;
     for (const transfer of this.pending) {
-      if (transfer.to !== peer || index < transfer.round.index) continue;
+      if (transfer.to !== peer || index < transfer.catchUpRound.index) continue;
       if (!isLeading(this.context) || isAbandoned(transfer)) continue;
-      if (env.clock.nowMs() - transfer.round.sinceMs > config.raft.electionTimeoutMsMin) {
-        transfer.round = this.beginRound(peer);
+      if (env.clock.nowMs() - transfer.catchUpRound.sinceMs > config.raft.electionTimeoutMsMin) {
+        transfer.catchUpRound = this.beginCatchUpRound(peer);
         continue;
       }
       this.pending.delete(transfer);
@@ -116,7 +116,7 @@ export class LeadershipTransfers {
     caller.respond(errorResponse(requestId, 'TIMEOUT', message));
   }
 
-  private beginRound(peer: NodeId): PendingTransfer['round'] {
+  private beginCatchUpRound(peer: NodeId): PendingTransfer['catchUpRound'] {
     return { index: probeApplied(this.context, peer), sinceMs: this.context.env.clock.nowMs() };
   }
 }

@@ -35,7 +35,7 @@ interface ChangeRequester {
   respond(): ResponseFrame;
 }
 
-interface Pending extends ChangeRequester {
+interface PendingChange extends ChangeRequester {
   /** The index of the proposed entry, which may not be the last one of the change. */
   readonly index: LogIndex;
 }
@@ -45,7 +45,7 @@ export class MemberChanges {
   private readonly isAccessEnabled: () => boolean;
   private readonly promoter: AutoPromoter;
   private readonly transfers: LeadershipTransfers;
-  private pending: Pending[] = [];
+  private pendingChanges: PendingChange[] = [];
 
   constructor(context: MemberChangesContext, isAccessEnabled = (): boolean => false) {
     this.context = context;
@@ -88,7 +88,7 @@ export class MemberChanges {
 
   /** Called after entries are applied, so it must be cheap when no request is pending. */
   applied(): void {
-    if (this.pending.length > 0) this.check();
+    if (this.pendingChanges.length > 0) this.check();
   }
 
   /** The peer has applied the log through `index` (applied-probe.ts). */
@@ -103,9 +103,9 @@ export class MemberChanges {
   /** Called periodically. */
   check(): void {
     const { raft, view, nodeId, fail } = this.context;
-    if (this.pending.length > 0 && isLastChangeApplied(this.context)) {
-      const done = this.pending.filter(({ index }) => index <= raft.configurationIndex);
-      this.pending = this.pending.filter(({ index }) => index > raft.configurationIndex);
+    if (this.pendingChanges.length > 0 && isLastChangeApplied(this.context)) {
+      const done = this.pendingChanges.filter(({ index }) => index <= raft.configurationIndex);
+      this.pendingChanges = this.pendingChanges.filter(({ index }) => index > raft.configurationIndex);
       for (const { caller, respond } of done) caller.respond(respond());
     }
     this.transfers.check();
@@ -120,7 +120,7 @@ export class MemberChanges {
    */
   leadershipEnded(): void {
     const message = 'this node lost leadership before the change was committed; retry at the new leader';
-    for (const { caller, requestId } of this.pending.splice(0)) {
+    for (const { caller, requestId } of this.pendingChanges.splice(0)) {
       caller.respond(errorResponse(requestId, 'NOT_LEADER', message));
     }
     this.promoter.leadershipEnded();
@@ -192,11 +192,11 @@ export class MemberChanges {
   /** Proposes the change, or throws if it is not allowed. Responds immediately if it is already in effect. */
   private submit(change: MemberChange, requester: ChangeRequester): void {
     // Checked before proposing, so that a rejected change never takes effect.
-    if (this.pending.length >= pendingMax) {
+    if (this.pendingChanges.length >= pendingMax) {
       throw new KvorumError('OVERLOADED', `${pendingMax} membership changes are already pending: try again later`);
     }
     const index = this.propose(change) ?? this.context.raft.configurationIndex;
-    this.pending.push({ ...requester, index });
+    this.pendingChanges.push({ ...requester, index });
     this.check();
   }
 

@@ -5,16 +5,16 @@ import type { NodeEvent, NodeEventKind } from '../events.js';
 
 export class EventCounts {
   /** How many times this node has learned of a new leader, including the first. */
-  leaders = 0;
-  private readonly counts = new Map<NodeEventKind, number>();
+  leaderChanges = 0;
+  private readonly countsByKind = new Map<NodeEventKind, number>();
 
   count(event: NodeEvent): void {
     const { kind } = event;
-    this.counts.set(kind, this.of(kind) + 1);
-    if (kind === 'leaderChanged' && event.leaderId !== undefined) this.leaders++;
+    this.countsByKind.set(kind, this.countFor(kind) + 1);
+    if (kind === 'leaderChanged' && event.leaderId !== undefined) this.leaderChanges++;
   }
 
-  of(kind: NodeEventKind): number {
-    return this.counts.get(kind) ?? 0;
+  countFor(kind: NodeEventKind): number {
+    return this.countsByKind.get(kind) ?? 0;
   }
 }

@@ -37,14 +37,14 @@ const reservedNames = new Map([
   ['event', 'eventName'],
 ]);
 
-interface Window {
+interface RateLimitWindow {
   readonly name: string;
   readonly limit: RateLimit;
   readonly startedMs: Millis;
-  written: number;
-  omitted: number;
+  writtenCount: number;
+  omittedCount: number;
   /** The last omitted event. */
-  last: NodeEvent | undefined;
+  lastOmittedEvent: NodeEvent | undefined;
   timer: TimerHandle;
 }
 
@@ -57,7 +57,7 @@ export interface EventLogOptions {
 export class EventLog {
   private readonly options: EventLogOptions;
   /** By kind, or by kind and source. */
-  private readonly windows = new Map<string, Window>();
+  private readonly windows = new Map<string, RateLimitWindow>();
 
   constructor(options: EventLogOptions) {
     this.options = options;
@@ -67,70 +67,84 @@ export class EventLog {
     const line = logMessageFor(event);
     if (line.condition !== undefined) this.dropOutdatedSummaries(line.condition);
     const window = this.windowFor(event, line);
-    if (window.written < window.limit.lines) {
-      window.written++;
+    if (window.writtenCount < window.limit.lines) {
+      window.writtenCount++;
       this.emit(event, line);
     } else {
-      window.omitted++;
-      window.last = event;
-      if (window.omitted === 1) this.scheduleWindowEnd(window);
+      window.omittedCount++;
+      window.lastOmittedEvent = event;
+      if (window.omittedCount === 1) this.scheduleWindowEnd(window);
     }
   }
 
   /** Writes the summaries of all windows with omitted events. */
   close(): void {
-    for (const window of this.windows.values()) if (window.omitted > 0) this.end(window);
+    for (const window of this.windows.values()) if (window.omittedCount > 0) this.end(window);
   }
 
   /** The summary of an earlier state would be written after the line for the current one. */
   private dropOutdatedSummaries(condition: string): void {
     for (const window of this.windows.values()) {
-      if (window.last !== undefined && logMessageFor(window.last).condition === condition) window.last = undefined;
+      if (window.lastOmittedEvent !== undefined && logMessageFor(window.lastOmittedEvent).condition === condition)
+        window.lastOmittedEvent = undefined;
     }
   }
 
-  private windowFor(event: NodeEvent, line: LogMessage<NodeEvent>): Window {
+  private windowFor(event: NodeEvent, line: LogMessage<NodeEvent>): RateLimitWindow {
     const nowMs = this.options.clock.nowMs();
     const source = line.isUnauthenticated === true ? undefined : line.source?.(event);
     let name: string = source === undefined ? event.kind : `${event.kind} ${source}`;
-    let window = this.current(name, nowMs);
+    let window = this.currentWindow(name, nowMs);
     if (window !== undefined) return window;
     if (source !== undefined && this.windows.size >= sourcesMax) {
-      for (const [other] of this.windows) this.current(other, nowMs);
+      for (const [other] of this.windows) this.currentWindow(other, nowMs);
       if (this.windows.size >= sourcesMax) {
         name = event.kind;
-        window = this.current(name, nowMs);
+        window = this.currentWindow(name, nowMs);
         if (window !== undefined) return window;
       }
     }
     const limit =
       line.isUnauthenticated === true ? untrustedLimit : source === undefined ? limitPerKind : limitPerSource;
-    window = { name, limit, startedMs: nowMs, written: 0, omitted: 0, last: undefined, timer: undefined };
+    window = {
+      name,
+      limit,
+      startedMs: nowMs,
+      writtenCount: 0,
+      omittedCount: 0,
+      lastOmittedEvent: undefined,
+      timer: undefined,
+    };
     this.windows.set(name, window);
     return window;
   }
 
   /** The window of that name, if it has not ended. */
-  private current(name: string, nowMs: Millis): Window | undefined {
+  private currentWindow(name: string, nowMs: Millis): RateLimitWindow | undefined {
     const window = this.windows.get(name);
     if (window === undefined || nowMs - window.startedMs < window.limit.windowMs) return window;
     this.end(window);
     return undefined;
   }
 
-  private scheduleWindowEnd(window: Window): void {
+  private scheduleWindowEnd(window: RateLimitWindow): void {
     const { startedMs, limit } = window;
     const leftMs = startedMs + limit.windowMs - this.options.clock.nowMs();
     window.timer = this.options.timers.set(Math.max(0, leftMs), () => this.end(window));
   }
 
-  private end({ name, omitted, last, limit, timer }: Window): void {
+  private end({ name, omittedCount, lastOmittedEvent, limit, timer }: RateLimitWindow): void {
     this.windows.delete(name);
     if (timer !== undefined) this.options.timers.clear(timer);
-    if (last === undefined) return;
-    const more = omitted.toLocaleString('en');
+    if (lastOmittedEvent === undefined) return;
+    const more = omittedCount.toLocaleString('en');
     const seconds = limit.windowMs / 1_000;
-    this.emit(last, logMessageFor(last), omitted, `; ${more} more like this in the last ${seconds} s`);
+    this.emit(
+      lastOmittedEvent,
+      logMessageFor(lastOmittedEvent),
+      omittedCount,
+      `; ${more} more like this in the last ${seconds} s`,
+    );
   }
 
   private emit(event: NodeEvent, line: LogMessage<NodeEvent>, omitted = 0, count = ''): void {

@@ -11,16 +11,16 @@ import type { StoreQuota } from '../resources/store-quota.js';
 type HealthContext = Pick<ReplicaContext, 'nodeId' | 'env' | 'config' | 'raft' | 'peers' | 'view'>;
 
 /** Writes that a node has refused for lack of capacity, by error code. */
-type RefusedWrites = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
+type RejectedWriteCounts = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 
 export function computeHealth(
   context: HealthContext,
   space: Pick<FreeSpace, 'freeBytes' | 'shortage'>,
-  refused: RefusedWrites,
+  refused: RejectedWriteCounts,
   quota: Pick<StoreQuota, 'usage' | 'shortage'>,
 ): NodeHealth {
   const { raft, view } = context;
-  const isAvailable = availabilityTest(context);
+  const isAvailable = availabilityPredicate(context);
   const { voters, outgoingVoters = voters } = raft.configuration;
   // A joint configuration needs both majorities.
   const spare = Math.min(spareVoters(voters, isAvailable), spareVoters(outgoingVoters, isAvailable));
@@ -30,7 +30,7 @@ export function computeHealth(
       role,
       isAvailable: isAvailable(nodeId),
     })),
-    notJoined: view.notJoined,
+    notJoined: view.unjoinedIds,
     hasQuorum: spare >= 0 && raft.leaderId !== undefined,
     failuresTolerated: Math.max(0, spare),
     diskFreeBytes: Number.isFinite(space.freeBytes)
@@ -49,7 +49,7 @@ function spareVoters(voters: readonly NodeId[], isAvailable: (nodeId: NodeId) =>
 }
 
 /** Whether a member could acknowledge a write and vote now. */
-function availabilityTest({ nodeId, env, config, raft, peers }: HealthContext): (member: NodeId) => boolean {
+function availabilityPredicate({ nodeId, env, config, raft, peers }: HealthContext): (member: NodeId) => boolean {
   const sinceMs = env.clock.nowMs() - config.raft.electionTimeoutMsMin;
   const failing = raft.progress().filter(({ lastContactMs, mode }) => lastContactMs < sinceMs || mode === 'snapshot');
   return (member) => {

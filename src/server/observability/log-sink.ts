@@ -3,7 +3,7 @@
 // full disk or a suspended terminal therefore never blocks the node.
 
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
-import { visibleJson } from '../../base/text.js';
+import { escapeHiddenInJson } from '../../base/text.js';
 
 /** The destination: a file descriptor or a test double. */
 export interface LogOutput {
@@ -34,11 +34,11 @@ const lastRetryMs: Millis = 5;
 /** Pino's number for `error`. */
 const errorLevel = 50;
 
-const wantsMetadata: unique symbol = Symbol.for('pino.metadata');
+const pinoMetadataSymbol: unique symbol = Symbol.for('pino.metadata');
 
 export class LogSink {
   /** Makes pino set `lastLevel` before it writes each line. */
-  readonly [wantsMetadata] = true;
+  readonly [pinoMetadataSymbol] = true;
   lastLevel = 0;
   /** Lines dropped since the start. */
   lostLines = 0;
@@ -50,7 +50,7 @@ export class LogSink {
   private isWriting = false;
   private isClosed = false;
   private chunk: { bytes: Uint8Array; readonly lines: number } | undefined;
-  private retry: TimerHandle;
+  private retryTimer: TimerHandle;
   private unreportedLines = 0;
   private readonly drainWaiters = new Set<() => void>();
 
@@ -67,7 +67,7 @@ export class LogSink {
    * terminal.
    */
   write(json: string): void {
-    const line = visibleJson(json);
+    const line = escapeHiddenInJson(json);
     const bytes = Buffer.byteLength(line);
     const extraBytes = this.lastLevel >= errorLevel ? errorBytesMax : 0;
     if (this.isClosed || this.bytes + bytes > logBufferBytesMax + extraBytes) {
@@ -76,7 +76,7 @@ export class LogSink {
     }
     this.bytes += bytes;
     this.lines.push(line);
-    if (this.chunk === undefined && this.retry === undefined) this.writeNext();
+    if (this.chunk === undefined && this.retryTimer === undefined) this.writeNext();
   }
 
   /** Resolves once everything has been written, or after `timeoutMs`. */
@@ -119,7 +119,7 @@ export class LogSink {
 
   /** Discards the buffer and all later lines. */
   close(): void {
-    if (this.retry !== undefined) this.options.timers.clear(this.retry);
+    if (this.retryTimer !== undefined) this.options.timers.clear(this.retryTimer);
     this.discardAll();
     this.isClosed = true;
     if (!this.isWriting) this.options.output.close();
@@ -171,8 +171,8 @@ export class LogSink {
   }
 
   private defer(run: () => void): void {
-    this.retry = this.options.timers.set(retryMs, () => {
-      this.retry = undefined;
+    this.retryTimer = this.options.timers.set(retryMs, () => {
+      this.retryTimer = undefined;
       run();
     });
   }

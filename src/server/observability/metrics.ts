@@ -91,14 +91,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Elections started by this node.',
     unit: '1',
     from: 'raft',
-    read: ({ node }) => node.events.of('electionBegun'),
+    read: ({ node }) => node.events.countFor('electionBegun'),
   },
   kvorum_raft_leader_changes_total: {
     type: 'counter',
     help: 'Times this node has learned of a new leader, including the first.',
     unit: '1',
     from: 'raft',
-    read: ({ node }) => node.events.leaders,
+    read: ({ node }) => node.events.leaderChanges,
   },
   kvorum_raft_election_timeout_seconds: {
     type: 'gauge',
@@ -372,14 +372,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Connections rejected because of a missing or unacceptable certificate.',
     unit: '1',
     from: 'transport',
-    read: ({ node }) => node.events.of('certificateRefused'),
+    read: ({ node }) => node.events.countFor('certificateRefused'),
   },
   kvorum_descriptor_shortages_total: {
     type: 'counter',
     help: 'Times that opening a file had to wait for a free file descriptor.',
     unit: '1',
     from: 'storage/disk',
-    read: ({ node }) => node.events.of('descriptorsShort'),
+    read: ({ node }) => node.events.countFor('descriptorsShort'),
   },
   kvorum_backup_interval_seconds: {
     type: 'gauge',
@@ -414,7 +414,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Failed attempts of scheduled backups.',
     unit: '1',
     from: 'server/backup',
-    read: ({ node }) => node.events.of('backupFailed'),
+    read: ({ node }) => node.events.countFor('backupFailed'),
   },
   kvorum_scrub_running: {
     type: 'gauge',
@@ -442,14 +442,14 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Scrubs that found the data intact. One that finds corruption stops the node.',
     unit: '1',
     from: 'server/scrub',
-    read: ({ node }) => node.events.of('scrubCompleted'),
+    read: ({ node }) => node.events.countFor('scrubCompleted'),
   },
   kvorum_scrubs_interrupted_total: {
     type: 'counter',
     help: 'Scrubs that ended without a result.',
     unit: '1',
     from: 'server/scrub',
-    read: ({ node }) => node.events.of('scrubInterrupted'),
+    read: ({ node }) => node.events.countFor('scrubInterrupted'),
   },
   kvorum_pending_writes: {
     type: 'gauge',
@@ -471,7 +471,8 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/api',
     labelName: 'kind',
-    read: ({ node: { events } }) => toLabelledValues({ write: events.of('slowWrite'), read: events.of('slowRead') }),
+    read: ({ node: { events } }) =>
+      toLabelledValues({ write: events.countFor('slowWrite'), read: events.countFor('slowRead') }),
   },
   kvorum_lease_reads_total: {
     type: 'counter',
@@ -528,21 +529,21 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: 'Detected log divergences: a member had a committed entry that the leader lacks.',
     unit: '1',
     from: 'raft',
-    read: ({ node }) => node.events.of('historiesDiffer'),
+    read: ({ node }) => node.events.countFor('historiesDiffer'),
   },
   kvorum_snapshots_sent_total: {
     type: 'counter',
     help: 'Snapshots sent and durably stored by the receiver.',
     unit: '1',
     from: 'server/snapshots',
-    read: ({ node }) => node.events.of('snapshotDelivered'),
+    read: ({ node }) => node.events.countFor('snapshotDelivered'),
   },
   kvorum_snapshots_installed_total: {
     type: 'counter',
     help: 'Snapshots installed, each replacing the log and the store.',
     unit: '1',
     from: 'server/snapshots',
-    read: ({ node }) => node.events.of('snapshotInstalled'),
+    read: ({ node }) => node.events.countFor('snapshotInstalled'),
   },
   kvorum_snapshots_bytes_total: {
     type: 'counter',
@@ -587,10 +588,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
 };
 
 type Raft = NonNullable<ServerNode['raft']>;
-type Follower = ReturnType<Raft['progress']>[number];
+type FollowerProgress = ReturnType<Raft['progress']>[number];
 
 /** Empty unless this node is the leader. */
-function perFollower(raft: Raft | undefined, valueOf: (follower: Follower, raft: Raft) => number): LabelledValue[] {
+function perFollower(
+  raft: Raft | undefined,
+  valueOf: (follower: FollowerProgress, raft: Raft) => number,
+): LabelledValue[] {
   if (raft === undefined) return [];
   return raft.progress().map((follower) => ({ label: follower.peer, value: valueOf(follower, raft) }));
 }
@@ -620,7 +624,7 @@ export class Metrics {
   private readonly registry = new Registry();
   private readonly followerLag = new FollowerLag();
   private timer: TimerHandle;
-  private last: { readonly atMs: Millis; readonly text: Promise<string> } | undefined;
+  private cachedScrape: { readonly atMs: Millis; readonly text: Promise<string> } | undefined;
 
   constructor(options: MetricsOptions) {
     this.options = options;
@@ -642,10 +646,10 @@ export class Metrics {
   /** All metrics in the Prometheus text format. */
   text(): Promise<string> {
     const nowMs = this.options.clock.nowMs();
-    if (this.last === undefined || nowMs - this.last.atMs >= cacheMs) {
-      this.last = { atMs: nowMs, text: this.registry.metrics() };
+    if (this.cachedScrape === undefined || nowMs - this.cachedScrape.atMs >= cacheMs) {
+      this.cachedScrape = { atMs: nowMs, text: this.registry.metrics() };
     }
-    return this.last.text;
+    return this.cachedScrape.text;
   }
 
   /** Stops sampling the log index. */

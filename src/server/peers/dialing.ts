@@ -24,14 +24,14 @@ interface DialedPeers {
   forget(nodeId: NodeId): void;
 }
 
-export class Dialing {
+export class PeerDialer {
   private readonly network: Pick<Network, 'dial' | 'stopDialing'>;
   private readonly timers: Timers;
   private readonly view: OtherMembers;
   private readonly peers: DialedPeers;
   private readonly addresses = new Map<NodeId, string>();
-  private readonly removed = new Set<NodeId>();
-  private isOver = false;
+  private readonly removedPeers = new Set<NodeId>();
+  private isStopped = false;
 
   constructor(network: Pick<Network, 'dial' | 'stopDialing'>, timers: Timers, view: OtherMembers, peers: DialedPeers) {
     this.network = network;
@@ -42,7 +42,7 @@ export class Dialing {
 
   /** Call after members were added, removed or moved. */
   update(): void {
-    if (this.isOver) return;
+    if (this.isStopped) return;
     const { network, timers, view } = this;
     const others = new Map(view.others.map(({ nodeId, address }) => [nodeId, address]));
     for (const [nodeId, address] of others) {
@@ -52,20 +52,20 @@ export class Dialing {
       network.dial(nodeId, address);
     }
     for (const nodeId of this.addresses.keys()) {
-      if (others.has(nodeId) || this.removed.has(nodeId)) continue;
-      this.removed.add(nodeId);
+      if (others.has(nodeId) || this.removedPeers.has(nodeId)) continue;
+      this.removedPeers.add(nodeId);
       timers.set(removalGraceMs, () => this.stopDialing(nodeId));
     }
   }
 
   end(): void {
-    this.isOver = true;
+    this.isStopped = true;
     for (const nodeId of this.addresses.keys()) this.network.stopDialing(nodeId);
   }
 
   private stopDialing(nodeId: NodeId): void {
-    this.removed.delete(nodeId);
-    if (this.isOver || this.view.others.some((member) => member.nodeId === nodeId)) return;
+    this.removedPeers.delete(nodeId);
+    if (this.isStopped || this.view.others.some((member) => member.nodeId === nodeId)) return;
     this.addresses.delete(nodeId);
     this.peers.forget(nodeId);
     this.network.stopDialing(nodeId);

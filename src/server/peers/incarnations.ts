@@ -11,17 +11,17 @@ import type { NodeId } from '../../base/env.js';
 
 interface PeerProcesses {
   /** The process that authenticated last. */
-  current: string;
-  /** When the current process last authenticated, on the same logical clock as `challenge`. */
+  currentIncarnation: string;
+  /** When the current process last authenticated, on the same logical clock as `nextChallengeTime`. */
   authenticatedAt: number;
   /** The member's earlier acknowledgements have already been retracted for the current process. */
   wasReset: boolean;
   /** Superseded processes, newest last. */
-  readonly replaced: string[];
+  readonly replacedIncarnations: string[];
 }
 
 /** Superseded processes remembered per member. */
-const replacedMax = 64;
+const replacedIncarnationsMax = 64;
 
 /**
  * `known`: the current process. `newer`: a new process, so links of all others must be closed. `late`: this
@@ -31,11 +31,11 @@ export type IncarnationStatus = 'known' | 'newer' | 'late' | 'duplicate';
 
 export class Incarnations {
   private readonly processesByPeer = new Map<NodeId, PeerProcesses>();
-  private count = 0;
+  private logicalClock = 0;
 
   /** The logical time at which a new link's nonce is generated. */
-  challenge(): number {
-    return ++this.count;
+  nextChallengeTime(): number {
+    return ++this.logicalClock;
   }
 
   /**
@@ -44,22 +44,27 @@ export class Incarnations {
    */
   onAuthenticated(nodeId: NodeId, incarnation: string, challengedAt: number, isDialed: boolean): IncarnationStatus {
     const processes = this.processesByPeer.get(nodeId);
-    const authenticatedAt = ++this.count;
+    const authenticatedAt = ++this.logicalClock;
     if (processes === undefined) {
-      this.processesByPeer.set(nodeId, { current: incarnation, authenticatedAt, wasReset: false, replaced: [] });
+      this.processesByPeer.set(nodeId, {
+        currentIncarnation: incarnation,
+        authenticatedAt,
+        wasReset: false,
+        replacedIncarnations: [],
+      });
       return 'newer';
     }
-    if (incarnation === processes.current) {
+    if (incarnation === processes.currentIncarnation) {
       processes.authenticatedAt = authenticatedAt;
       return 'known';
     }
     if (challengedAt < processes.authenticatedAt) return 'late';
-    const position = processes.replaced.indexOf(incarnation);
+    const position = processes.replacedIncarnations.indexOf(incarnation);
     if (position >= 0 && !isDialed) return 'duplicate';
-    if (position >= 0) processes.replaced.splice(position, 1);
-    processes.replaced.push(processes.current);
-    if (processes.replaced.length > replacedMax) processes.replaced.shift();
-    processes.current = incarnation;
+    if (position >= 0) processes.replacedIncarnations.splice(position, 1);
+    processes.replacedIncarnations.push(processes.currentIncarnation);
+    if (processes.replacedIncarnations.length > replacedIncarnationsMax) processes.replacedIncarnations.shift();
+    processes.currentIncarnation = incarnation;
     processes.authenticatedAt = authenticatedAt;
     processes.wasReset = false;
     return 'newer';

@@ -11,19 +11,19 @@ import type { RelayFrame } from '../../wire/peers/relay-frames.js';
  * one of the nodes has no cluster yet, so there is nothing to prove. `authenticated`: the other side is an
  * authenticated member.
  */
-export type Stage = 'hello' | 'proof' | 'empty' | 'authenticated';
+export type HandshakeStage = 'hello' | 'proof' | 'empty' | 'authenticated';
 
 export interface PeerLink {
   readonly link: LinkId;
   /** When this side's nonce was generated, on the logical clock of `Incarnations`. */
   readonly challengedAt: number;
-  stage: Stage;
+  stage: HandshakeStage;
   handshake: HandshakeContext | undefined;
   /** The process at the other end. Empty until it has authenticated. */
   incarnation: string;
 }
 
-export interface Outbound extends PeerLink {
+export interface OutboundLink extends PeerLink {
   readonly peer: NodeId;
   readonly hello: PeerHello;
   formatLevelMax: number;
@@ -31,7 +31,7 @@ export interface Outbound extends PeerLink {
   instanceId: string;
 }
 
-export interface Inbound extends PeerLink {
+export interface InboundLink extends PeerLink {
   /** The id that the other side claims. Authenticated only in stage `authenticated`. */
   peer: NodeId | undefined;
   /** The nonce of the other side's hello, if that node has no cluster yet. */
@@ -43,11 +43,11 @@ export interface Inbound extends PeerLink {
 }
 
 /** `down`: a link to or from the peer is missing. `unsupported`: the peer runs a version without the relay. */
-export type RelayState = 'up' | 'down' | 'unsupported';
+export type ForwardingState = 'up' | 'down' | 'unsupported';
 
 /** The authenticated links between members. */
-export interface RelayLinks {
-  relayStateOf(peer: NodeId): RelayState;
+export interface ForwardingLinks {
+  relayStateOf(peer: NodeId): ForwardingState;
   /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */
   sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean;
 }

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { PeerHello, PeerProof } from '../../wire/peers/frames.js';
 import { authTranscript, type HandshakeContext, type PeerClaim } from '../../wire/peers/auth-transcript.js';
-import { ownVersions } from '../../wire/versions.js';
+import { localVersions } from '../../wire/versions.js';
 import type { ClusterSecret } from './secret.js';
 
 /** A node that has no cluster yet. */
@@ -42,7 +42,7 @@ export interface AuthenticatedPeer extends PeerClaim {
 export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array): PeerHello {
   return {
     kind: 'hello',
-    ...ownVersions,
+    ...localVersions,
     formatLevelMax: own.formatLevelMax,
     nodeId: own.nodeId,
     to,

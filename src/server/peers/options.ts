@@ -21,7 +21,7 @@ export interface PeersOptions {
    */
   readonly certifiedCluster: string | undefined;
   /** This node's current identity. When it changes, call `reconnectAll` so that no older link survives. */
-  own(): LocalPeerIdentity;
+  localIdentity(): LocalPeerIdentity;
   /**
    * Validates an unauthenticated hello. A rejection closes the link, and its message is sent to the other
    * side.
@@ -30,14 +30,14 @@ export interface PeersOptions {
   /** Validates an authenticated member, in the same way as `checkHello`. */
   checkPeer(peer: AuthenticatedPeer): PeerRejection | undefined;
   /** A member has just authenticated. `hasLost` means that it retracts its earlier acknowledgements. */
-  authenticated(peer: AuthenticatedPeer, hasLost: boolean): void;
+  onAuthenticated(peer: AuthenticatedPeer, hasLost: boolean): void;
   /** The node at the peer's address has no cluster yet, like this one. Holds until `emptyPeerDisconnected`. */
-  empty(hello: PeerHello): void;
+  onEmptyPeer(hello: PeerHello): void;
   emptyPeerDisconnected(peer: NodeId): void;
   /** The node at a peer's address rejected this node, which has no cluster yet. */
-  rejected(rejection: PeerRejection): void;
+  onRejected(rejection: PeerRejection): void;
   /** An authenticated member reports that this node was removed. */
-  removed(): void;
+  onRemoved(): void;
   /**
    * The node at the peer's address sent its cluster's bootstrap record to this node, which has no cluster
    * yet.
@@ -46,17 +46,17 @@ export interface PeersOptions {
   /** The frame that makes the node with this instance id a member, or `undefined` if it is not one yet. */
   bootstrapFrameFor(peer: NodeId, instanceId: string, echoes: readonly Uint8Array[]): PeerBootstrap | undefined;
   /** Messages can be sent to the peer: both nodes are members of the same bootstrapped cluster. */
-  up(peer: NodeId): void;
-  down(peer: NodeId): void;
+  onPeerUp(peer: NodeId): void;
+  onPeerDown(peer: NodeId): void;
   /** The peer has a link to this node, but has been unreachable at its own address for a while. */
   unreachable(peer: NodeId): void;
   currentTerm(): Term;
-  message(message: Message): void;
+  onRaftMessage(message: Message): void;
   /** Handles a snapshot frame from an authenticated member. An exception closes the link. */
-  snapshot(peer: NodeId, frame: SnapshotFrame): void;
-  stateHash(peer: NodeId, frame: StateHashFrame): void;
+  onSnapshotFrame(peer: NodeId, frame: SnapshotFrame): void;
+  onStateHash(peer: NodeId, frame: StateHashFrame): void;
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
-  relay(peer: NodeId, frame: RelayFrame): void;
+  onForwardedFrame(peer: NodeId, frame: RelayFrame): void;
   /** An authenticated link to or from the peer has closed, so frames may have been lost. */
   linkLost(peer: NodeId): void;
   /** Requests a call to `flush` at the end of this tick. */

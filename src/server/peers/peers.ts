@@ -25,7 +25,7 @@ import {
   type HandshakeFrame,
   type PeerFrame,
   type PeerHello,
-  type PeerRaft,
+  type PeerRaftFrame,
   type StateHashFrame,
 } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
@@ -41,7 +41,7 @@ import {
   buildProof,
   authenticatedPeer,
 } from './local-identity.js';
-import type { Inbound, Outbound, PeerLink, RelayLinks, RelayState } from './links.js';
+import type { InboundLink, OutboundLink, PeerLink, ForwardingLinks, ForwardingState } from './links.js';
 import {
   asError,
   checkAddressee,
@@ -70,21 +70,21 @@ const echoedNoncesMax = 16;
 export const termJumpMax = 1_000_000;
 
 export interface PeerStats {
-  readonly dialed: number;
-  readonly accepted: number;
+  readonly outboundLinks: number;
+  readonly inboundLinks: number;
   readonly waitingBytes: number;
 }
 
-export class Peers implements RelayLinks {
+export class Peers implements ForwardingLinks {
   private readonly options: PeersOptions;
   private readonly incarnations = new Incarnations();
-  private readonly outboundByPeer = new Map<NodeId, Outbound>();
-  private readonly outboundByLink = new Map<LinkId, Outbound>();
-  private readonly inboundByLink = new Map<LinkId, Inbound>();
+  private readonly outboundByPeer = new Map<NodeId, OutboundLink>();
+  private readonly outboundByLink = new Map<LinkId, OutboundLink>();
+  private readonly inboundByLink = new Map<LinkId, InboundLink>();
   /** The newest authenticated inbound link of each peer. Messages are accepted only on this one. */
-  private readonly inboundByPeer = new Map<NodeId, Inbound>();
-  private readonly catchingUp = new Set<NodeId>();
-  private readonly outboxes = new Map<NodeId, (PeerRaft | StateHashFrame)[]>();
+  private readonly inboundByPeer = new Map<NodeId, InboundLink>();
+  private readonly catchingUpPeers = new Set<NodeId>();
+  private readonly outboxes = new Map<NodeId, (PeerRaftFrame | StateHashFrame)[]>();
 
   constructor(options: PeersOptions) {
     this.options = options;
@@ -108,7 +108,7 @@ export class Peers implements RelayLinks {
 
   /** Whether the peer is recovering from disk corruption, and so does not vote. */
   isCatchingUp(peer: NodeId): boolean {
-    return this.catchingUp.has(peer);
+    return this.catchingUpPeers.has(peer);
   }
 
   /** The source host of the peer's inbound link. For diagnostics only. */
@@ -121,7 +121,7 @@ export class Peers implements RelayLinks {
   get stats(): PeerStats {
     let waitingBytes = 0;
     for (const link of this.outboundByLink.keys()) waitingBytes += this.options.network.bufferedBytes(link);
-    return { dialed: this.outboundByLink.size, accepted: this.inboundByLink.size, waitingBytes };
+    return { outboundLinks: this.outboundByLink.size, inboundLinks: this.inboundByLink.size, waitingBytes };
   }
 
   has(link: LinkId): boolean {
@@ -135,11 +135,11 @@ export class Peers implements RelayLinks {
       this.options.network.close(link, rejection.message.slice(0, 120));
       return;
     }
-    const outbound: Outbound = {
+    const outbound: OutboundLink = {
       peer,
       link,
-      hello: buildHello(this.options.own(), peer, this.newNonce()),
-      challengedAt: this.incarnations.challenge(),
+      hello: buildHello(this.options.localIdentity(), peer, this.newNonce()),
+      challengedAt: this.incarnations.nextChallengeTime(),
       stage: 'hello',
       handshake: undefined,
       incarnation: '',
@@ -158,9 +158,9 @@ export class Peers implements RelayLinks {
   }
 
   accepted(link: LinkId): void {
-    const inbound: Inbound = {
+    const inbound: InboundLink = {
       link,
-      challengedAt: this.incarnations.challenge(),
+      challengedAt: this.incarnations.nextChallengeTime(),
       stage: 'hello',
       handshake: undefined,
       incarnation: '',
@@ -193,7 +193,7 @@ export class Peers implements RelayLinks {
     this.queue(peer, frame);
   }
 
-  private queue(peer: NodeId, frame: PeerRaft | StateHashFrame): void {
+  private queue(peer: NodeId, frame: PeerRaftFrame | StateHashFrame): void {
     if (!this.isUp(peer)) return;
     let outbox = this.outboxes.get(peer);
     if (outbox === undefined) {
@@ -214,7 +214,7 @@ export class Peers implements RelayLinks {
     return this.options.network.send(outbound.link, encodePeerFrames([frame]));
   }
 
-  relayStateOf(peer: NodeId): RelayState {
+  relayStateOf(peer: NodeId): ForwardingState {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound?.stage !== 'authenticated' || !this.inboundByPeer.has(peer)) return 'down';
     return outbound.handshake?.acceptor.relays === true ? 'up' : 'unsupported';
@@ -257,7 +257,7 @@ export class Peers implements RelayLinks {
 
   /** Call after members were added: a connected node that has no cluster yet may be one of them. */
   sendBootstrapToEmptyPeers(): void {
-    if (this.options.own().kind !== 'member') return;
+    if (this.options.localIdentity().kind !== 'member') return;
     for (const { peer, stage } of this.outboundByPeer.values()) if (stage === 'empty') this.sendBootstrap(peer);
   }
 
@@ -270,7 +270,7 @@ export class Peers implements RelayLinks {
   /** Closes both links of a peer that is no longer a member. */
   forget(peer: NodeId): void {
     this.leave(peer);
-    this.catchingUp.delete(peer);
+    this.catchingUpPeers.delete(peer);
     const inbound = this.inboundByPeer.get(peer);
     if (inbound !== undefined) this.close(inbound.link, 'this node is no longer a member');
   }
@@ -296,8 +296,8 @@ export class Peers implements RelayLinks {
     return this.options.entropy.bytes(proofBytes);
   }
 
-  private isBetweenEmptyNodes({ stage, nonce }: Inbound): boolean {
-    return stage === 'empty' && nonce !== undefined && this.options.own().kind === 'empty';
+  private isBetweenEmptyNodes({ stage, nonce }: InboundLink): boolean {
+    return stage === 'empty' && nonce !== undefined && this.options.localIdentity().kind === 'empty';
   }
 
   // ---- handshake
@@ -309,13 +309,13 @@ export class Peers implements RelayLinks {
     if (inbound !== undefined) this.receiveInbound(inbound, frame);
   }
 
-  private receiveOutbound(outbound: Outbound, frame: HandshakeFrame): void {
+  private receiveOutbound(outbound: OutboundLink, frame: HandshakeFrame): void {
     switch (frame.kind) {
       case 'hello':
         this.handleAcceptorHello(outbound, frame);
         return;
       case 'proof': {
-        const own = this.options.own();
+        const own = this.options.localIdentity();
         const { handshake } = outbound;
         if (outbound.stage !== 'proof' || handshake === undefined || own.kind !== 'member') {
           throw new KvorumError('PROTOCOL', `node ${outbound.peer} sent an unexpected authentication proof`);
@@ -328,13 +328,13 @@ export class Peers implements RelayLinks {
         outbound.stage = 'authenticated';
         outbound.formatLevelMax = peer.formatLevelMax;
         this.onAuthenticated(outbound, peer);
-        if (this.outboundByLink.get(outbound.link) === outbound) this.options.up(outbound.peer);
+        if (this.outboundByLink.get(outbound.link) === outbound) this.options.onPeerUp(outbound.peer);
         return;
       }
       case 'refusal':
         // A member does not act on an unauthenticated rejection. It only logs the message.
-        if (this.options.own().kind === 'empty') this.options.rejected(frame);
-        else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.removed();
+        if (this.options.localIdentity().kind === 'empty') this.options.onRejected(frame);
+        else if (frame.code === 'removed' && outbound.stage === 'authenticated') this.options.onRemoved();
         throw asError(frame, `node ${outbound.peer} rejected this node: `);
       case 'bootstrap':
         throw new KvorumError(
@@ -347,7 +347,7 @@ export class Peers implements RelayLinks {
   }
 
   /** Handles the acceptor's hello on an outbound link. */
-  private handleAcceptorHello(outbound: Outbound, hello: PeerHello): void {
+  private handleAcceptorHello(outbound: OutboundLink, hello: PeerHello): void {
     const { peer } = outbound;
     if (outbound.stage !== 'hello') throw secondHelloError();
     if (hello.nodeId !== peer) {
@@ -358,12 +358,12 @@ export class Peers implements RelayLinks {
     }
     const rejection = this.options.checkHello(hello);
     if (rejection !== undefined) throw asError(rejection);
-    const own = this.options.own();
+    const own = this.options.localIdentity();
     if (own.kind === 'empty' || hello.instanceId !== undefined) {
       outbound.stage = 'empty';
       outbound.instanceId = hello.instanceId ?? '';
       if (own.kind === 'member') this.sendBootstrap(peer);
-      else if (hello.instanceId !== undefined) this.options.empty(hello);
+      else if (hello.instanceId !== undefined) this.options.onEmptyPeer(hello);
       return;
     }
     outbound.handshake = buildHandshakeContext(own, outbound.hello, hello);
@@ -372,13 +372,13 @@ export class Peers implements RelayLinks {
     this.options.network.send(outbound.link, encodePeerFrames([buildProof(own, 'dialer', outbound.handshake)]));
   }
 
-  private receiveInbound(inbound: Inbound, frame: HandshakeFrame): void {
+  private receiveInbound(inbound: InboundLink, frame: HandshakeFrame): void {
     switch (frame.kind) {
       case 'hello':
         this.handleDialerHello(inbound, frame);
         return;
       case 'proof': {
-        const own = this.options.own();
+        const own = this.options.localIdentity();
         const { handshake } = inbound;
         if (inbound.stage !== 'proof' || handshake === undefined || own.kind !== 'member') {
           throw new KvorumError('PROTOCOL', 'the peer sent an unexpected authentication proof');
@@ -411,9 +411,9 @@ export class Peers implements RelayLinks {
   }
 
   /** Handles the dialer's hello on an inbound link. Its contents are not authenticated yet. */
-  private handleDialerHello(inbound: Inbound, hello: PeerHello): void {
+  private handleDialerHello(inbound: InboundLink, hello: PeerHello): void {
     if (inbound.stage !== 'hello') throw secondHelloError();
-    const own = this.options.own();
+    const own = this.options.localIdentity();
     const certificateError = this.checkCertificate(inbound.link, hello.nodeId);
     if (certificateError !== undefined) throw certificateError;
     const rejection = checkAddressee(own, hello) ?? this.options.checkHello(hello);
@@ -451,7 +451,7 @@ export class Peers implements RelayLinks {
   }
 
   /** Starts accepting messages on an inbound link whose dialer has authenticated. */
-  private admit(inbound: Inbound, own: MemberIdentity, peer: AuthenticatedPeer, handshake: HandshakeContext): void {
+  private admit(inbound: InboundLink, own: MemberIdentity, peer: AuthenticatedPeer, handshake: HandshakeContext): void {
     const { link } = inbound;
     const rejection = this.options.checkPeer(peer);
     if (rejection !== undefined) {
@@ -482,7 +482,7 @@ export class Peers implements RelayLinks {
    * may have an outdated address for the peer, and cannot learn the new one from the log while its responses
    * do not reach the peer.
    */
-  private expectReachable(inbound: Inbound, peer: NodeId): void {
+  private expectReachable(inbound: InboundLink, peer: NodeId): void {
     this.options.timers.set(unreachableMsMax, () => {
       if (this.inboundByPeer.get(peer) !== inbound) return;
       if (this.isUp(peer)) return this.expectReachable(inbound, peer);
@@ -520,10 +520,10 @@ export class Peers implements RelayLinks {
   }
 
   private onAuthenticated({ link }: PeerLink, peer: AuthenticatedPeer): void {
-    if (peer.catchingUp) this.catchingUp.add(peer.nodeId);
-    else this.catchingUp.delete(peer.nodeId);
+    if (peer.catchingUp) this.catchingUpPeers.add(peer.nodeId);
+    else this.catchingUpPeers.delete(peer.nodeId);
     const hasLost = this.incarnations.claimReset(peer.nodeId, peer.catchingUp);
-    if (this.has(link)) this.options.authenticated(peer, hasLost);
+    if (this.has(link)) this.options.onAuthenticated(peer, hasLost);
   }
 
   /** Closes all links to and from the peer's other processes. */
@@ -539,7 +539,7 @@ export class Peers implements RelayLinks {
 
   // ---- messages
 
-  private receiveAuthenticated(inbound: Inbound, frame: PeerFrame): void {
+  private receiveAuthenticated(inbound: InboundLink, frame: PeerFrame): void {
     const { peer = '' } = inbound;
     switch (frame.kind) {
       case 'raft':
@@ -548,20 +548,20 @@ export class Peers implements RelayLinks {
           throw new KvorumError('IDENTITY', message);
         }
         if (frame.message.term > inbound.termMax) this.checkTerm(inbound, frame.message.term);
-        this.options.message(frame.message);
+        this.options.onRaftMessage(frame.message);
         return;
       case 'stateHash':
-        this.options.stateHash(peer, frame);
+        this.options.onStateHash(peer, frame);
         return;
       case 'snapshotOffer':
       case 'snapshotCursor':
       case 'snapshotChunk':
       case 'snapshotResult':
-        this.options.snapshot(peer, frame);
+        this.options.onSnapshotFrame(peer, frame);
         return;
       case 'relayRequests':
       case 'relayResponses':
-        this.options.relay(peer, frame);
+        this.options.onForwardedFrame(peer, frame);
         return;
       case 'hello':
       case 'proof':
@@ -573,7 +573,7 @@ export class Peers implements RelayLinks {
     }
   }
 
-  private checkTerm(inbound: Inbound, term: Term): void {
+  private checkTerm(inbound: InboundLink, term: Term): void {
     const known = Math.max(this.options.currentTerm(), inbound.handshakeTerm);
     inbound.termMax = known + termJumpMax;
     if (term <= inbound.termMax) return;
@@ -590,19 +590,19 @@ export class Peers implements RelayLinks {
     this.closed(link);
   }
 
-  private forgetOutbound(outbound: Outbound): void {
+  private forgetOutbound(outbound: OutboundLink): void {
     this.outboundByLink.delete(outbound.link);
     if (this.outboundByPeer.get(outbound.peer) !== outbound) return;
     this.outboundByPeer.delete(outbound.peer);
     this.outboxes.delete(outbound.peer);
     if (outbound.stage === 'authenticated') {
-      this.options.down(outbound.peer);
+      this.options.onPeerDown(outbound.peer);
       this.options.linkLost(outbound.peer);
     }
     if (outbound.stage === 'empty') this.options.emptyPeerDisconnected(outbound.peer);
   }
 
-  private forgetInbound(inbound: Inbound): void {
+  private forgetInbound(inbound: InboundLink): void {
     this.inboundByLink.delete(inbound.link);
     if (inbound.peer !== undefined && this.inboundByPeer.get(inbound.peer) === inbound) {
       this.inboundByPeer.delete(inbound.peer);

@@ -12,18 +12,18 @@ import type { PongResponse } from '../../wire/clients/responses.js';
 import type { RelayResponses } from '../../wire/peers/relay-frames.js';
 import { errorResponse, type Caller, type ResponseFrame } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
-import type { RelayLinks } from '../peers/links.js';
-import { RelayOutbox } from './outbox.js';
+import type { ForwardingLinks } from '../peers/links.js';
+import { ForwardingOutbox } from './outbox.js';
 
-export type RelayedRequest = RequestFrame | PingRequest;
-export type RelayedResponse = ResponseFrame | PongResponse;
+export type ForwardedRequest = RequestFrame | PingRequest;
+export type ForwardedResponse = ResponseFrame | PongResponse;
 
 /** What the other member learns of a caller. */
-export type RelayedCaller = Pick<Caller, 'principal' | 'address' | 'supportsSlots' | 'supportsHealth'>;
+export type ForwardedCaller = Pick<Caller, 'principal' | 'address' | 'supportsSlots' | 'supportsHealth'>;
 
 export interface ForwarderOptions {
   readonly nodeId: NodeId;
-  readonly links: RelayLinks;
+  readonly links: ForwardingLinks;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly entropy: Entropy;
@@ -34,28 +34,28 @@ export interface ForwarderOptions {
 /** Bounds on the requests that await a response, for all callers together. */
 export const forwarderLimits = { requestsMax: 100_000, bytesMax: 128 * 1_048_576 } as const;
 
-const sweepMs = 250;
+const sweepIntervalMs = 250;
 /** The other member enforces a request's timeout. This much longer is allowed for its response to arrive. */
 const graceMs = 250;
 const pingTimeoutMs = 2_000;
 
-interface Pending {
+interface PendingForward {
   readonly peer: NodeId;
-  readonly kind: RelayedRequest['kind'];
+  readonly kind: ForwardedRequest['kind'];
   /** The caller's id of the request. */
   readonly requestId: number;
   readonly bytes: number;
   readonly deadlineMs: Millis;
-  readonly respond: (response: RelayedResponse) => void;
+  readonly respond: (response: ForwardedResponse) => void;
 }
 
 export class Forwarder {
-  private readonly pending = new Map<number, Pending>();
+  private readonly pendingById = new Map<number, PendingForward>();
   private pendingBytes = 0;
   /** This tick's requests, by peer and caller. */
-  private readonly batches = new Map<NodeId, Map<RelayedCaller, RelayedRequest[]>>();
-  private readonly outboxes = new Map<NodeId, RelayOutbox>();
-  private readonly callerIds = new WeakMap<RelayedCaller, number>();
+  private readonly batchesByPeer = new Map<NodeId, Map<ForwardedCaller, ForwardedRequest[]>>();
+  private readonly outboxes = new Map<NodeId, ForwardingOutbox>();
+  private readonly callerIds = new WeakMap<ForwardedCaller, number>();
   private lastId: number | undefined;
   private isSweepScheduled = false;
   private readonly options: ForwarderOptions;
@@ -65,7 +65,7 @@ export class Forwarder {
   }
 
   /** Calls `respond` exactly once, possibly before returning. */
-  forward(peer: NodeId, caller: RelayedCaller, frame: RelayedRequest, respond: Pending['respond']): void {
+  forward(peer: NodeId, caller: ForwardedCaller, frame: ForwardedRequest, respond: PendingForward['respond']): void {
     const { kind, requestId } = frame;
     const bytes = frameSize(frame);
     const rejection = this.rejection(peer, bytes);
@@ -75,7 +75,7 @@ export class Forwarder {
     }
     const id = this.nextId();
     const deadlineMs = this.options.clock.nowMs() + (kind === 'ping' ? pingTimeoutMs : frame.timeoutMs);
-    this.pending.set(id, { peer, kind, requestId, bytes, deadlineMs, respond });
+    this.pendingById.set(id, { peer, kind, requestId, bytes, deadlineMs, respond });
     this.pendingBytes += bytes;
     this.batchFor(peer, caller).push({ ...frame, requestId: id });
     this.scheduleSweep();
@@ -92,9 +92,9 @@ export class Forwarder {
   }
 
   flush(): void {
-    if (this.batches.size === 0) return;
-    for (const [peer, byCaller] of this.batches) {
-      const outbox = this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
+    if (this.batchesByPeer.size === 0) return;
+    for (const [peer, byCaller] of this.batchesByPeer) {
+      const outbox = this.outboxes.get(peer) ?? new ForwardingOutbox(peer, this.options.links, this.options.timers);
       this.outboxes.set(peer, outbox);
       for (const [caller, frames] of byCaller) {
         const { principal, address, supportsSlots, supportsHealth = false } = caller;
@@ -114,7 +114,7 @@ export class Forwarder {
         }
       }
     }
-    this.batches.clear();
+    this.batchesByPeer.clear();
   }
 
   /** Throws `PROTOCOL` for a malformed message. */
@@ -123,7 +123,7 @@ export class Forwarder {
       const { kind } = frame;
       if (kind === 'hello' || kind === 'leader' || kind === 'streamData' || kind === 'streamEnd')
         throw new KvorumError('PROTOCOL', `node ${peer} relayed a ${kind} frame, which is not a response`);
-      const pending = this.pending.get(frame.requestId);
+      const pending = this.pendingById.get(frame.requestId);
       if (pending?.peer !== peer) continue;
       this.finish(frame.requestId, pending, { ...frame, requestId: pending.requestId });
     }
@@ -131,7 +131,7 @@ export class Forwarder {
 
   /** A link to or from the peer has closed, so requests or responses may have been lost. */
   linkLost(peer: NodeId): void {
-    this.batches.delete(peer);
+    this.batchesByPeer.delete(peer);
     this.outboxes.get(peer)?.clear();
     this.outboxes.delete(peer);
     const message = `node ${this.options.nodeId} lost its connection to node ${peer} after forwarding the request`;
@@ -157,7 +157,7 @@ export class Forwarder {
     const { requestsMax, bytesMax } = forwarderLimits;
     // Requests that have already failed may still be queued.
     const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.bytes ?? 0);
-    if (this.pending.size < requestsMax && heldBytes + bytes <= bytesMax) return undefined;
+    if (this.pendingById.size < requestsMax && heldBytes + bytes <= bytesMax) return undefined;
     const message = `node ${this.options.nodeId} has reached its limit of ${requestsMax} forwarded requests or ${bytesMax} bytes; send fewer at a time`;
     return { code: 'OVERLOADED', message };
   }
@@ -168,33 +168,33 @@ export class Forwarder {
     return ++this.lastId;
   }
 
-  private batchFor(peer: NodeId, caller: RelayedCaller): RelayedRequest[] {
-    if (this.batches.size === 0) this.options.wake();
-    const byCaller = this.batches.get(peer) ?? new Map<RelayedCaller, RelayedRequest[]>();
-    this.batches.set(peer, byCaller);
+  private batchFor(peer: NodeId, caller: ForwardedCaller): ForwardedRequest[] {
+    if (this.batchesByPeer.size === 0) this.options.wake();
+    const byCaller = this.batchesByPeer.get(peer) ?? new Map<ForwardedCaller, ForwardedRequest[]>();
+    this.batchesByPeer.set(peer, byCaller);
     const frames = byCaller.get(caller) ?? [];
     byCaller.set(caller, frames);
     return frames;
   }
 
-  private fail(matches: (pending: Pending) => boolean, code: string, message: string): void {
-    for (const [id, pending] of this.pending) {
+  private fail(matches: (pending: PendingForward) => boolean, code: string, message: string): void {
+    for (const [id, pending] of this.pendingById) {
       if (!matches(pending)) continue;
       const outcome = isMutation(pending.kind) ? 'unknown' : 'none';
       this.finish(id, pending, errorResponse(pending.requestId, code, message, outcome));
     }
   }
 
-  private finish(id: number, pending: Pending, response: RelayedResponse): void {
-    this.pending.delete(id);
+  private finish(id: number, pending: PendingForward, response: ForwardedResponse): void {
+    this.pendingById.delete(id);
     this.pendingBytes -= pending.bytes;
     pending.respond(response);
   }
 
   private scheduleSweep(): void {
-    if (this.isSweepScheduled || this.pending.size === 0) return;
+    if (this.isSweepScheduled || this.pendingById.size === 0) return;
     this.isSweepScheduled = true;
-    this.options.timers.set(sweepMs, () => {
+    this.options.timers.set(sweepIntervalMs, () => {
       this.isSweepScheduled = false;
       const overdueMs = this.options.clock.nowMs() - graceMs;
       const message = 'the forwarded request got no response before its deadline';
@@ -204,7 +204,7 @@ export class Forwarder {
   }
 }
 
-function frameSize(frame: RelayedRequest): number {
+function frameSize(frame: ForwardedRequest): number {
   if (frame.kind === 'write') return frame.command.length;
   if (frame.kind === 'readTransaction') return frame.transaction.length;
   if ('start' in frame) return frame.start.length + (frame.end?.length ?? 0);

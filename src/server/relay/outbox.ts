@@ -4,7 +4,7 @@
 
 import type { NodeId, Timers } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-import type { RelayLinks } from '../peers/links.js';
+import type { ForwardingLinks } from '../peers/links.js';
 
 const linkBufferBytesMax = 1_048_576;
 /** No event signals that a peer's link has drained, so a blocked outbox polls. */
@@ -12,23 +12,23 @@ const pollMs = 2;
 /** After this many polls without progress the queue is dropped. Its requests then end at their deadlines. */
 const stalledPollsMax = 2_500;
 
-export class RelayOutbox {
+export class ForwardingOutbox {
   /** The size of the queued messages. */
   bytes = 0;
   private frames: RelayFrame[] = [];
   private stalledPolls = 0;
   private isPolling = false;
   private readonly peer: NodeId;
-  private readonly links: RelayLinks;
+  private readonly links: ForwardingLinks;
   private readonly timers: Timers;
-  private readonly drained: () => void;
+  private readonly onDrained: () => void;
 
   /** `drained` is called when a queue that was blocked has become shorter. */
-  constructor(peer: NodeId, links: RelayLinks, timers: Timers, drained: () => void = () => undefined) {
+  constructor(peer: NodeId, links: ForwardingLinks, timers: Timers, drained: () => void = () => undefined) {
     this.peer = peer;
     this.links = links;
     this.timers = timers;
-    this.drained = drained;
+    this.onDrained = drained;
   }
 
   send(frame: RelayFrame): void {
@@ -58,7 +58,7 @@ export class RelayOutbox {
     this.timers.set(pollMs, () => {
       const before = this.bytes;
       this.pump();
-      if (this.bytes < before) this.drained();
+      if (this.bytes < before) this.onDrained();
     });
   }
 }

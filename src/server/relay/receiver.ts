@@ -10,12 +10,12 @@ import { relayedBytesMax, type RelayRequests } from '../../wire/peers/relay-fram
 import { canonicalPrincipal, errorResponse, type Caller, type CallerLimits, type Principal } from '../api/caller.js';
 import { isRequestFrame } from '../api/dispatcher.js';
 import type { LocalCallers } from '../api/local-callers.js';
-import type { RelayLinks } from '../peers/links.js';
-import type { RelayedResponse } from './forwarder.js';
-import { RelayOutbox } from './outbox.js';
+import type { ForwardingLinks } from '../peers/links.js';
+import type { ForwardedResponse } from './forwarder.js';
+import { ForwardingOutbox } from './outbox.js';
 
-export interface ReceiverOptions {
-  readonly links: RelayLinks;
+export interface ForwardReceiverOptions {
+  readonly links: ForwardingLinks;
   readonly timers: Timers;
   readonly callers: Pick<LocalCallers, 'request' | 'release'>;
   readonly limits: CallerLimits;
@@ -43,10 +43,10 @@ const callerIdleMs = 60_000;
 const callersMax = 16_384;
 
 /** The callers and unsent responses of one peer. */
-interface Origin {
+interface OriginPeer {
   readonly callers: Map<number, RemoteCaller>;
-  readonly outbox: RelayOutbox;
-  responses: RelayedResponse[];
+  readonly outbox: ForwardingOutbox;
+  responses: ForwardedResponse[];
 }
 
 class RemoteCaller implements Caller {
@@ -60,14 +60,14 @@ class RemoteCaller implements Caller {
   /** The caller was removed from its peer's `callers`, and is released after its last response. */
   isForgotten = false;
   readonly limits: CallerLimits;
-  readonly origin: Origin;
-  private readonly onResponse: (caller: RemoteCaller, response: RelayedResponse) => void;
+  readonly origin: OriginPeer;
+  private readonly onResponse: (caller: RemoteCaller, response: ForwardedResponse) => void;
 
   constructor(
     { principal: name, tokenId, address, supportsSlots, supportsHealth }: RelayRequests,
     limits: CallerLimits,
-    origin: Origin,
-    onResponse: (caller: RemoteCaller, response: RelayedResponse) => void,
+    origin: OriginPeer,
+    onResponse: (caller: RemoteCaller, response: ForwardedResponse) => void,
   ) {
     this.limits = limits;
     this.origin = origin;
@@ -86,20 +86,20 @@ class RemoteCaller implements Caller {
     return false;
   }
 
-  respond(response: RelayedResponse): void {
+  respond(response: ForwardedResponse): void {
     this.pendingCount--;
     this.onResponse(this, response);
   }
 }
 
-export class Receiver {
-  private readonly origins = new Map<NodeId, Origin>();
-  private readonly finished: RemoteCaller[] = [];
+export class ForwardReceiver {
+  private readonly originsByPeer = new Map<NodeId, OriginPeer>();
+  private readonly callersToRelease: RemoteCaller[] = [];
   private hasResponses = false;
   private isSweepScheduled = false;
-  private readonly options: ReceiverOptions;
+  private readonly options: ForwardReceiverOptions;
 
-  constructor(options: ReceiverOptions) {
+  constructor(options: ForwardReceiverOptions) {
     this.options = options;
   }
 
@@ -125,7 +125,7 @@ export class Receiver {
   flush(): void {
     if (!this.hasResponses) return;
     this.hasResponses = false;
-    for (const origin of this.origins.values()) {
+    for (const origin of this.originsByPeer.values()) {
       const { responses, outbox } = origin;
       if (responses.length === 0) continue;
       origin.responses = [];
@@ -133,12 +133,12 @@ export class Receiver {
       for (const message of encode(isFull ? responses.map(overloadedResponse) : responses))
         outbox.send({ kind: 'relayResponses', message });
     }
-    for (const caller of this.finished.splice(0)) this.options.callers.release(caller);
+    for (const caller of this.callersToRelease.splice(0)) this.options.callers.release(caller);
   }
 
-  private readonly onResponse = (caller: RemoteCaller, response: RelayedResponse): void => {
+  private readonly onResponse = (caller: RemoteCaller, response: ForwardedResponse): void => {
     caller.origin.responses.push(response);
-    if (caller.isForgotten && caller.pendingCount === 0) this.finished.push(caller);
+    if (caller.isForgotten && caller.pendingCount === 0) this.callersToRelease.push(caller);
     if (!this.hasResponses) this.options.wake();
     this.hasResponses = true;
   };
@@ -163,18 +163,18 @@ export class Receiver {
   }
 
   /** There is one entry for each member that has relayed to this process. */
-  private originFor(peer: NodeId): Origin {
+  private originFor(peer: NodeId): OriginPeer {
     const { links, timers, drained } = this.options;
-    const origin = this.origins.get(peer) ?? {
+    const origin = this.originsByPeer.get(peer) ?? {
       callers: new Map<number, RemoteCaller>(),
-      outbox: new RelayOutbox(peer, links, timers, drained),
+      outbox: new ForwardingOutbox(peer, links, timers, drained),
       responses: [],
     };
-    this.origins.set(peer, origin);
+    this.originsByPeer.set(peer, origin);
     return origin;
   }
 
-  private forget(origin: Origin, callerId: number): void {
+  private forget(origin: OriginPeer, callerId: number): void {
     const caller = origin.callers.get(callerId);
     if (caller === undefined) return;
     origin.callers.delete(callerId);
@@ -187,7 +187,7 @@ export class Receiver {
     this.isSweepScheduled = true;
     this.options.timers.set(callerIdleMs, () => {
       this.isSweepScheduled = false;
-      for (const origin of this.origins.values()) {
+      for (const origin of this.originsByPeer.values()) {
         for (const [callerId, caller] of origin.callers) {
           if (caller.wasActive) caller.wasActive = false;
           else this.forget(origin, callerId);
@@ -202,13 +202,13 @@ export class Receiver {
  * The error that replaces a response when too much is queued. The request may have been applied; a retry in
  * the same session gets its stored outcome.
  */
-function overloadedResponse({ requestId }: RelayedResponse): RelayedResponse {
+function overloadedResponse({ requestId }: ForwardedResponse): ForwardedResponse {
   const message = `more than ${queuedBytesMax} bytes of responses wait for the relaying node; send fewer requests at a time`;
   return errorResponse(requestId, 'OVERLOADED', message, 'unknown');
 }
 
 /** A response that cannot be encoded fails only its own request. */
-function encode(responses: readonly RelayedResponse[]): Uint8Array[] {
+function encode(responses: readonly ForwardedResponse[]): Uint8Array[] {
   try {
     const messages = encodeServerMessages(responses);
     if (messages.every(({ length }) => length <= relayedBytesMax)) return messages;

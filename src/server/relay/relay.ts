@@ -5,22 +5,22 @@ import type { Millis, NodeId } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { Caller } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
-import { Forwarder, type ForwarderOptions, type RelayedCaller } from './forwarder.js';
-import { Receiver, type ReceiverOptions } from './receiver.js';
+import { Forwarder, type ForwarderOptions, type ForwardedCaller } from './forwarder.js';
+import { ForwardReceiver, type ForwardReceiverOptions } from './receiver.js';
 
-export interface RelayOptions extends ForwarderOptions, ReceiverOptions {
+export interface RequestForwardingOptions extends ForwarderOptions, ForwardReceiverOptions {
   leaderId(): NodeId | undefined;
 }
 
-export class Relay {
+export class RequestForwarding {
   private readonly forwarder: Forwarder;
-  private readonly receiver: Receiver;
-  private readonly options: RelayOptions;
+  private readonly receiver: ForwardReceiver;
+  private readonly options: RequestForwardingOptions;
 
-  constructor(options: RelayOptions) {
+  constructor(options: RequestForwardingOptions) {
     this.options = options;
     this.forwarder = new Forwarder(options);
-    this.receiver = new Receiver(options);
+    this.receiver = new ForwardReceiver(options);
   }
 
   /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
@@ -45,7 +45,7 @@ export class Relay {
   }
 
   /** Gets the cluster time from the leader, the only node on which it is current. */
-  clusterTime(caller: RelayedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
+  clusterTime(caller: ForwardedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
     const leaderId = this.options.leaderId();
     if (leaderId === undefined || leaderId === this.options.nodeId) {
       done(this.options.leaderTimeMs());

@@ -44,10 +44,10 @@ export class Applier {
   private readonly context: ApplierContext;
   private readonly host: ApplierHost;
   private queue: LogEntry[] = [];
-  private position = 0;
+  private queuePosition = 0;
   private nextIndex: LogIndex;
-  private current: EntryToApply | undefined;
-  private scheduled = false;
+  private currentEntry: EntryToApply | undefined;
+  private isSliceScheduled = false;
   private fetching = false;
   private halted = false;
   private onSettled: (() => void) | undefined;
@@ -70,12 +70,12 @@ export class Applier {
   }
 
   resume(): void {
-    if (this.position < this.queue.length) this.schedule();
+    if (this.queuePosition < this.queue.length) this.schedule();
   }
 
   /** Whether an entry is partly applied, so that the state machine is between two valid states. */
   get isMidEntry(): boolean {
-    return this.current !== undefined;
+    return this.currentEntry !== undefined;
   }
 
   /**
@@ -99,10 +99,10 @@ export class Applier {
 
   /** Applies at the end of the current tick. With `isLong`, yields to the event loop first. */
   private schedule(isLong = false): void {
-    if (this.scheduled || this.fetching || this.halted) return;
-    this.scheduled = true;
+    if (this.isSliceScheduled || this.fetching || this.halted) return;
+    this.isSliceScheduled = true;
     const run = (): void => {
-      this.scheduled = false;
+      this.isSliceScheduled = false;
       if (!this.halted) this.slice();
     };
     if (isLong) this.context.env.timers.defer(run);
@@ -114,31 +114,31 @@ export class Applier {
     const { clock } = this.context.env;
     const startedMs = clock.nowMs();
     const before = stateMachine.appliedIndex;
-    while (this.position < this.queue.length && !this.fetching && !this.halted && !this.host.mustWait()) {
+    while (this.queuePosition < this.queue.length && !this.fetching && !this.halted && !this.host.mustWait()) {
       if (!this.applyNext()) break;
       if (clock.nowMs() - startedMs >= config.sliceMs) break;
     }
-    if (this.position >= this.queue.length) {
+    if (this.queuePosition >= this.queue.length) {
       this.queue = [];
-      this.position = 0;
+      this.queuePosition = 0;
     }
     if (!this.halted && stateMachine.appliedIndex > before) this.host.reached(stateMachine.appliedIndex);
-    if (this.position < this.queue.length && !this.host.mustWait()) this.schedule(true);
+    if (this.queuePosition < this.queue.length && !this.host.mustWait()) this.schedule(true);
   }
 
   /** Returns false if the applier should yield before it continues. */
   private applyNext(): boolean {
-    const entry = this.queue[this.position];
+    const entry = this.queue[this.queuePosition];
     assert(entry !== undefined, 'an entry to apply is missing from the queue');
-    this.current ??= this.decode(entry);
-    const step = this.context.stateMachine.applyEntry(this.current);
+    this.currentEntry ??= this.decode(entry);
+    const step = this.context.stateMachine.applyEntry(this.currentEntry);
     if (step.kind === 'needs') {
       this.fetch(step.range);
       return true;
     }
     if (step.kind === 'more') return false;
-    this.current = undefined;
-    this.position++;
+    this.currentEntry = undefined;
+    this.queuePosition++;
     this.host.applied(entry.index, entry.term, step.results);
     if (this.onSettled !== undefined) this.notifySettled();
     return true;
@@ -169,7 +169,7 @@ export class Applier {
         this.context.fail(error);
         return;
       }
-      this.context.stateMachine.provide(range, records);
+      this.context.stateMachine.provideRecords(range, records);
       this.schedule();
     });
   }

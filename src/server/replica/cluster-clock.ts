@@ -28,7 +28,7 @@ export class ClusterClock {
   private countedUntilMs: Millis;
   private lastWallMs: Millis;
   /** The newest committed timestamp, followed by those of uncommitted entries in ascending order. */
-  private logged: LoggedTime[];
+  private loggedTimes: LoggedTime[];
 
   /** `applied` holds the timestamps of the state that the node starts with. */
   constructor(clock: Clock, stepMsMax: Millis, applied: EntryTimes) {
@@ -37,7 +37,7 @@ export class ClusterClock {
     this.currentMs = applied.clusterTimeMs;
     this.countedUntilMs = clock.nowMs();
     this.lastWallMs = applied.wallTimeMs;
-    this.logged = [{ index: 0, clusterTimeMs: applied.clusterTimeMs }];
+    this.loggedTimes = [{ index: 0, clusterTimeMs: applied.clusterTimeMs }];
   }
 
   /** The newest cluster time known here. Reading it does not advance it. */
@@ -52,12 +52,12 @@ export class ClusterClock {
 
   /** Called when the log is truncated from `index` on. */
   truncateFrom(index: LogIndex): void {
-    while (this.logged.length > 1 && (this.logged.at(-1)?.index ?? 0) >= index) this.logged.pop();
+    while (this.loggedTimes.length > 1 && (this.loggedTimes.at(-1)?.index ?? 0) >= index) this.loggedTimes.pop();
   }
 
   /** Called when an entry with these timestamps is appended to the log. */
-  log(index: LogIndex, { clusterTimeMs, wallTimeMs }: EntryTimes): void {
-    this.logged.push({ index, clusterTimeMs: Math.max(clusterTimeMs, this.newestLoggedMs) });
+  recordAppended(index: LogIndex, { clusterTimeMs, wallTimeMs }: EntryTimes): void {
+    this.loggedTimes.push({ index, clusterTimeMs: Math.max(clusterTimeMs, this.newestLoggedMs) });
     this.currentMs = Math.max(this.currentMs, clusterTimeMs);
     this.lastWallMs = Math.max(this.lastWallMs, wallTimeMs);
     this.leaderActiveMs = 0;
@@ -66,9 +66,9 @@ export class ClusterClock {
   }
 
   /** Called when everything through `index` is committed, and so will never be truncated. */
-  settle(index: LogIndex): void {
-    const newest = this.logged.findLastIndex((time) => time.index <= index);
-    if (newest > 0) this.logged = this.logged.slice(newest);
+  commitThrough(index: LogIndex): void {
+    const newest = this.loggedTimes.findLastIndex((time) => time.index <= index);
+    if (newest > 0) this.loggedTimes = this.loggedTimes.slice(newest);
   }
 
   /** From now on, time advances with this node's monotonic clock. */
@@ -80,7 +80,7 @@ export class ClusterClock {
 
   stopLeading(): void {
     this.isLeading = false;
-    // Count from now. `log` does not do this for the successor's entries if they were logged in the very step
+    // Count from now. `recordAppended` does not do this for the successor's entries if they were logged in the very step
     // that ended the leadership.
     this.countedUntilMs = this.clock.nowMs();
   }
@@ -99,7 +99,7 @@ export class ClusterClock {
   }
 
   private get newestLoggedMs(): Millis {
-    return this.logged.at(-1)?.clusterTimeMs ?? 0;
+    return this.loggedTimes.at(-1)?.clusterTimeMs ?? 0;
   }
 
   /** The timestamps for an entry that is about to be proposed. */

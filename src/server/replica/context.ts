@@ -2,7 +2,7 @@
 // machine, log and store. Each component picks the fields that it needs. Types only, with no logic or state.
 
 import type { NodeId } from '../../base/env.js';
-import type { Software } from '../../kv/format-level.js';
+import type { FormatSupport } from '../../kv/format-level.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { OrderedStore } from '../../kv/store.js';
 import type { Raft } from '../../raft/raft.js';
@@ -24,7 +24,7 @@ export interface ReplicaDependencies {
   readonly nodeId: NodeId;
   readonly config: NodeConfig;
   /** The format levels that this node supports. */
-  readonly software: Software;
+  readonly software: FormatSupport;
   readonly bootstrap: BootstrapRecord;
   readonly stateMachine: StateMachine;
   readonly store: OrderedStore;

@@ -12,7 +12,7 @@ import type { HashDifference } from '../events.js';
  * The kind of divergence, in `details`. A wrong `state` or a rolled-back `log` can be replaced from other
  * members. A different `history` may be the only copy of some writes.
  */
-export type Diverged = 'history' | 'state' | 'log';
+export type DivergenceKind = 'history' | 'state' | 'log';
 
 /** For a member whose committed entry is missing from the leader's log. */
 export function historyError(divergence: LogDivergence): KvorumError {
@@ -23,7 +23,7 @@ export function historyError(divergence: LogDivergence): KvorumError {
   return new KvorumError(
     'DIVERGED',
     `node ${memberId} holds entry ${index} as committed${own}, but node ${leaderId}, the leader of term ${term}, ${other}: a member's disk was rolled back, and the other members have lost acknowledged writes; keep a copy of this data directory, the only one that has them, and find out which disk was rolled back`,
-    { details: { diverged: 'history' satisfies Diverged, index, leaderId, term } },
+    { details: { diverged: 'history' satisfies DivergenceKind, index, leaderId, term } },
   );
 }
 
@@ -34,7 +34,7 @@ export function stateError(nodeId: NodeId, { index, hashes }: HashDifference): K
     'DIVERGED',
     `the state of node ${nodeId} after entry ${index} differs from the majority's (${list}): its store is corrupt or its software is faulty; copy this data directory for diagnosis; at its next start the node restores its state from the other members`,
     {
-      details: { diverged: 'state' satisfies Diverged, index },
+      details: { diverged: 'state' satisfies DivergenceKind, index },
     },
   );
 }
@@ -45,7 +45,7 @@ export function rollbackError({ from, to, term, leaderCommit }: Heartbeat, lastI
     'DIVERGED',
     `node ${to} acknowledged entry ${leaderCommit} to node ${from}, the leader of term ${term}, but its log ends at ${lastIndex}: its disk was rolled back; find out why; at its next start the node restores its log from the other members`,
     {
-      details: { diverged: 'log' satisfies Diverged, index: leaderCommit, leaderId: from, term },
+      details: { diverged: 'log' satisfies DivergenceKind, index: leaderCommit, leaderId: from, term },
     },
   );
 }

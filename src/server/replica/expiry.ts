@@ -35,7 +35,7 @@ export class Expiry {
   private readonly context: ExpiryContext;
   private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'unloggedMs' | 'stamp'>;
   /** An entry is in flight. */
-  private proposed = false;
+  private isProposalInFlight = false;
   /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
   private halted = false;
@@ -48,7 +48,7 @@ export class Expiry {
   /** Resets the state, since the proposed entry may never be applied. */
   leadershipEnded(): void {
     this.hasLoggedTime = false;
-    this.proposed = false;
+    this.isProposalInFlight = false;
   }
 
   halt(): void {
@@ -58,14 +58,14 @@ export class Expiry {
   /** Proposes an expiry entry if anything is due. */
   check(): void {
     const { raft, formatLevel } = this.context;
-    if (raft.role !== 'leader' || raft.isTransferring || this.proposed) return;
+    if (raft.role !== 'leader' || raft.isTransferring || this.isProposalInFlight) return;
     const commands = this.dueCommands();
     if (commands.length === 0 && !this.mustLogTime()) return;
     const times = this.clusterClock.stamp();
     const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
     if (index === undefined) return;
     // The next entry waits until this one is applied or leadership is lost.
-    this.proposed = true;
+    this.isProposalInFlight = true;
     this.hasLoggedTime = true;
     this.awaitApplied(index);
   }
@@ -110,7 +110,7 @@ export class Expiry {
     const { raft, stateMachine, env, config } = this.context;
     env.timers.set(config.raft.heartbeatIntervalMs, () => {
       if (this.halted) return;
-      if (stateMachine.appliedIndex >= index || raft.role !== 'leader') this.proposed = false;
+      if (stateMachine.appliedIndex >= index || raft.role !== 'leader') this.isProposalInFlight = false;
       else this.awaitApplied(index);
     });
   }

@@ -46,18 +46,18 @@ const roundIntervalMs = 1_000;
 const roundsMax = 64;
 
 /** The reports for one index, by member. */
-type Round = Map<NodeId, StateReport>;
+type ReportsByMember = Map<NodeId, StateReport>;
 type StateReport = Pick<StateHashFrame, 'hash' | 'term' | 'formatLevel'>;
 
 export class HashComparison {
   private readonly host: HashComparisonHost;
-  private readonly rounds = new Map<LogIndex, Round>();
+  private readonly reportsByIndex = new Map<LogIndex, ReportsByMember>();
   /** Open rounds for which this member has not sent its hash yet. Almost always empty. */
-  private unreportedRounds: LogIndex[] = [];
+  private unreportedIndexes: LogIndex[] = [];
   private openedIndex = 0;
   private openedMs = -Infinity;
-  private current: HashDifference | undefined;
-  private isOver = false;
+  private currentDifference: HashDifference | undefined;
+  private isStopped = false;
 
   constructor(host: HashComparisonHost) {
     this.host = host;
@@ -65,48 +65,48 @@ export class HashComparison {
 
   /** The newest unresolved difference. */
   get difference(): HashDifference | undefined {
-    return this.current;
+    return this.currentDifference;
   }
 
   /** On the leader, opens or repeats a round when one is due. Call it periodically. */
   tick(): void {
     const { host } = this;
-    if (this.isOver || !host.isLeader() || host.nowMs() - this.openedMs < roundIntervalMs) return;
+    if (this.isStopped || !host.isLeader() || host.nowMs() - this.openedMs < roundIntervalMs) return;
     const index = host.appliedIndex();
-    const isComplete = (this.rounds.get(this.openedIndex)?.size ?? 0) >= host.voters().length;
+    const isComplete = (this.reportsByIndex.get(this.openedIndex)?.size ?? 0) >= host.voters().length;
     if (index === this.openedIndex && isComplete) return;
     this.openedMs = host.nowMs();
     this.openedIndex = index;
-    this.recordOwn(index);
+    this.recordLocalHash(index);
     this.broadcast(index, true);
     this.compare(index);
   }
 
   /** Discards the peer's earlier reports, since it may have restarted with a different store. */
   peerUp(peer: NodeId): void {
-    for (const round of this.rounds.values()) round.delete(peer);
+    for (const round of this.reportsByIndex.values()) round.delete(peer);
   }
 
   receive(peer: NodeId, { index, hash, term, formatLevel, asks }: StateHashFrame): void {
-    if (this.isOver || !this.host.voters().includes(peer)) return;
-    const isKnown = this.rounds.get(index)?.has(this.host.nodeId) === true;
+    if (this.isStopped || !this.host.voters().includes(peer)) return;
+    const isKnown = this.reportsByIndex.get(index)?.has(this.host.nodeId) === true;
     this.record(index, peer, { hash, term, formatLevel });
     this.compare(index);
-    if (this.isOver || !this.rounds.has(index)) return;
+    if (this.isStopped || !this.reportsByIndex.has(index)) return;
     if (isKnown && asks) this.sendTo(peer, index, false);
     if (isKnown) return;
-    if (!this.unreportedRounds.includes(index)) this.unreportedRounds.push(index);
+    if (!this.unreportedIndexes.includes(index)) this.unreportedIndexes.push(index);
     this.applied(this.host.appliedIndex());
   }
 
   /** Called when everything through `index` is applied. Cheap when no round is waiting. */
   applied(index: LogIndex): void {
-    if (this.unreportedRounds.length === 0 || this.isOver) return;
-    const due = this.unreportedRounds.filter((open) => open <= index);
+    if (this.unreportedIndexes.length === 0 || this.isStopped) return;
+    const due = this.unreportedIndexes.filter((open) => open <= index);
     if (due.length === 0) return;
-    this.unreportedRounds = this.unreportedRounds.filter((open) => open > index);
+    this.unreportedIndexes = this.unreportedIndexes.filter((open) => open > index);
     for (const open of due) {
-      if (!this.recordOwn(open)) continue;
+      if (!this.recordLocalHash(open)) continue;
       // Broadcast before comparing: if this member stops as a result, the others know why.
       this.broadcast(open, false);
       this.compare(open);
@@ -118,12 +118,12 @@ export class HashComparison {
   }
 
   private sendTo(peer: NodeId, index: LogIndex, asks: boolean): void {
-    const own = this.rounds.get(index)?.get(this.host.nodeId);
+    const own = this.reportsByIndex.get(index)?.get(this.host.nodeId);
     if (own !== undefined) this.host.send(peer, { kind: 'stateHash', index, ...own, asks });
   }
 
   /** Returns false if the hash or term at `index` is no longer known. */
-  private recordOwn(index: LogIndex): boolean {
+  private recordLocalHash(index: LogIndex): boolean {
     const { host } = this;
     const hash = host.stateHashAt(index);
     const term = host.termAt(index);
@@ -133,24 +133,24 @@ export class HashComparison {
   }
 
   private record(index: LogIndex, node: NodeId, report: StateReport): void {
-    let round = this.rounds.get(index);
+    let round = this.reportsByIndex.get(index);
     if (round === undefined) {
-      if (this.rounds.size >= roundsMax) this.forgetOldest();
+      if (this.reportsByIndex.size >= roundsMax) this.forgetOldest();
       round = new Map();
-      this.rounds.set(index, round);
+      this.reportsByIndex.set(index, round);
     }
     round.set(node, report);
   }
 
   private forgetOldest(): void {
-    const oldest = Math.min(...this.rounds.keys());
-    this.rounds.delete(oldest);
-    this.unreportedRounds = this.unreportedRounds.filter((open) => open !== oldest);
+    const oldest = Math.min(...this.reportsByIndex.keys());
+    this.reportsByIndex.delete(oldest);
+    this.unreportedIndexes = this.unreportedIndexes.filter((open) => open !== oldest);
   }
 
   private compare(index: LogIndex): void {
     const { host } = this;
-    const round = this.rounds.get(index);
+    const round = this.reportsByIndex.get(index);
     const own = round?.get(host.nodeId);
     if (round === undefined || own === undefined) return;
     const reports = [...round].filter(([, { term, formatLevel }]) => {
@@ -163,22 +163,22 @@ export class HashComparison {
       return;
     }
     const difference = { index, hashes };
-    if ((this.current?.index ?? 0) < index) host.onDifference(difference);
-    this.current = difference;
+    if ((this.currentDifference?.index ?? 0) < index) host.onDifference(difference);
+    this.currentDifference = difference;
     const majority = hashes.find(([, hash]) => {
       return hashes.filter(([, other]) => other === hash).length > host.voters().length / 2;
     });
     if (majority === undefined || own.hash === majority[1]) return;
-    this.isOver = true;
+    this.isStopped = true;
     host.diverged(difference);
   }
 
   /** Drops all earlier rounds and clears the alarm. */
   private allAgree(index: LogIndex): void {
-    for (const older of [...this.rounds.keys()]) if (older < index) this.rounds.delete(older);
-    this.unreportedRounds = this.unreportedRounds.filter((open) => open >= index);
-    if (this.current === undefined || this.current.index > index) return;
-    this.current = undefined;
+    for (const older of [...this.reportsByIndex.keys()]) if (older < index) this.reportsByIndex.delete(older);
+    this.unreportedIndexes = this.unreportedIndexes.filter((open) => open >= index);
+    if (this.currentDifference === undefined || this.currentDifference.index > index) return;
+    this.currentDifference = undefined;
     this.host.onAgreement(index);
   }
 }

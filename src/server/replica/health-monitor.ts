@@ -48,8 +48,8 @@ type DiskState = 'normal' | 'slow' | 'hung';
 
 /** A member that has an inbound link but cannot be dialed. */
 interface UnreachablePeer {
-  readonly dialed: string;
-  readonly from: string;
+  readonly dialedAddress: string;
+  readonly remoteHost: string;
   readonly sinceMs: Millis;
   lastSeenMs: Millis;
   isReported: boolean;
@@ -57,17 +57,17 @@ interface UnreachablePeer {
 
 export class HealthMonitor {
   private readonly context: HealthMonitorContext;
-  private readonly noLeaderChanged: (description: string) => void;
-  private disk: DiskState = 'normal';
+  private readonly onNoLeaderReasonChanged: (description: string) => void;
+  private diskState: DiskState = 'normal';
   private readonly slowPeers = new Set<NodeId>();
   private leaderlessSinceMs: Millis | undefined;
-  private readonly unreachable = new Map<NodeId, UnreachablePeer>();
+  private readonly unreachablePeers = new Map<NodeId, UnreachablePeer>();
   private lastReport = { reason: '', atMs: -Infinity };
 
   /** `noLeaderChanged` passes the new explanation on to clients. */
   constructor(context: HealthMonitorContext, noLeaderChanged: (description: string) => void) {
     this.context = context;
-    this.noLeaderChanged = noLeaderChanged;
+    this.onNoLeaderReasonChanged = noLeaderChanged;
   }
 
   /** The current warnings. Empty if the member is healthy. */
@@ -75,12 +75,12 @@ export class HealthMonitor {
     const { raft } = this.context;
     const warnings: string[] = [];
     if (raft.leaderId === undefined) warnings.push(`no leader: ${this.noLeaderReason()}`);
-    if (this.disk !== 'normal') warnings.push(this.diskWarning());
+    if (this.diskState !== 'normal') warnings.push(this.diskWarning());
     for (const { peer, roundTripMs } of this.highLatencyPeers()) {
       warnings.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
     }
-    for (const [peer, { dialed, from, isReported }] of this.unreachable) {
-      if (isReported) warnings.push(`node ${peer} is unreachable at ${dialed}, but connects from ${from}`);
+    for (const [peer, { dialedAddress, remoteHost, isReported }] of this.unreachablePeers) {
+      if (isReported) warnings.push(`node ${peer} is unreachable at ${dialedAddress}, but connects from ${remoteHost}`);
     }
     return warnings.join('; ');
   }
@@ -91,7 +91,8 @@ export class HealthMonitor {
     const reasons: string[] = [];
     if (raft.isCatchingUp) reasons.push('this node is recovering from disk corruption and cannot be a candidate');
     const { busyMs } = this;
-    if (busyMs > this.slowMs) reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
+    if (busyMs > this.slowSyncThresholdMs)
+      reasons.push(`a sync of this node's disk has taken ${Math.round(busyMs)} ms so far`);
     for (const { nodeId: peer } of view.members) {
       if (peer === nodeId) continue;
       const response = raft.lastVoteResponse(peer);
@@ -110,7 +111,7 @@ export class HealthMonitor {
     this.checkLeader();
   }
 
-  private get slowMs(): Millis {
+  private get slowSyncThresholdMs(): Millis {
     return this.context.config.raft.electionTimeoutMsMin * slowSyncFraction;
   }
 
@@ -122,12 +123,12 @@ export class HealthMonitor {
 
   private checkDisk(): void {
     const { raft, env, config } = this.context;
-    const before = this.disk;
+    const before = this.diskState;
     const longestMs = Math.max(this.busyMs, raft.slowestSyncMs);
-    if (this.busyMs > config.raft.diskHungMs) this.disk = 'hung';
-    else this.disk = longestMs > this.slowMs ? 'slow' : 'normal';
-    if (this.disk === before) return;
-    switch (this.disk) {
+    if (this.busyMs > config.raft.diskHungMs) this.diskState = 'hung';
+    else this.diskState = longestMs > this.slowSyncThresholdMs ? 'slow' : 'normal';
+    if (this.diskState === before) return;
+    switch (this.diskState) {
       case 'hung':
         env.report({ kind: 'diskHung', forMs: Math.round(this.busyMs) });
         return;
@@ -138,12 +139,12 @@ export class HealthMonitor {
         env.report({ kind: 'diskQuick' });
         return;
       default:
-        assertNever(this.disk);
+        assertNever(this.diskState);
     }
   }
 
   private diskWarning(): string {
-    if (this.disk === 'hung') return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
+    if (this.diskState === 'hung') return `the disk is hung: a sync has taken ${Math.round(this.busyMs)} ms so far`;
     const longestMs = Math.max(this.busyMs, this.context.raft.slowestSyncMs);
     return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the CPU is busy`;
   }
@@ -175,25 +176,31 @@ export class HealthMonitor {
     const { env, peers, view } = this.context;
     const nowMs = env.clock.nowMs();
     for (const { nodeId: peer } of view.members) {
-      const from = peers.remoteHostOf(peer);
-      const dialed = view.addressOf(peer);
-      const known = this.unreachable.get(peer);
+      const remoteHost = peers.remoteHostOf(peer);
+      const dialedAddress = view.addressOf(peer);
+      const known = this.unreachablePeers.get(peer);
       // This node closes the inbound link of a peer that it cannot dial, and the peer reconnects. Such a short
       // gap does not mean that the peer is gone.
-      const isGone = from === undefined && nowMs - (known?.lastSeenMs ?? -Infinity) > handshakeTimeoutMs;
-      if (isGone || dialed === undefined || peers.isUp(peer)) {
-        this.unreachable.delete(peer);
+      const isGone = remoteHost === undefined && nowMs - (known?.lastSeenMs ?? -Infinity) > handshakeTimeoutMs;
+      if (isGone || dialedAddress === undefined || peers.isUp(peer)) {
+        this.unreachablePeers.delete(peer);
         continue;
       }
-      if (from === undefined) continue;
-      if (known?.dialed !== dialed || known.from !== from) {
-        this.unreachable.set(peer, { dialed, from, sinceMs: nowMs, lastSeenMs: nowMs, isReported: false });
+      if (remoteHost === undefined) continue;
+      if (known?.dialedAddress !== dialedAddress || known.remoteHost !== remoteHost) {
+        this.unreachablePeers.set(peer, {
+          dialedAddress,
+          remoteHost,
+          sinceMs: nowMs,
+          lastSeenMs: nowMs,
+          isReported: false,
+        });
         continue;
       }
       known.lastSeenMs = nowMs;
       if (!known.isReported && nowMs - known.sinceMs >= unreachableAfterMs) {
         known.isReported = true;
-        env.report({ kind: 'memberElsewhere', peer, dialed, from });
+        env.report({ kind: 'memberElsewhere', peer, dialed: dialedAddress, from: remoteHost });
       }
     }
   }
@@ -214,6 +221,6 @@ export class HealthMonitor {
     if (description === this.lastReport.reason) return;
     this.lastReport = { reason: description, atMs: nowMs };
     env.report({ kind: 'noLeader', forMs: Math.round(forMs), reasons: description });
-    this.noLeaderChanged(description);
+    this.onNoLeaderReasonChanged(description);
   }
 }

@@ -13,7 +13,7 @@ export const pinIdleMsMax: Millis = 600_000;
 /** All views expire when they have delayed a removal for this long without a break. */
 export const pinDelayMsMax: Millis = 6 * 3_600_000;
 
-interface Usage {
+interface PinUsage {
   readonly readCount: number;
   readonly sinceMs: Millis;
 }
@@ -21,45 +21,45 @@ interface Usage {
 export class HistoryPins {
   private readonly store: OrderedStore;
   private readonly clock: Clock;
-  private readonly unpinned: () => void;
+  private readonly onUnpinned: () => void;
   /** Views that wait for a pause between two write batches of the store. They pin nothing yet. */
-  private readonly requested = new Set<PinnedView>();
-  private readonly pinned = new Map<PinnedView, Usage>();
+  private readonly requestedViews = new Set<PinnedView>();
+  private readonly usageByPinnedView = new Map<PinnedView, PinUsage>();
   private delayingSinceMs: Millis | undefined;
 
   /** `unpinned` is called when the last pin has ended. */
   constructor(store: OrderedStore, clock: Clock, unpinned: () => void) {
     this.store = store;
     this.clock = clock;
-    this.unpinned = unpinned;
+    this.onUnpinned = unpinned;
   }
 
   get isPinned(): boolean {
-    return this.pinned.size > 0;
+    return this.usageByPinnedView.size > 0;
   }
 
   get hasRequests(): boolean {
-    return this.requested.size > 0;
+    return this.requestedViews.size > 0;
   }
 
   /** Requests a new view. Its reads wait until `captureNext` has pinned it. */
   request(tables: readonly ByteString[]): PinnedView {
     const view: PinnedView = new PinnedView(this.store, tables, () => {
-      this.requested.delete(view);
-      if (!this.pinned.delete(view) || this.isPinned) return;
+      this.requestedViews.delete(view);
+      if (!this.usageByPinnedView.delete(view) || this.isPinned) return;
       this.delayingSinceMs = undefined;
-      this.unpinned();
+      this.onUnpinned();
     });
-    this.requested.add(view);
+    this.requestedViews.add(view);
     return view;
   }
 
   /** Pins the oldest requested view. No batch may be in progress until `done`. */
   captureNext(done: () => void): void {
-    const [view] = this.requested;
+    const [view] = this.requestedViews;
     if (view === undefined) return done();
-    this.requested.delete(view);
-    this.pinned.set(view, { readCount: view.readCount, sinceMs: this.clock.nowMs() });
+    this.requestedViews.delete(view);
+    this.usageByPinnedView.set(view, { readCount: view.readCount, sinceMs: this.clock.nowMs() });
     view.capture(done);
   }
 
@@ -72,9 +72,9 @@ export class HistoryPins {
     const nowMs = this.clock.nowMs();
     this.delayingSinceMs ??= nowMs;
     const delayMs = nowMs - this.delayingSinceMs;
-    for (const [view, usage] of [...this.pinned]) {
+    for (const [view, usage] of [...this.usageByPinnedView]) {
       const { readCount } = view;
-      if (readCount !== usage.readCount) this.pinned.set(view, { readCount, sinceMs: nowMs });
+      if (readCount !== usage.readCount) this.usageByPinnedView.set(view, { readCount, sinceMs: nowMs });
       const idleMs = readCount === usage.readCount ? nowMs - usage.sinceMs : 0;
       const error = expiryError(isDiskLow, idleMs, delayMs);
       if (error !== undefined) view.expire(error);

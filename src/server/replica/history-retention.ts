@@ -14,13 +14,13 @@ export type HistoryState = Pick<
 >;
 
 /** Compact only once this much extra history has accumulated, because each compaction is a log entry. */
-const stepMs: Millis = 60_000;
+const compactionStepMs: Millis = 60_000;
 /**
- * History smaller than `largeBytes` is never compacted because of its size. A compaction triggered by size
- * must free at least `stepBytes`.
+ * History smaller than `largeHistoryBytes` is never compacted because of its size. A compaction triggered by size
+ * must free at least `compactionStepBytes`.
  */
-const largeBytes = 256 * mebibyte;
-const stepBytes = largeBytes / 4;
+const largeHistoryBytes = 256 * mebibyte;
+const compactionStepBytes = largeHistoryBytes / 4;
 
 /**
  * The revision to compact to, or `undefined` if none is due. `storeBytes` is called only when history is
@@ -35,12 +35,13 @@ export function revisionToCompact(
   const { revision, compactedRevision, supersededBytes } = state;
   const newestMax = revision - revisionsMin;
   const isOver =
-    (state.revisionTimeThrough(clusterTimeMs - keepMs - stepMs, newestMax)?.revision ?? 0) > compactedRevision;
+    (state.revisionTimeThrough(clusterTimeMs - keepMs - compactionStepMs, newestMax)?.revision ?? 0) >
+    compactedRevision;
   const old = isOver ? state.revisionTimeThrough(clusterTimeMs - keepMs, newestMax) : undefined;
   if (old !== undefined) return old.revision;
   const keptFrom = state.revisionTimeThrough(clusterTimeMs, compactedRevision)?.supersededBytes ?? 0;
   const historyBytes = supersededBytes - keptFrom;
-  if (historyBytes <= largeBytes || historyBytes <= storeBytes() / 2) return undefined;
+  if (historyBytes <= largeHistoryBytes || historyBytes <= storeBytes() / 2) return undefined;
   const recent = state.revisionTimeThrough(clusterTimeMs - kvLimits.sessionTtlMs, revision);
-  return recent !== undefined && recent.supersededBytes - keptFrom >= stepBytes ? recent.revision : undefined;
+  return recent !== undefined && recent.supersededBytes - keptFrom >= compactionStepBytes ? recent.revision : undefined;
 }

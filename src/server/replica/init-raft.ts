@@ -5,7 +5,7 @@ import { Raft } from '../../raft/raft.js';
 import type { RecoveredState } from '../../raft/types.js';
 import type { ReplicaDependencies } from './context.js';
 
-export interface CoreOptions extends Pick<
+export interface InitRaftOptions extends Pick<
   ReplicaDependencies,
   'env' | 'nodeId' | 'config' | 'bootstrap' | 'stateMachine' | 'view'
 > {
@@ -14,7 +14,7 @@ export interface CoreOptions extends Pick<
   readonly isCatchingUp: boolean;
 }
 
-export function initRaft(options: CoreOptions, seed: number): Raft {
+export function initRaft(options: InitRaftOptions, seed: number): Raft {
   const { env, nodeId, config, bootstrap, stateMachine, view, recovered, isCatchingUp } = options;
   const members = stateMachine.configuration;
   if (members !== undefined) view.apply(members);

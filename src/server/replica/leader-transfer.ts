@@ -7,7 +7,7 @@ export class LeaderTransferWait {
   private readonly timers: Timers;
   private readonly done: () => void;
   private readonly timer: TimerHandle;
-  private isOver = false;
+  private isFinished = false;
 
   /** `done` is called once: after `leadershipEnded`, or after `timeoutMs`. */
   constructor(timers: Timers, timeoutMs: Millis, done: () => void) {
@@ -22,8 +22,8 @@ export class LeaderTransferWait {
   }
 
   private finish(): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    if (this.isFinished) return;
+    this.isFinished = true;
     this.timers.clear(this.timer);
     this.done();
   }

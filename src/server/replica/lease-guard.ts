@@ -18,7 +18,7 @@ export interface LeaseContext {
 export class LeaseGuard {
   private readonly context: LeaseContext;
   /** Wall clock minus monotonic clock at the last comparison. */
-  private offsetMs: Millis;
+  private wallClockOffsetMs: Millis;
   private clocksComparedMs: Millis;
   private clockSteadySinceMs = -Infinity;
 
@@ -26,7 +26,7 @@ export class LeaseGuard {
     this.context = context;
     const { clock } = context.env;
     this.clocksComparedMs = clock.nowMs();
-    this.offsetMs = clock.wallMs() - this.clocksComparedMs;
+    this.wallClockOffsetMs = clock.wallMs() - this.clocksComparedMs;
   }
 
   /** Whether this node leads and no other node can have been elected yet. */
@@ -47,11 +47,11 @@ export class LeaseGuard {
     // No lease lasts longer than this.
     const windowMs = config.raft.electionTimeoutMsMin;
     const offsetMs = env.clock.wallMs() - nowMs;
-    const isSuspect = Math.abs(offsetMs - this.offsetMs) > windowMs * undetectedPauseFraction;
+    const isSuspect = Math.abs(offsetMs - this.wallClockOffsetMs) > windowMs * undetectedPauseFraction;
     // By then, any lease based on heartbeats from before the jump has expired.
     if (isSuspect) this.clockSteadySinceMs = nowMs + windowMs;
     if (isSuspect || nowMs - this.clocksComparedMs >= windowMs) {
-      this.offsetMs = offsetMs;
+      this.wallClockOffsetMs = offsetMs;
       this.clocksComparedMs = nowMs;
     }
     return nowMs;

@@ -20,10 +20,10 @@ export interface ReadBarrierContext {
 /** `beganMs` is the start time of the confirming round. */
 export type BarrierCallback = (beganMs: Millis) => void;
 
-interface Round {
+interface PendingReadIndex {
   readonly requestId: number;
   readonly beganMs: Millis;
-  readonly waiting: Set<BarrierCallback>;
+  readonly callbacks: Set<BarrierCallback>;
   /** Set once the round is confirmed: the index that must be applied locally. */
   readIndex: LogIndex | undefined;
 }
@@ -31,9 +31,9 @@ interface Round {
 export class ReadBarrier {
   private readonly context: ReadBarrierContext;
   private lastRequestId: number;
-  private round: Round | undefined;
+  private pendingReadIndex: PendingReadIndex | undefined;
   /** Callers that arrived after the current round began. */
-  private next = new Set<BarrierCallback>();
+  private queuedCallbacks = new Set<BarrierCallback>();
   private isHalted = false;
 
   /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
@@ -44,7 +44,7 @@ export class ReadBarrier {
 
   /** The index that the current round waits to see applied, or `undefined` if none is confirmed. */
   get awaitedIndex(): LogIndex | undefined {
-    return this.round?.readIndex;
+    return this.pendingReadIndex?.readIndex;
   }
 
   /**
@@ -53,66 +53,74 @@ export class ReadBarrier {
    */
   await(reached: BarrierCallback): () => void {
     if (this.isHalted) return () => undefined;
-    this.next.add(reached);
+    this.queuedCallbacks.add(reached);
     this.begin();
     return () => {
-      this.next.delete(reached);
-      this.round?.waiting.delete(reached);
+      this.queuedCallbacks.delete(reached);
+      this.pendingReadIndex?.callbacks.delete(reached);
     };
   }
 
   /** Retries a round that got no response. Call it periodically. */
   check(): void {
     const { env, config } = this.context;
-    const { round } = this;
+    const { pendingReadIndex } = this;
     const isLost =
-      round !== undefined &&
-      round.readIndex === undefined &&
-      env.clock.nowMs() - round.beganMs > config.raft.electionTimeoutMsMax;
-    if (isLost) this.requeue(round);
+      pendingReadIndex !== undefined &&
+      pendingReadIndex.readIndex === undefined &&
+      env.clock.nowMs() - pendingReadIndex.beganMs > config.raft.electionTimeoutMsMax;
+    if (isLost) this.requeue(pendingReadIndex);
     this.begin();
   }
 
   confirm(reads: readonly ConfirmedRead[]): void {
-    const { round } = this;
-    if (round === undefined) return;
-    for (const { requestId, readIndex } of reads) if (requestId === round.requestId) round.readIndex = readIndex;
+    const { pendingReadIndex } = this;
+    if (pendingReadIndex === undefined) return;
+    for (const { requestId, readIndex } of reads)
+      if (requestId === pendingReadIndex.requestId) pendingReadIndex.readIndex = readIndex;
     this.reached(this.context.stateMachine.appliedIndex);
   }
 
   fail(requestIds: readonly number[]): void {
-    const { round } = this;
-    if (round !== undefined && requestIds.includes(round.requestId)) this.requeue(round);
+    const { pendingReadIndex } = this;
+    if (pendingReadIndex !== undefined && requestIds.includes(pendingReadIndex.requestId))
+      this.requeue(pendingReadIndex);
   }
 
   /** Called when the state machine has applied `index`. */
   reached(index: LogIndex): void {
-    const { round } = this;
-    if (round?.readIndex === undefined || round.readIndex > index) return;
-    this.round = undefined;
-    for (const reached of round.waiting) reached(round.beganMs);
+    const { pendingReadIndex } = this;
+    if (pendingReadIndex?.readIndex === undefined || pendingReadIndex.readIndex > index) return;
+    this.pendingReadIndex = undefined;
+    for (const reached of pendingReadIndex.callbacks) reached(pendingReadIndex.beganMs);
     this.begin();
   }
 
   halt(): void {
     this.isHalted = true;
-    this.round = undefined;
-    this.next = new Set();
+    this.pendingReadIndex = undefined;
+    this.queuedCallbacks = new Set();
   }
 
   private begin(): void {
     const { env, raft, loop } = this.context;
-    const mayBegin = this.round === undefined && this.next.size > 0 && raft.leaderId !== undefined;
+    const mayBegin =
+      this.pendingReadIndex === undefined && this.queuedCallbacks.size > 0 && raft.leaderId !== undefined;
     if (!mayBegin || this.isHalted) return;
     const requestId = ++this.lastRequestId;
     // Set before the step, which may confirm the round synchronously.
-    this.round = { requestId, beganMs: env.clock.nowMs(), waiting: this.next, readIndex: undefined };
-    this.next = new Set();
+    this.pendingReadIndex = {
+      requestId,
+      beganMs: env.clock.nowMs(),
+      callbacks: this.queuedCallbacks,
+      readIndex: undefined,
+    };
+    this.queuedCallbacks = new Set();
     loop.step({ kind: 'readIndex', requestId });
   }
 
-  private requeue(round: Round): void {
-    this.round = undefined;
-    this.next = new Set([...round.waiting, ...this.next]);
+  private requeue(round: PendingReadIndex): void {
+    this.pendingReadIndex = undefined;
+    this.queuedCallbacks = new Set([...round.callbacks, ...this.queuedCallbacks]);
   }
 }

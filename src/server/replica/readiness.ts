@@ -29,7 +29,7 @@ export class Readiness {
   private isAwaiting = false;
   /** The start time of the newest completed round. */
   private lastRoundStartMs = -Infinity;
-  private readonly waiting = new Map<ReadinessCallback, TimerHandle>();
+  private readonly timersByCallback = new Map<ReadinessCallback, TimerHandle>();
   private isHalted = false;
 
   constructor(context: ReadinessContext, readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>) {
@@ -46,7 +46,7 @@ export class Readiness {
     else if (this.isFresh(this.lastRoundStartMs)) callback(undefined);
     else {
       // Register before starting the round, which may be confirmed synchronously.
-      this.waiting.set(
+      this.timersByCallback.set(
         callback,
         env.timers.set(this.windowMs, () => this.giveUp(callback)),
       );
@@ -80,12 +80,12 @@ export class Readiness {
       this.isAwaiting = false;
       this.lastRoundStartMs = beganMs;
       if (this.isFresh(beganMs)) this.notifyAll(this.lagReason);
-      else if (this.waiting.size > 0) this.awaitRound();
+      else if (this.timersByCallback.size > 0) this.awaitRound();
     });
   }
 
   private giveUp(callback: ReadinessCallback): void {
-    if (!this.waiting.delete(callback)) return;
+    if (!this.timersByCallback.delete(callback)) return;
     const { awaitedIndex } = this.readBarrier;
     callback(
       awaitedIndex === undefined
@@ -95,8 +95,8 @@ export class Readiness {
   }
 
   private notifyAll(reason: string | undefined): void {
-    const waiting = [...this.waiting];
-    this.waiting.clear();
+    const waiting = [...this.timersByCallback];
+    this.timersByCallback.clear();
     for (const [callback, timer] of waiting) {
       this.context.env.timers.clear(timer);
       callback(reason);

@@ -11,38 +11,38 @@ import type { LogIndex } from '../../raft/types.js';
 import { repairRequestIds } from '../../wire/peers/read-index-ids.js';
 import type { ReplicaContext } from './context.js';
 
-export interface RepairGateContext {
+export interface RepairCatchUpContext {
   readonly raft: Pick<Raft, 'appliedIndex' | 'durableIndex' | 'leaderId'>;
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
 }
 
-export class RepairGate {
-  private readonly context: RepairGateContext;
-  private readonly caughtUp: () => void;
+export class RepairCatchUp {
+  private readonly context: RepairCatchUpContext;
+  private readonly onCaughtUp: () => void;
   private lastRequestId: number;
   /** The id of the outstanding ReadIndex request. */
   private pendingRequestId: number | undefined;
   private readIndex: LogIndex | undefined;
-  private isOver = false;
+  private isCaughtUp = false;
 
   /**
    * `firstRequestId` is random, so that responses meant for an earlier process are ignored. `caughtUp` must
    * durably record that the log is complete before it returns.
    */
-  constructor(context: RepairGateContext, firstRequestId: number, caughtUp: () => void) {
+  constructor(context: RepairCatchUpContext, firstRequestId: number, caughtUp: () => void) {
     this.context = context;
-    this.caughtUp = caughtUp;
+    this.onCaughtUp = caughtUp;
     this.lastRequestId = repairRequestIds + firstRequestId;
   }
 
   /** Sends or retries the ReadIndex request, or finishes recovery. Call it periodically. */
   check(): void {
-    if (this.isOver) return;
+    if (this.isCaughtUp) return;
     const { raft, loop } = this.context;
     if (this.readIndex !== undefined) {
       if (raft.appliedIndex < this.readIndex || raft.durableIndex < this.readIndex) return;
-      this.isOver = true;
-      this.caughtUp();
+      this.isCaughtUp = true;
+      this.onCaughtUp();
       loop.step({ kind: 'caughtUp' });
     } else if (this.pendingRequestId === undefined && raft.leaderId !== undefined) {
       this.pendingRequestId = ++this.lastRequestId;

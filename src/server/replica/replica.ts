@@ -16,8 +16,8 @@ import type { StateHashFrame } from '../../wire/peers/frames.js';
 import { decodeEntryTimes } from '../../wire/commands/entry-codec.js';
 import type { SnapshotCursor, SnapshotResult } from '../../wire/snapshots/frames.js';
 import { Applier } from './applier.js';
-import { initRaft, type CoreOptions } from './init-raft.js';
-import { RepairGate } from './repair-gate.js';
+import { initRaft, type InitRaftOptions } from './init-raft.js';
+import { RepairCatchUp } from './repair-gate.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext, ReplicaDependencies } from './context.js';
 import { FreeSpace } from '../resources/free-space.js';
@@ -43,7 +43,7 @@ import { SnapshotSender } from '../snapshots/sender.js';
 import { StoreWriter } from './store-writer.js';
 import { HealthMonitor } from './health-monitor.js';
 
-export interface ReplicaOptions extends ReplicaDependencies, CoreOptions {
+export interface ReplicaOptions extends ReplicaDependencies, InitRaftOptions {
   /** Durably records that the log again holds everything this member may have acknowledged. */
   caughtUp(): void;
   /** Durably records the corruption, so that the next start knows of it. */
@@ -63,13 +63,13 @@ export class Replica implements LoopSink {
   private readonly writer: StoreWriter;
   private readonly services: ReplicaServices;
   private readonly clusterClock: ClusterClock;
-  private readonly lease: LeaseGuard;
+  private readonly leaseGuard: LeaseGuard;
   private readonly readBarrier: ReadBarrier;
   private tickTimer: TimerHandle | undefined;
   private readonly expiry: Expiry;
   private readonly retention: LogRetention;
-  private readonly hashes: HashComparison;
-  private readonly repairGate: RepairGate | undefined;
+  private readonly hashComparison: HashComparison;
+  private readonly repairCatchUp: RepairCatchUp | undefined;
   private readonly freeSpace: FreeSpace;
   private readonly quota: StoreQuota;
   private readonly rollbackDetector = new RollbackDetector();
@@ -102,7 +102,7 @@ export class Replica implements LoopSink {
     const { context } = this;
     options.view.setConfiguration(this.raft.configuration, this.raft.configurationIndex);
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
-    this.lease = new LeaseGuard(context);
+    this.leaseGuard = new LeaseGuard(context);
     this.observeTimestamps(options.recovered.log.recentEntries);
     this.freeSpace = new FreeSpace(env, options.wal, config.wal, options.store);
     this.quota = new StoreQuota(context, () => this.writer.flushSoon());
@@ -123,8 +123,8 @@ export class Replica implements LoopSink {
     this.expiry = new Expiry(context, this.clusterClock);
     this.sender = this.createSender();
     this.retention = new LogRetention(context, this.sender);
-    this.hashes = this.createHashComparison((error) => options.markCorruption(error));
-    this.repairGate = options.isCatchingUp ? this.createRepairGate(() => options.caughtUp()) : undefined;
+    this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
+    this.repairCatchUp = options.isCatchingUp ? this.createRepairCatchUp(() => options.caughtUp()) : undefined;
     this.armTick();
     this.quota.check();
     // An initial step makes the core hand out the entries that were committed but not applied before the
@@ -168,7 +168,7 @@ export class Replica implements LoopSink {
   }
 
   peerUp(peer: NodeId): void {
-    this.hashes.peerUp(peer);
+    this.hashComparison.peerUp(peer);
     this.loop.step({ kind: 'peerUp', peer });
   }
 
@@ -187,14 +187,14 @@ export class Replica implements LoopSink {
   }
 
   receiveStateHash(peer: NodeId, frame: StateHashFrame): void {
-    if (!this.halted) this.hashes.receive(peer, frame);
+    if (!this.halted) this.hashComparison.receive(peer, frame);
     // A member sends its hash for an index only after it has applied that index.
     if (!this.halted) this.services.peerApplied(peer, frame.index);
   }
 
   /** The newest unresolved state hash difference that this member has seen. */
   get hashDifference(): HashDifference | undefined {
-    return this.hashes.difference;
+    return this.hashComparison.difference;
   }
 
   /** Handles a response to an outgoing snapshot. Throws `PROTOCOL` for an invalid one. */
@@ -239,13 +239,13 @@ export class Replica implements LoopSink {
   }
 
   confirmReads(reads: readonly ConfirmedRead[]): void {
-    this.repairGate?.confirm(reads);
+    this.repairCatchUp?.confirm(reads);
     this.readBarrier.confirm(reads);
     this.services.confirmReads(reads.filter(({ requestId }) => requestId < repairRequestIds));
   }
 
   failReads(requestIds: readonly number[]): void {
-    this.repairGate?.fail(requestIds);
+    this.repairCatchUp?.fail(requestIds);
     this.readBarrier.fail(requestIds);
     this.services.failReads(requestIds.filter((requestId) => requestId < repairRequestIds));
   }
@@ -310,7 +310,7 @@ export class Replica implements LoopSink {
       quota,
       firstReadId,
       isLogBusy: () => this.loop.isLogBusy,
-      holdsLease: () => this.lease.isHeld(),
+      holdsLease: () => this.leaseGuard.isHeld(),
       acceptsWrites: () => this.raft.role === 'leader' && this.mayLead,
       notLeader: () => this.notLeader(),
     };
@@ -333,7 +333,7 @@ export class Replica implements LoopSink {
         this.writer.noteApplied();
         this.loop.step({ kind: 'applied', index });
         this.services.raftAdvanced();
-        this.hashes.applied(index);
+        this.hashComparison.applied(index);
       },
     });
   }
@@ -378,8 +378,8 @@ export class Replica implements LoopSink {
     this.services.dropWrites();
   }
 
-  private createRepairGate(caughtUp: () => void): RepairGate {
-    return new RepairGate(this.context, randomUint32(this.context.env.entropy) * 65_536, caughtUp);
+  private createRepairCatchUp(caughtUp: () => void): RepairCatchUp {
+    return new RepairCatchUp(this.context, randomUint32(this.context.env.entropy) * 65_536, caughtUp);
   }
 
   private createSender(): SnapshotSender {
@@ -434,7 +434,7 @@ export class Replica implements LoopSink {
     if (first === undefined) return;
     this.clusterClock.truncateFrom(first.index);
     for (const { index, kind, payload } of entries) {
-      if (kind === 'command') this.clusterClock.log(index, decodeEntryTimes(payload));
+      if (kind === 'command') this.clusterClock.recordAppended(index, decodeEntryTimes(payload));
     }
   }
 
@@ -450,18 +450,18 @@ export class Replica implements LoopSink {
   private tick(): void {
     assertOrder(this.raft, this.context.stateMachine);
     this.clusterClock.advance(this.raft.leaderContactMs);
-    this.clusterClock.settle(this.raft.commitIndex);
-    this.lease.check();
+    this.clusterClock.commitThrough(this.raft.commitIndex);
+    this.leaseGuard.check();
     this.freeSpace.check();
     if (this.raft.role === 'leader' && this.freeSpace.claimTransferAttempt()) this.transferOnLowDisk();
     this.quota.check();
     this.expiry.check();
     this.writer.checkPins(this.freeSpace.isDiskLow);
-    this.writer.remove();
+    this.writer.runBetweenFlushes();
     this.retention.check();
-    this.repairGate?.check();
+    this.repairCatchUp?.check();
     this.readBarrier.check();
-    this.hashes.tick();
+    this.hashComparison.tick();
     this.healthMonitor.check();
     this.services.tick();
   }

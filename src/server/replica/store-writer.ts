@@ -56,7 +56,7 @@ export class StoreWriter {
   private gcTimer: TimerHandle | undefined;
   private gcStartedMs: Millis = 0;
   /** Flush without delay until the store holds this index. */
-  private urgentIndex: LogIndex = 0;
+  private flushThroughIndex: LogIndex = 0;
 
   constructor(context: StoreWriterContext, host: StoreWriterHost) {
     this.context = context;
@@ -70,7 +70,7 @@ export class StoreWriter {
   /** Whether applying must wait for the store to catch up. */
   get isBehind(): boolean {
     const { stateMachine, config } = this.context;
-    return this.writing && stateMachine.activeBytes > flushBacklogFactor * config.store.groupBytesMax;
+    return this.writing && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
   }
 
   /**
@@ -88,14 +88,14 @@ export class StoreWriter {
   noteApplied(): void {
     if (this.halted || this.writing) return;
     const { stateMachine, config, env } = this.context;
-    const isUrgent = stateMachine.durableAppliedIndex < this.urgentIndex;
-    if (isUrgent || stateMachine.activeBytes >= config.store.groupBytesMax) this.write();
+    const isUrgent = stateMachine.durableAppliedIndex < this.flushThroughIndex;
+    if (isUrgent || stateMachine.activeMemtableBytes >= config.store.groupBytesMax) this.write();
     else this.timer ??= env.timers.set(config.store.groupIntervalMs, () => this.onInterval());
   }
 
   /** Flushes everything applied so far without waiting for the interval. */
   flushSoon(): void {
-    this.urgentIndex = this.context.stateMachine.appliedIndex;
+    this.flushThroughIndex = this.context.stateMachine.appliedIndex;
     this.noteApplied();
   }
 
@@ -105,7 +105,7 @@ export class StoreWriter {
    */
   openView(tables: readonly ByteString[]): StoreView {
     const view = this.pins.request(tables);
-    this.remove();
+    this.runBetweenFlushes();
     return view;
   }
 
@@ -132,7 +132,7 @@ export class StoreWriter {
   }
 
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
-  remove(): void {
+  runBetweenFlushes(): void {
     const { env, stateMachine } = this.context;
     if (!this.writing) this.startBetweenFlushes();
     if (this.isEnding || this.gcTimer !== undefined || !stateMachine.gc.isDue) return;
@@ -227,7 +227,7 @@ export class StoreWriter {
         this.context.fail(error);
         return;
       }
-      stateMachine.gc.written();
+      stateMachine.gc.onBatchWritten();
       // Use the shortest pause while a view waits for the GC batch, or while writes produce garbage faster than
       // it is removed. The store would otherwise grow without bound under a full write load.
       const isUrgent = this.pins.hasRequests || stateMachine.gc.isBehind;
@@ -235,7 +235,7 @@ export class StoreWriter {
       if (!this.isEnding) {
         this.gcTimer = env.timers.set(Math.max(pauseMs, gcPauseMsMin), () => {
           this.gcTimer = undefined;
-          this.remove();
+          this.runBetweenFlushes();
         });
       }
       this.afterBatch();

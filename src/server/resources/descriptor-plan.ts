@@ -10,7 +10,7 @@ import type { OpenFiles } from './open-files.js';
 export interface DescriptorNeeds {
   readonly openFiles: OpenFiles;
   /** The number of members other than this node. */
-  readonly otherMembers: number;
+  readonly peerCount: number;
   /** The configured client limit, which the plan may lower. */
   readonly clientsMax: number;
 }
@@ -58,19 +58,19 @@ const unauthenticatedMax = 1_024;
  */
 const mappedFilesMax = 450;
 /** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */
-const highLimit = 8_192;
+const highDescriptorLimit = 8_192;
 /** The open tables of two stores, less the 1,000 that LevelDB memory-maps. */
 const unmappedTablesMax = 2 * storeFilesMax - 1_000;
 /** LevelDB keeps at most this share of the limit open for tables, and opens the others for each read. */
 const tableShareMax = 1 / 5;
 
 /** Throws `CONFIG`, naming the required limit, if there are too few descriptors. */
-export function planDescriptors({ openFiles, otherMembers, clientsMax }: DescriptorNeeds): DescriptorPlan {
+export function planDescriptors({ openFiles, peerCount, clientsMax }: DescriptorNeeds): DescriptorPlan {
   const { limit, openCount = processDescriptors } = openFiles;
-  const membersMax = linksPerMember * otherMembers;
-  const hasHighLimit = limit >= highLimit;
+  const membersMax = linksPerMember * peerCount;
+  const hasHighLimit = limit >= highDescriptorLimit;
   const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableShareMax)) : 0;
-  const files = logDescriptors + otherMembers + storeDescriptors + tables + otherDescriptors;
+  const files = logDescriptors + peerCount + storeDescriptors + tables + otherDescriptors;
   const reserved = openCount + files + spareDescriptors + membersMax;
   const least = reserved + unauthenticatedMin + clientsMin;
   if (limit < least) {

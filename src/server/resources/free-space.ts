@@ -28,51 +28,51 @@ const transferIntervalMsMax = 300_000;
  */
 const spareSpaceFactor = 2;
 
-type Log = Pick<Wal, 'isOverQuota' | 'logBytes' | 'spareBytes' | 'setSpaceLow'>;
+type WalSpace = Pick<Wal, 'isOverQuota' | 'logBytes' | 'spareBytes' | 'setSpaceLow'>;
 
 export class FreeSpace {
   private readonly env: ServerEnv;
-  private readonly wal: Log;
+  private readonly wal: WalSpace;
   private readonly config: WalConfig;
-  private readonly disk: LowDisk;
+  private readonly lowDisk: LowDisk;
   private nextTransferMs: Millis = 0;
   private transferIntervalMs = transferIntervalMsMin;
 
-  constructor(env: ServerEnv, wal: Log, config: WalConfig, store: Pick<OrderedStore, 'reclaimSpace'> = {}) {
+  constructor(env: ServerEnv, wal: WalSpace, config: WalConfig, store: Pick<OrderedStore, 'reclaimSpace'> = {}) {
     this.env = env;
     this.wal = wal;
     this.config = config;
-    this.disk = new LowDisk({
+    this.lowDisk = new LowDisk({
       env,
       segmentBytes: config.segmentBytes,
       intervalMs: checkIntervalMs,
       spareBytes: () => wal.spareBytes,
       onChecked: (isLow, wasLow) => {
-        wal.setSpaceLow(this.disk.freeBytes - wal.spareBytes < spareSpaceFactor * this.disk.thresholdBytes);
-        if (isLow) store.reclaimSpace?.(this.disk.freeBytes - wal.spareBytes);
+        wal.setSpaceLow(this.lowDisk.freeBytes - wal.spareBytes < spareSpaceFactor * this.lowDisk.thresholdBytes);
+        if (isLow) store.reclaimSpace?.(this.lowDisk.freeBytes - wal.spareBytes);
         if (isLow !== wasLow) this.lowDiskChanged(isLow);
       },
     });
   }
 
   get isDiskLow(): boolean {
-    return this.disk.isLow;
+    return this.lowDisk.isLow;
   }
 
   /** Free disk space at the last check, including spare WAL segments; `Infinity` before the first check. */
   get freeBytes(): number {
-    return this.disk.freeBytes;
+    return this.lowDisk.freeBytes;
   }
 
   /** Why writes that add data are refused while this node leads; `undefined` when they are not. */
   get shortage(): string | undefined {
-    if (this.disk.isLow) return 'the disk is nearly full';
+    if (this.lowDisk.isLow) return 'the disk is nearly full';
     return this.wal.isOverQuota ? 'the log is at wal.quotaBytes or low on disk space' : undefined;
   }
 
   /** Checks free space if a check is due. Called once per heartbeat. */
   check(): void {
-    this.disk.check();
+    this.lowDisk.check();
   }
 
   /**
@@ -81,7 +81,7 @@ export class FreeSpace {
    */
   claimTransferAttempt(): boolean {
     const nowMs = this.env.clock.nowMs();
-    if (!this.disk.isLow || nowMs < this.nextTransferMs) return false;
+    if (!this.lowDisk.isLow || nowMs < this.nextTransferMs) return false;
     this.nextTransferMs = nowMs + this.transferIntervalMs;
     this.transferIntervalMs = Math.min(2 * this.transferIntervalMs, transferIntervalMsMax);
     return true;
@@ -89,7 +89,7 @@ export class FreeSpace {
 
   /** Returns `NO_SPACE` if the write must be rejected; otherwise `undefined`. */
   checkWrite(command: ClientCommand): KvorumError | undefined {
-    const { isLow } = this.disk;
+    const { isLow } = this.lowDisk;
     if (!isLow && !this.wal.isOverQuota) return undefined;
     const { operation } = command;
     if (!operationRules[operation.kind].growsStore(operation) && this.hasSpaceToDelete()) return undefined;
@@ -101,14 +101,14 @@ export class FreeSpace {
 
   private lowDiskChanged(isLow: boolean): void {
     this.transferIntervalMs = transferIntervalMsMin;
-    const { freeBytes } = this.disk;
+    const { freeBytes } = this.lowDisk;
     this.env.report({ kind: isLow ? 'diskNearlyFull' : 'diskHasRoom', freeBytes });
   }
 
   /** Whether the log can still take writes that add no data to the store. */
   hasSpaceToDelete(): boolean {
     const { quotaBytes, segmentBytes } = this.config;
-    if (this.disk.freeBytes < diskFullSegments * segmentBytes) return false;
+    if (this.lowDisk.freeBytes < diskFullSegments * segmentBytes) return false;
     return this.wal.logBytes < quotaBytes * (1 + quotaSlackFraction);
   }
 }

@@ -16,7 +16,7 @@ const heapGrowingPercent = 200;
  * Affects the whole process, so call it only in a process dedicated to a node. A value set in `nodeFlags`,
  * the command line of `node`, takes precedence.
  */
-export function steadyHeapGrowth(nodeFlags: readonly string[]): void {
+export function limitHeapGrowth(nodeFlags: readonly string[]): void {
   if (nodeFlags.some((flag) => /^--heap[-_]growing[-_]percent\b/.test(flag))) return;
   setFlagsFromString(`--heap-growing-percent=${heapGrowingPercent}`);
 }

@@ -24,7 +24,7 @@ export interface LowDiskOptions {
 export class LowDisk {
   readonly thresholdBytes: number;
   private readonly options: LowDiskOptions;
-  private free = Infinity;
+  private lastFreeBytes = Infinity;
   private low = false;
   private isChecking = false;
   private checkedMs = -Infinity;
@@ -40,7 +40,7 @@ export class LowDisk {
 
   /** Free disk space at the last check, including spare WAL segments; `Infinity` before the first check. */
   get freeBytes(): number {
-    return this.free;
+    return this.lastFreeBytes;
   }
 
   /** Checks free space if a check is due. */
@@ -54,8 +54,8 @@ export class LowDisk {
       // A failed check does not mean a full disk. If it is full, the next write reports that.
       if (error !== undefined) return;
       const wasLow = this.low;
-      this.free = freeBytes + (spareBytes?.() ?? 0);
-      this.low = this.free < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
+      this.lastFreeBytes = freeBytes + (spareBytes?.() ?? 0);
+      this.low = this.lastFreeBytes < this.thresholdBytes * (wasLow ? recoveredFactor : 1);
       onChecked(this.low, wasLow);
     });
   }

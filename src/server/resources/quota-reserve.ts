@@ -13,7 +13,7 @@ const leasedBytesMax = 1_024;
  * The part of the reserve that each kind of write may fill. A kind cannot use up the space of those below it,
  * which are closer to freeing data.
  */
-const shares = {
+const reserveShareByWriteKind = {
   /** Any write that is admitted below the quota. */
   ordinary: 0.5,
   /** Records the progress of claimed work, such as a step of a saga. */
@@ -24,19 +24,19 @@ const shares = {
   move: 1,
 } as const;
 
-export type WriteKind = keyof typeof shares;
+export type WriteKind = keyof typeof reserveShareByWriteKind;
 
 export function reserveBytes(quotaBytes: number): number {
   return Math.max(reserveBytesMin, Math.floor(quotaBytes * reserveFraction));
 }
 
-export function classifyWrite({ bytes, deletes, isLeased, isFenced }: Growth): WriteKind {
-  if (bytes <= 0 || deletes) return 'move';
+export function classifyWrite({ bytes, hasDeletes, isLeased, isFenced }: Growth): WriteKind {
+  if (bytes <= 0 || hasDeletes) return 'move';
   if (isLeased && bytes <= leasedBytesMax) return 'leased';
   return isFenced ? 'fenced' : 'ordinary';
 }
 
 /** The bytes of the reserve that writes of this kind may fill. */
 export function reserveBytesFor(kind: WriteKind, quotaBytes: number): number {
-  return Math.floor(shares[kind] * reserveBytes(quotaBytes));
+  return Math.floor(reserveShareByWriteKind[kind] * reserveBytes(quotaBytes));
 }

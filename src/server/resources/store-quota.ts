@@ -8,7 +8,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand, PutOperation, TransactionOperation } from '../../kv/commands.js';
 import { estimateGrowth, growthBound, type GrowthSource } from '../../kv/growth.js';
 import { operationRules } from '../../kv/operations/index.js';
-import type { Pace, StateMachine } from '../../kv/state-machine.js';
+import type { Throttle, StateMachine } from '../../kv/state-machine.js';
 import type { QuotaUsage } from '../../wire/clients/status.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { ServerEnv } from '../events.js';
@@ -33,7 +33,7 @@ const eventKinds = {
 /** The pause between two slices of the measurement. A slice takes about as long as this pause. */
 const pauseMs: Millis = 1;
 /** How many leases a full store may gain. Workers and lock holders need one each. */
-const reservedLeases = 1_024;
+const reservedLeaseCount = 1_024;
 
 export function quotaLevel(usage: QuotaUsage | undefined): QuotaLevel {
   if (usage === undefined || usage.dataBytes < usage.warningBytes) return 'normal';
@@ -46,16 +46,16 @@ function describeShortage(dataBytes: number, quotaBytes: number): string {
 
 export class StoreQuota {
   private readonly context: StoreQuotaContext;
-  private readonly measured: () => void;
+  private readonly onMeasured: () => void;
   /**
    * The reserve lies above this size. It is the quota, unless the data exceeded quota and reserve when the
    * term began, as after the quota was lowered. It then follows the data down to the quota.
    */
-  private baseBytes: number | undefined;
+  private reserveStartBytes: number | undefined;
   /** The number of leases when the store was last below its quota, or when the term began. */
-  private baseLeases = 0;
+  private baselineLeaseCount = 0;
   /** The term of both bases. An earlier leader may have had a higher quota, so each term sets them anew. */
-  private baseTerm: number | undefined;
+  private baselineTerm: number | undefined;
   private reportedLevel: QuotaLevel = 'normal';
   private isMeasuring = false;
   private isHalted = false;
@@ -63,7 +63,7 @@ export class StoreQuota {
   /** `measured` is called when a scan has found the size, which should then be saved. */
   constructor(context: StoreQuotaContext, measured: () => void) {
     this.context = context;
-    this.measured = measured;
+    this.onMeasured = measured;
   }
 
   /** `undefined` if there is no quota, or the data has not been measured yet. */
@@ -87,7 +87,7 @@ export class StoreQuota {
     if (config.store.quotaBytes > 0 && stateMachine.dataBytes === undefined) this.measure();
     const { usage } = this;
     const level = quotaLevel(usage);
-    if (usage !== undefined) this.updateBase(usage);
+    if (usage !== undefined) this.updateBaseline(usage);
     if (usage === undefined || level === this.reportedLevel) return;
     this.reportedLevel = level;
     env.report({ kind: eventKinds[level], dataBytes: usage.dataBytes, quotaBytes: usage.quotaBytes });
@@ -112,9 +112,11 @@ export class StoreQuota {
         : this.checkGrowth(operation, pendingBytes, usage);
     }
     if (usage === undefined) return undefined;
-    this.updateBase(usage);
-    const hasLeases = stateMachine.tableSize('leases') < this.baseLeases + reservedLeases;
-    return hasLeases ? undefined : this.noSpace(`, and the ${reservedLeases} leases of its reserve are in use`);
+    this.updateBaseline(usage);
+    const hasLeases = stateMachine.tableSize('leases') < this.baselineLeaseCount + reservedLeaseCount;
+    return hasLeases
+      ? undefined
+      : this.noSpaceError(`, and the ${reservedLeaseCount} leases of its reserve are in use`);
   }
 
   halt(): void {
@@ -127,18 +129,18 @@ export class StoreQuota {
     usage: QuotaUsage,
   ): KvorumError | undefined {
     const { dataBytes, quotaBytes } = usage;
-    const baseBytes = this.updateBase(usage);
+    const baseBytes = this.updateBaseline(usage);
     // The bound holds whatever the pending writes do, so only the bound may admit a write beside them.
     const boundBytes = dataBytes + pendingBytes + growthBound(operation);
     const isBelow = dataBytes < quotaBytes;
     if (isBelow && boundBytes <= quotaBytes + reserveBytesFor('ordinary', quotaBytes)) return undefined;
     const growth = estimateGrowth(operation, this.context.stateMachine);
     const kind = classifyWrite(growth);
-    if (kind === 'ordinary' && !isBelow) return this.noSpace('');
+    if (kind === 'ordinary' && !isBelow) return this.noSpaceError('');
     const limitBytes = baseBytes + reserveBytesFor(kind, quotaBytes);
     if (boundBytes <= limitBytes) return undefined;
     if (growth.worstCaseBytes > Math.max(0, limitBytes - dataBytes)) {
-      return this.noSpace(`, and a write of ${growth.worstCaseBytes} more bytes does not fit in its reserve`);
+      return this.noSpaceError(`, and a write of ${growth.worstCaseBytes} more bytes does not fit in its reserve`);
     }
     // The estimate counts the keys that the write replaces, and a pending write may count the same keys.
     if (pendingBytes === 0) return undefined;
@@ -159,18 +161,18 @@ export class StoreQuota {
     return new KvorumError('UNAVAILABLE', 'the leader is measuring its data for store.quotaBytes; retry');
   }
 
-  private updateBase({ dataBytes, quotaBytes }: QuotaUsage): number {
+  private updateBaseline({ dataBytes, quotaBytes }: QuotaUsage): number {
     const { stateMachine } = this.context;
-    const isNewTerm = this.baseTerm !== stateMachine.appliedTerm;
-    this.baseTerm = stateMachine.appliedTerm;
-    if (isNewTerm) this.baseBytes = undefined;
-    if (isNewTerm || dataBytes < quotaBytes) this.baseLeases = stateMachine.tableSize('leases');
-    this.baseBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
-    this.baseBytes = Math.max(quotaBytes, Math.min(this.baseBytes, dataBytes));
-    return this.baseBytes;
+    const isNewTerm = this.baselineTerm !== stateMachine.appliedTerm;
+    this.baselineTerm = stateMachine.appliedTerm;
+    if (isNewTerm) this.reserveStartBytes = undefined;
+    if (isNewTerm || dataBytes < quotaBytes) this.baselineLeaseCount = stateMachine.tableSize('leases');
+    this.reserveStartBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
+    this.reserveStartBytes = Math.max(quotaBytes, Math.min(this.reserveStartBytes, dataBytes));
+    return this.reserveStartBytes;
   }
 
-  private noSpace(detail: string): KvorumError {
+  private noSpaceError(detail: string): KvorumError {
     const { config, stateMachine } = this.context;
     const reason = describeShortage(stateMachine.dataBytes ?? 0, config.store.quotaBytes);
     return new KvorumError('NO_SPACE', `${reason}${detail}; delete keys, or raise the quota`);
@@ -180,7 +182,7 @@ export class StoreQuota {
     if (this.isMeasuring) return;
     this.isMeasuring = true;
     const { env, stateMachine } = this.context;
-    const pace: Pace = (proceed) =>
+    const pace: Throttle = (proceed) =>
       void env.timers.set(pauseMs, () =>
         proceed(this.isHalted ? new KvorumError('ABORTED', 'the replica has stopped') : undefined),
       );
@@ -188,7 +190,7 @@ export class StoreQuota {
       // After any other error, such as a compaction during the scan, the next check starts again.
       this.isMeasuring = false;
       if (this.isHalted) return;
-      if (error === undefined) this.measured();
+      if (error === undefined) this.onMeasured();
       else if (KvorumError.is(error, 'CORRUPT')) this.context.fail(error);
     });
   }

@@ -51,21 +51,21 @@ export interface ScrubStats {
 /** A client that waits for the result of a scrub. Only the newest report is kept for it. */
 class Subscriber {
   readonly out: StreamSink;
-  private pending: ScrubReport | undefined;
+  private pendingReport: ScrubReport | undefined;
 
   constructor(out: StreamSink) {
     this.out = out;
   }
 
   send(report: ScrubReport): void {
-    this.pending = report;
+    this.pendingReport = report;
     this.out.wake();
   }
 
   next(): Uint8Array | undefined {
-    const report = this.pending;
+    const report = this.pendingReport;
     if (report === undefined) return undefined;
-    this.pending = undefined;
+    this.pendingReport = undefined;
     if (report.state === 'intact' || report.state === 'corrupt') this.out.end('OK', '');
     return encodeScrubReport(report);
   }
@@ -79,7 +79,7 @@ export class Scrubber implements StreamTopic {
    * Subscribers that wait for the next scrub, since the running one may have passed a file that changed
    * before their request.
    */
-  private readonly waiting = new Set<Subscriber>();
+  private readonly nextScrubSubscribers = new Set<Subscriber>();
   private scheduleTimer: TimerHandle | undefined;
   private pauseTimer: TimerHandle | undefined;
   private reportTimer: TimerHandle | undefined;
@@ -115,12 +115,12 @@ export class Scrubber implements StreamTopic {
   open(argument: Uint8Array, out: StreamSink): StreamSource {
     if (argument.length > 0) throw new KvorumError('UNSUPPORTED', 'this node does not support scrub options');
     const subscriber = new Subscriber(out);
-    this.waiting.add(subscriber);
+    this.nextScrubSubscribers.add(subscriber);
     if (this.subscribers === undefined) void this.run();
     this.sendProgress(subscriber);
     return {
       next: () => subscriber.next(),
-      close: () => void (this.waiting.delete(subscriber) || this.subscribers?.delete(subscriber)),
+      close: () => void (this.nextScrubSubscribers.delete(subscriber) || this.subscribers?.delete(subscriber)),
     };
   }
 
@@ -135,8 +135,8 @@ export class Scrubber implements StreamTopic {
 
   private async run(): Promise<void> {
     const { clock, config, report } = this.options;
-    const subscribers = new Set(this.waiting);
-    this.waiting.clear();
+    const subscribers = new Set(this.nextScrubSubscribers);
+    this.nextScrubSubscribers.clear();
     this.subscribers = subscribers;
     this.runBytes = 0;
     this.clear(this.scheduleTimer);
@@ -162,13 +162,14 @@ export class Scrubber implements StreamTopic {
       this.subscribers = undefined;
       this.clear(this.reportTimer);
     }
-    if (this.waiting.size > 0) void this.run();
+    if (this.nextScrubSubscribers.size > 0) void this.run();
     else this.schedule(delayMs);
   }
 
   private failNode(corruption: KvorumError): void {
     const { message: problem } = corruption;
-    for (const subscriber of this.waiting) subscriber.send({ state: 'corrupt', verifiedBytes: 0, problem });
+    for (const subscriber of this.nextScrubSubscribers)
+      subscriber.send({ state: 'corrupt', verifiedBytes: 0, problem });
     this.options.report({ kind: 'scrubFoundCorruption', problem });
     this.options.fail(corruption);
   }
@@ -207,13 +208,14 @@ export class Scrubber implements StreamTopic {
 
   private reportPeriodically(): void {
     this.reportTimer = this.options.timers.set(reportIntervalMs, () => {
-      for (const subscriber of [...(this.subscribers ?? []), ...this.waiting]) this.sendProgress(subscriber);
+      for (const subscriber of [...(this.subscribers ?? []), ...this.nextScrubSubscribers])
+        this.sendProgress(subscriber);
       this.reportPeriodically();
     });
   }
 
   private sendProgress(subscriber: Subscriber): void {
-    const state = this.waiting.has(subscriber) ? 'waiting' : 'running';
+    const state = this.nextScrubSubscribers.has(subscriber) ? 'waiting' : 'running';
     subscriber.send({ state, verifiedBytes: this.runBytes, problem: '' });
   }
 

@@ -50,7 +50,7 @@ export interface OutgoingOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   /** If the view lags the store by more entries than this, the snapshot continues on a newer view. */
-  readonly viewEntriesMax: number;
+  readonly viewLagEntriesMax: number;
   /** Bytes of keys and values per chunk. A single larger record is allowed. */
   readonly chunkBytesMax: number;
   /** Opens a view with all tables and at least what is durable now. May throw a `KvorumError`. */
@@ -83,24 +83,24 @@ export class OutgoingSnapshot {
   /** The reader of the view that will replace the current one. */
   private nextReader: SnapshotReader | undefined;
   /** The state of the newest view. */
-  private applied: ViewState | undefined;
+  private viewState: ViewState | undefined;
   private viewIndex = 0;
-  private views = 0;
+  private viewCount = 0;
   /** How many entries the previous view lagged the store when its history had been sent. */
-  private lag = Infinity;
+  private viewLagEntries = Infinity;
   private part: SnapshotPart = 'history';
   /** History through this position is already in chunks or at the receiver. */
   private position: HistoryPosition = { revision: 0, sub: 0 };
   /** The next chunk, built but not sent yet. */
-  private ready: readonly StoreRecord[] | undefined;
-  private sent = 0;
-  private acknowledged = 0;
+  private nextChunk: readonly StoreRecord[] | undefined;
+  private chunksSent = 0;
+  private chunksAcknowledged = 0;
   private isFilling = false;
   /** The applied index when the last page was read. */
   private lastReadIndex = 0;
   private stallTimer: TimerHandle | undefined;
   /** Nothing is sent while this timer runs. */
-  private pause: TimerHandle | undefined;
+  private pauseTimer: TimerHandle | undefined;
   private sentBytes = 0;
 
   constructor(options: OutgoingOptions) {
@@ -120,7 +120,7 @@ export class OutgoingSnapshot {
 
   /** Bytes of keys and values read but not sent yet. */
   get bytesHeld(): number {
-    return (this.reader?.bytesHeld ?? 0) + recordsBytes(this.ready ?? []);
+    return (this.reader?.bytesHeld ?? 0) + recordsBytes(this.nextChunk ?? []);
   }
 
   start(): void {
@@ -133,8 +133,8 @@ export class OutgoingSnapshot {
     this.state = 'done';
     this.reader?.close();
     this.nextReader?.close();
-    this.ready = undefined;
-    for (const timer of [this.stallTimer, this.pause]) {
+    this.nextChunk = undefined;
+    for (const timer of [this.stallTimer, this.pauseTimer]) {
       if (timer !== undefined) this.options.timers.clear(timer);
     }
   }
@@ -160,22 +160,22 @@ export class OutgoingSnapshot {
       });
       return;
     }
-    const isEnd = this.part === 'end' && this.ready === undefined && sequence === this.sent;
-    if (sequence !== this.acknowledged + 1 || sequence > this.sent || isEnd !== (state === 'staged')) {
+    const isEnd = this.part === 'end' && this.nextChunk === undefined && sequence === this.chunksSent;
+    if (sequence !== this.chunksAcknowledged + 1 || sequence > this.chunksSent || isEnd !== (state === 'staged')) {
       throw this.protocolError(
-        `unexpected state ${state} for chunk ${sequence} (${this.sent} sent, ${this.acknowledged} acknowledged)`,
+        `unexpected state ${state} for chunk ${sequence} (${this.chunksSent} sent, ${this.chunksAcknowledged} acknowledged)`,
       );
     }
-    this.acknowledged = sequence;
+    this.chunksAcknowledged = sequence;
     this.resetStallTimer();
     if (isEnd) this.end({ installed: true, refused: false, unreadable: false, reason: '' });
     else this.pump();
   }
 
   private offer(): void {
-    if (this.applied === undefined) return;
-    const { appliedIndex, term: appliedTerm, revision, formatLevel } = this.applied.applied;
-    const { startedThrough, doneThrough } = this.applied.gcProgress;
+    if (this.viewState === undefined) return;
+    const { appliedIndex, term: appliedTerm, revision, formatLevel } = this.viewState.applied;
+    const { startedThroughRevision, doneThroughRevision } = this.viewState.gcProgress;
     const { sendingId } = this;
     this.state = 'offered';
     const isSent = this.options.send({
@@ -185,8 +185,8 @@ export class OutgoingSnapshot {
       appliedTerm,
       revision,
       formatLevel,
-      removalBegun: startedThrough === 0 ? undefined : startedThrough,
-      removalDone: startedThrough === 0 ? undefined : doneThrough,
+      removalBegun: startedThroughRevision === 0 ? undefined : startedThroughRevision,
+      removalDone: startedThroughRevision === 0 ? undefined : doneThroughRevision,
     });
     if (!isSent) this.retryLater(() => this.offer());
   }
@@ -197,7 +197,7 @@ export class OutgoingSnapshot {
    * store will catch up soon.
    */
   private startWhenCaughtUp(): void {
-    const revision = this.applied?.applied.revision ?? 0;
+    const revision = this.viewState?.applied.revision ?? 0;
     if (this.position.revision <= revision) {
       this.reader?.beginHistory(this.position);
       this.state = 'sending';
@@ -211,9 +211,9 @@ export class OutgoingSnapshot {
 
   /** Fills the window, and prepares one more chunk. */
   private pump(): void {
-    while (this.state === 'sending' && !this.isFilling && this.pause === undefined) {
-      if (this.ready === undefined && !this.prepareChunk()) return;
-      if (this.sent - this.acknowledged >= windowChunks || !this.sendReady()) return;
+    while (this.state === 'sending' && !this.isFilling && this.pauseTimer === undefined) {
+      if (this.nextChunk === undefined && !this.prepareChunk()) return;
+      if (this.chunksSent - this.chunksAcknowledged >= windowChunks || !this.sendReady()) return;
     }
   }
 
@@ -230,7 +230,7 @@ export class OutgoingSnapshot {
       return false;
     }
     if (taken !== 'end') {
-      this.ready = taken;
+      this.nextChunk = taken;
       const last = taken.at(-1);
       if (this.part === 'history' && last !== undefined) this.position = parseHistoryKey(last.key) ?? this.position;
       return true;
@@ -238,8 +238,8 @@ export class OutgoingSnapshot {
     if (this.part === 'history') {
       const lag = this.options.durableAppliedIndex() - this.viewIndex;
       // The lag shrinks with each view, unless writes outpace the transfer. In that case finish on this view.
-      if (lag > this.options.viewEntriesMax && lag < this.lag && this.views < viewsMax) {
-        this.lag = lag;
+      if (lag > this.options.viewLagEntriesMax && lag < this.viewLagEntries && this.viewCount < viewsMax) {
+        this.viewLagEntries = lag;
         this.continueOnNewView();
         return false;
       }
@@ -247,24 +247,24 @@ export class OutgoingSnapshot {
       reader.beginTables();
       return this.prepareChunk();
     }
-    if (this.applied === undefined) return false;
+    if (this.viewState === undefined) return false;
     this.part = 'end';
-    this.ready = [this.applied.record];
+    this.nextChunk = [this.viewState.record];
     return true;
   }
 
   private sendReady(): boolean {
-    const records = this.ready ?? [];
+    const records = this.nextChunk ?? [];
     const { sendingId, part } = this;
-    const sequence = this.sent + 1;
+    const sequence = this.chunksSent + 1;
     const hash = hashChunk(part, sequence, records);
     if (!this.options.send({ kind: 'snapshotChunk', sendingId, sequence, part, records, hash })) {
       this.retryLater(() => this.pump());
       return false;
     }
-    this.sent = sequence;
+    this.chunksSent = sequence;
     this.sentBytes += recordsBytes(records);
-    this.ready = undefined;
+    this.nextChunk = undefined;
     return true;
   }
 
@@ -310,7 +310,7 @@ export class OutgoingSnapshot {
     then: () => void,
     compacted = (): void => this.fail('history was compacted during the transfer'),
   ): void {
-    this.views++;
+    this.viewCount++;
     // Entries after the current view stay pinned until the new view replaces it.
     if (this.reader === undefined) this.viewIndex = this.options.durableAppliedIndex();
     let view: StoreView;
@@ -328,19 +328,19 @@ export class OutgoingSnapshot {
       if (this.state === 'done') return;
       if (found === undefined) return this.failRead(error);
       this.nextReader = undefined;
-      const before = this.applied?.gcProgress ?? found.gcProgress;
+      const before = this.viewState?.gcProgress ?? found.gcProgress;
       // Compacted history was removed between the two views, so the receiver may lack records that only the
       // first view had. The next offer informs the receiver that history was removed.
       if (
-        found.gcProgress.startedThrough !== before.startedThrough ||
-        found.gcProgress.doneThrough !== before.doneThrough
+        found.gcProgress.startedThroughRevision !== before.startedThroughRevision ||
+        found.gcProgress.doneThroughRevision !== before.doneThroughRevision
       ) {
         reader.close();
         return compacted();
       }
       this.reader?.close();
       this.reader = reader;
-      this.applied = found;
+      this.viewState = found;
       this.viewIndex = found.applied.appliedIndex;
       this.resetStallTimer();
       then();
@@ -352,8 +352,8 @@ export class OutgoingSnapshot {
   }
 
   private pauseFor(ms: Millis, then: () => void): void {
-    this.pause = this.options.timers.set(ms, () => {
-      this.pause = undefined;
+    this.pauseTimer = this.options.timers.set(ms, () => {
+      this.pauseTimer = undefined;
       if (this.state !== 'done') then();
     });
   }

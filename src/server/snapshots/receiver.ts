@@ -6,7 +6,7 @@
 import { assertNever, defined } from '../../base/assert.js';
 import type { Clock, Done, Millis, NodeId, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Software } from '../../kv/format-level.js';
+import type { FormatSupport } from '../../kv/format-level.js';
 import type { SnapshotEnd, SnapshotWriter } from '../../kv/snapshot/writer.js';
 import { recordsBytes, type StoreOperation, type Stores } from '../../kv/store.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
@@ -27,7 +27,7 @@ export interface StagedSnapshot {
 export interface SnapshotReceiverOptions {
   readonly stores: Stores;
   /** Snapshots of a format level that this software does not support are rejected. */
-  readonly software: Software;
+  readonly software: FormatSupport;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly report: Report<NodeEvent>;
@@ -42,7 +42,7 @@ export interface SnapshotReceiverOptions {
    * Hands a complete snapshot's store to the caller. Offers are rejected until `released` is called. Call it
    * after installing or removing the store, when `stagingName` returns a new name.
    */
-  staged(snapshot: StagedSnapshot, released: () => void): void;
+  onStaged(snapshot: StagedSnapshot, released: () => void): void;
 }
 
 /** A staging store that receives nothing for this long is removed. */
@@ -57,7 +57,7 @@ const noSpaceMessage = 'the disk is nearly full';
  */
 const batchChunksMax = 8;
 
-interface Incoming {
+interface IncomingSnapshot {
   readonly peer: NodeId;
   readonly offer: SnapshotOffer;
   /**
@@ -66,9 +66,9 @@ interface Incoming {
    */
   isReady: boolean;
   /** The sequence number of the next expected chunk. */
-  next: number;
+  nextSequence: number;
   /** The sequence number of the last acknowledged chunk. */
-  acknowledged: number;
+  ackedSequence: number;
   /** Chunks received but not durable yet. The first ones may be in the current write batch. */
   readonly queue: SnapshotChunk[];
 }
@@ -76,19 +76,19 @@ interface Incoming {
 export class SnapshotReceiver {
   private readonly options: SnapshotReceiverOptions;
   private readonly staging: StagingStore;
-  private incoming: Incoming | undefined;
+  private incoming: IncomingSnapshot | undefined;
   /** The newest snapshot that was offered and needed. */
   private wantedOffer: SnapshotOffer | undefined;
   /** What to do with the staging store once it is idle. */
-  private ending: 'close' | 'remove' | undefined;
+  private pendingCleanup: 'close' | 'remove' | undefined;
   private handedOver = false;
   private closed = false;
   private whenClosed: Done | undefined;
   private timer: TimerHandle | undefined;
   private lastActivityMs: Millis;
-  private started = 0;
-  private stagedCount = 0;
-  private failedCount = 0;
+  private startedTotal = 0;
+  private stagedTotal = 0;
+  private failedTotal = 0;
   private writtenBytes = 0;
 
   constructor(options: SnapshotReceiverOptions) {
@@ -100,15 +100,15 @@ export class SnapshotReceiver {
 
   /** Counts of snapshots started, staged and failed since this receiver was created. */
   get startedCount(): number {
-    return this.started;
+    return this.startedTotal;
   }
 
-  get staged(): number {
-    return this.stagedCount;
+  get stagedCount(): number {
+    return this.stagedTotal;
   }
 
-  get failed(): number {
-    return this.failedCount;
+  get failedCount(): number {
+    return this.failedTotal;
   }
 
   /** Bytes of keys and values made durable since this receiver was created. */
@@ -141,7 +141,7 @@ export class SnapshotReceiver {
     this.incoming = undefined;
     this.closed = true;
     this.whenClosed = done;
-    this.ending ??= 'close';
+    this.pendingCleanup ??= 'close';
     if (this.timer !== undefined) this.options.timers.clear(this.timer);
     this.options.timers.defer(() => this.advance());
   }
@@ -166,9 +166,9 @@ export class SnapshotReceiver {
     if (!this.options.hasSpace()) return this.respond(peer, sendingId, 0, 'refused', noSpaceMessage);
     if (this.incoming !== undefined) this.replace(this.incoming, peer);
     this.noteActivity();
-    this.started++;
+    this.startedTotal++;
     this.wantedOffer = offer;
-    this.incoming = { peer, offer, isReady: false, next: 1, acknowledged: 0, queue: [] };
+    this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, queue: [] };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
 
@@ -181,29 +181,29 @@ export class SnapshotReceiver {
       return;
     }
     this.noteActivity();
-    if (!incoming.isReady || incoming.next - 1 - incoming.acknowledged >= windowChunks) {
+    if (!incoming.isReady || incoming.nextSequence - 1 - incoming.ackedSequence >= windowChunks) {
       const message = `node ${peer} sent snapshot chunk ${sequence} without waiting for acknowledgements`;
       this.abandon(message);
       throw new KvorumError('PROTOCOL', message);
     }
-    if (sequence !== incoming.next) {
-      this.reject(incoming, sequence, `expected chunk ${incoming.next}, but received ${sequence}`);
+    if (sequence !== incoming.nextSequence) {
+      this.reject(incoming, sequence, `expected chunk ${incoming.nextSequence}, but received ${sequence}`);
       return;
     }
     // The staged data is kept, so the next snapshot resumes after it once there is space.
     if (!this.options.hasSpace()) return this.reject(incoming, sequence, noSpaceMessage);
-    incoming.next++;
+    incoming.nextSequence++;
     incoming.queue.push(chunk);
     this.acknowledgeQueued(incoming);
   }
 
   /** Acknowledges queued chunks early. The final chunk is acknowledged only with the snapshot's outcome. */
-  private acknowledgeQueued(incoming: Incoming): void {
+  private acknowledgeQueued(incoming: IncomingSnapshot): void {
     const { peer, offer, queue } = incoming;
-    const written = incoming.next - 1 - queue.length;
-    for (const { sequence, part } of queue.slice(incoming.acknowledged - written, batchChunksMax)) {
+    const written = incoming.nextSequence - 1 - queue.length;
+    for (const { sequence, part } of queue.slice(incoming.ackedSequence - written, batchChunksMax)) {
       if (part === 'end') return;
-      incoming.acknowledged = sequence;
+      incoming.ackedSequence = sequence;
       this.respond(peer, offer.sendingId, sequence, 'written', '');
     }
   }
@@ -211,7 +211,7 @@ export class SnapshotReceiver {
   /** Starts the next operation, unless the staging store is busy. */
   private advance(): void {
     if (this.staging.isBusy) return;
-    if (this.ending !== undefined) return this.endStaging(this.ending);
+    if (this.pendingCleanup !== undefined) return this.endStaging(this.pendingCleanup);
     const { incoming, whenClosed } = this;
     if (whenClosed !== undefined) {
       this.whenClosed = undefined;
@@ -222,9 +222,9 @@ export class SnapshotReceiver {
     else if (incoming.queue.length > 0) this.write(incoming);
   }
 
-  private prepare(incoming: Incoming): void {
-    const { removalBegun: startedThrough = 0, removalDone: doneThrough = 0 } = incoming.offer;
-    this.staging.prepare({ startedThrough, doneThrough }, (error) => {
+  private prepare(incoming: IncomingSnapshot): void {
+    const { removalBegun: startedThroughRevision = 0, removalDone: doneThroughRevision = 0 } = incoming.offer;
+    this.staging.prepare({ startedThroughRevision, doneThroughRevision }, (error) => {
       const { writer } = this.staging;
       if (writer === undefined) {
         this.onStoreFailure(error ?? new KvorumError('DISK', 'the staging store cannot be prepared'));
@@ -237,7 +237,7 @@ export class SnapshotReceiver {
     });
   }
 
-  private write(incoming: Incoming): void {
+  private write(incoming: IncomingSnapshot): void {
     const chunks = nextBatch(incoming.queue);
     let taken: ChunkBatch;
     try {
@@ -246,7 +246,8 @@ export class SnapshotReceiver {
       if (!KvorumError.is(error)) throw error;
       // `PROTOCOL`: this chunk is invalid, but earlier data is fine. `FORMAT`: the snapshot has reached a
       // format level that this software does not support.
-      if (error.code === 'PROTOCOL' || error.code === 'FORMAT') this.reject(incoming, incoming.next - 1, error.message);
+      if (error.code === 'PROTOCOL' || error.code === 'FORMAT')
+        this.reject(incoming, incoming.nextSequence - 1, error.message);
       else this.onStoreFailure(error);
       this.advance();
       return;
@@ -263,12 +264,12 @@ export class SnapshotReceiver {
     });
   }
 
-  private onWritten(incoming: Incoming, end: SnapshotEnd | undefined): void {
+  private onWritten(incoming: IncomingSnapshot, end: SnapshotEnd | undefined): void {
     if (end === undefined) this.acknowledgeQueued(incoming);
-    else this.handOver(incoming, incoming.next - 1, end);
+    else this.handOver(incoming, incoming.nextSequence - 1, end);
   }
 
-  private handOver(incoming: Incoming, sequence: number, end: SnapshotEnd): void {
+  private handOver(incoming: IncomingSnapshot, sequence: number, end: SnapshotEnd): void {
     const { appliedIndex: index, term } = end.applied;
     const { peer, offer } = incoming;
     this.handedOver = true;
@@ -280,10 +281,10 @@ export class SnapshotReceiver {
         this.handedOver = false;
         this.respond(peer, offer.sendingId, sequence, 'refused', error?.message ?? 'the node is stopping');
       } else {
-        this.stagedCount++;
+        this.stagedTotal++;
         this.options.report({ kind: 'snapshotArrived', store: storeName, index, term });
         this.respond(peer, offer.sendingId, sequence, 'staged', '');
-        this.options.staged({ storeName, index, term }, () => (this.handedOver = false));
+        this.options.onStaged({ storeName, index, term }, () => (this.handedOver = false));
       }
       this.advance();
     });
@@ -295,20 +296,20 @@ export class SnapshotReceiver {
     const { message } = error;
     const failure = { error: message, details: KvorumError.is(error) ? error.details : {} };
     // A store that has failed is never reused. The next snapshot reopens it.
-    this.ending = 'remove';
+    this.pendingCleanup = 'remove';
     if (KvorumError.is(error, 'CORRUPT')) {
       report({ kind: 'stagingDamaged', ...failure });
     } else if (isNoSpace(error)) {
       report({ kind: 'stagingHasNoRoom', ...failure });
     } else {
-      this.ending = 'close';
+      this.pendingCleanup = 'close';
       report({ kind: 'stagingFailed', ...failure });
     }
-    if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.next - 1, message);
+    if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.nextSequence - 1, message);
   }
 
   private endStaging(how: 'close' | 'remove'): void {
-    this.ending = undefined;
+    this.pendingCleanup = undefined;
     const done = (error: Error | undefined): void => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });
       this.advance();
@@ -317,7 +318,7 @@ export class SnapshotReceiver {
     else this.staging.close(done);
   }
 
-  private reject(incoming: Incoming, sequence: number, message: string): void {
+  private reject(incoming: IncomingSnapshot, sequence: number, message: string): void {
     this.respond(incoming.peer, incoming.offer.sendingId, sequence, 'refused', message);
     if (this.incoming === incoming) this.abandon(message);
   }
@@ -326,17 +327,17 @@ export class SnapshotReceiver {
    * Ends the current transfer in favour of a new offer. If the offer comes from another peer, the current
    * sender gets an explicit rejection. Otherwise that sender would pin its log until it timed out.
    */
-  private replace(incoming: Incoming, offering: NodeId): void {
+  private replace(incoming: IncomingSnapshot, offering: NodeId): void {
     const reason = `node ${offering} offered another snapshot`;
     if (incoming.peer === offering) this.abandon(reason);
-    else this.reject(incoming, incoming.next - 1, reason);
+    else this.reject(incoming, incoming.nextSequence - 1, reason);
   }
 
   private abandon(reason: string): void {
     if (this.incoming === undefined) return;
     const { peer, offer } = this.incoming;
     this.options.report({ kind: 'snapshotReceiveFailed', peer, sendingId: offer.sendingId, reason });
-    this.failedCount++;
+    this.failedTotal++;
     this.incoming = undefined;
   }
 
@@ -361,7 +362,7 @@ export class SnapshotReceiver {
   private armCleanupTimer(): void {
     this.timer = this.options.timers.set(checkIntervalMs, () => {
       this.armCleanupTimer();
-      if (this.handedOver || this.ending !== undefined || this.staging.isBusy) return;
+      if (this.handedOver || this.pendingCleanup !== undefined || this.staging.isBusy) return;
       const { wantedOffer } = this;
       const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleMs;
       if (isIdle) this.removeUnused('idle');
@@ -374,7 +375,7 @@ export class SnapshotReceiver {
   private removeUnused(why: EventOf<'stagingRemoved'>['why']): void {
     this.noteActivity();
     this.wantedOffer = undefined;
-    if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.next - 1, removalReasons[why]);
+    if (this.incoming !== undefined) this.reject(this.incoming, this.incoming.nextSequence - 1, removalReasons[why]);
     this.staging.removeLeftOver((error, removed) => {
       if (error !== undefined) this.options.report({ kind: 'stagingNotEnded', error: error.message });
       else if (removed) this.options.report({ kind: 'stagingRemoved', why });

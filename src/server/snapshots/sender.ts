@@ -52,21 +52,21 @@ const gcDelayMsMax: Millis = 600_000;
 
 export class SnapshotSender {
   private readonly options: SnapshotSenderOptions;
-  private readonly running = new Map<NodeId, OutgoingSnapshot>();
+  private readonly transfers = new Map<NodeId, OutgoingSnapshot>();
   /** Peers that wait for a free transfer slot, in order. */
-  private readonly waiting = new Set<NodeId>();
+  private readonly waitingPeers = new Set<NodeId>();
   /** Peers in backoff after a rejection or a local read error. */
-  private readonly paused = new Map<NodeId, TimerHandle>();
+  private readonly backoffTimers = new Map<NodeId, TimerHandle>();
   /** Peers that have received the snapshot but not yet the entries after it. */
-  private readonly finished = new Map<NodeId, { readonly index: number; readonly untilMs: Millis }>();
+  private readonly catchingUpPeers = new Map<NodeId, { readonly index: number; readonly untilMs: Millis }>();
   /** The next backoff after a local read error. */
   private unreadablePauseMs = unreadablePauseMsMin;
   private nextSendingId: number;
   /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
   private busySinceMs: Millis = 0;
-  private started = 0;
-  private installedCount = 0;
-  private failedCount = 0;
+  private startedTotal = 0;
+  private installedTotal = 0;
+  private failedTotal = 0;
   private finishedTransferBytes = 0;
 
   constructor(options: SnapshotSenderOptions) {
@@ -76,28 +76,28 @@ export class SnapshotSender {
 
   /** Counts of snapshots started, installed and failed since this sender was created. */
   get startedCount(): number {
-    return this.started;
+    return this.startedTotal;
   }
 
-  get installed(): number {
-    return this.installedCount;
+  get installedCount(): number {
+    return this.installedTotal;
   }
 
-  get failed(): number {
-    return this.failedCount;
+  get failedCount(): number {
+    return this.failedTotal;
   }
 
   /** Bytes of keys and values sent since this sender was created. */
   get bytesSent(): number {
     let bytes = this.finishedTransferBytes;
-    for (const outgoing of this.running.values()) bytes += outgoing.bytesSent;
+    for (const outgoing of this.transfers.values()) bytes += outgoing.bytesSent;
     return bytes;
   }
 
   /** Bytes of keys and values read but not sent yet. */
   get bytesHeld(): number {
     let bytes = 0;
-    for (const outgoing of this.running.values()) bytes += outgoing.bytesHeld;
+    for (const outgoing of this.transfers.values()) bytes += outgoing.bytesHeld;
     return bytes;
   }
 
@@ -107,10 +107,10 @@ export class SnapshotSender {
     const pin = (index: number): void => {
       if (pinned === undefined || index < pinned) pinned = index;
     };
-    for (const outgoing of this.running.values()) pin(outgoing.pinnedIndex);
+    for (const outgoing of this.transfers.values()) pin(outgoing.pinnedIndex);
     const nowMs = this.options.clock.nowMs();
-    for (const [peer, { index, untilMs }] of this.finished) {
-      if (nowMs >= untilMs || this.options.matchIndexOf(peer) >= index) this.finished.delete(peer);
+    for (const [peer, { index, untilMs }] of this.catchingUpPeers) {
+      if (nowMs >= untilMs || this.options.matchIndexOf(peer) >= index) this.catchingUpPeers.delete(peer);
       else pin(index);
     }
     return pinned;
@@ -121,19 +121,19 @@ export class SnapshotSender {
    * later view or resumes after an interruption would have to start over.
    */
   get holdsHistory(): boolean {
-    return this.running.size > 0 && this.options.clock.nowMs() - this.busySinceMs < gcDelayMsMax;
+    return this.transfers.size > 0 && this.options.clock.nowMs() - this.busySinceMs < gcDelayMsMax;
   }
 
   /** Starts or queues a snapshot for the peer, unless it already has one. `ended` follows. */
   start(peer: NodeId): void {
-    if (this.running.has(peer) || this.waiting.has(peer) || this.paused.has(peer)) return;
-    this.waiting.add(peer);
+    if (this.transfers.has(peer) || this.waitingPeers.has(peer) || this.backoffTimers.has(peer)) return;
+    this.waitingPeers.add(peer);
     this.beginNext();
   }
 
   /** Handles a receiver's response. An invalid one ends the snapshot and throws `PROTOCOL`. */
   receive(peer: NodeId, frame: SnapshotCursor | SnapshotResult): void {
-    const outgoing = this.running.get(peer);
+    const outgoing = this.transfers.get(peer);
     if (outgoing?.sendingId === frame.sendingId) outgoing.receive(frame);
   }
 
@@ -144,13 +144,13 @@ export class SnapshotSender {
 
   /** Called when the peer has lost its data, including the snapshots that it received. */
   peerReset(peer: NodeId): void {
-    this.finished.delete(peer);
+    this.catchingUpPeers.delete(peer);
     this.linkDown(peer);
   }
 
   /** Cancels all snapshots when leadership is lost. `ended` is called for each in a later tick. */
   cancelAll(): void {
-    const peers = [...this.running.keys(), ...this.waiting, ...this.paused.keys()];
+    const peers = [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()];
     this.close();
     this.options.timers.defer(() => {
       for (const peer of peers) if (!this.isInProgress(peer)) this.options.ended(peer, false);
@@ -159,31 +159,31 @@ export class SnapshotSender {
 
   /** Cancels all snapshots without calling `ended`. */
   close(): void {
-    for (const peer of [...this.running.keys(), ...this.waiting, ...this.paused.keys()]) this.drop(peer);
-    this.finished.clear();
+    for (const peer of [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()]) this.drop(peer);
+    this.catchingUpPeers.clear();
   }
 
   private isInProgress(peer: NodeId): boolean {
-    return this.running.has(peer) || this.waiting.has(peer) || this.paused.has(peer);
+    return this.transfers.has(peer) || this.waitingPeers.has(peer) || this.backoffTimers.has(peer);
   }
 
   private beginNext(): void {
-    for (const peer of this.waiting) {
-      if (this.running.size >= sendsMax) return;
-      this.waiting.delete(peer);
+    for (const peer of this.waitingPeers) {
+      if (this.transfers.size >= sendsMax) return;
+      this.waitingPeers.delete(peer);
       this.begin(peer);
     }
   }
 
   private begin(peer: NodeId): void {
-    const { clock, timers, viewEntriesMax, chunkBytesMax = chunkBytesDefault } = this.options;
+    const { clock, timers, viewEntriesMax: viewLagEntriesMax, chunkBytesMax = chunkBytesDefault } = this.options;
     const sendingId = this.nextSendingId++;
     const outgoing = new OutgoingSnapshot({
       peer,
       sendingId,
       clock,
       timers,
-      viewEntriesMax,
+      viewLagEntriesMax,
       chunkBytesMax,
       openView: () => this.options.openView(),
       durableAppliedIndex: () => this.options.durableAppliedIndex(),
@@ -192,9 +192,9 @@ export class SnapshotSender {
       corrupted: (error) => this.options.corrupted(error),
       ended: (outcome) => this.onEnded(peer, outgoing, outcome),
     });
-    if (this.running.size === 0) this.busySinceMs = this.options.clock.nowMs();
-    this.running.set(peer, outgoing);
-    this.started++;
+    if (this.transfers.size === 0) this.busySinceMs = this.options.clock.nowMs();
+    this.transfers.set(peer, outgoing);
+    this.startedTotal++;
     this.options.report({ kind: 'snapshotSendBegun', peer, sendingId });
     outgoing.start();
   }
@@ -205,19 +205,19 @@ export class SnapshotSender {
     const pauseMs = this.backoffAfter(outcome);
     this.drop(peer);
     if (outcome.installed) {
-      this.installedCount++;
-      this.finished.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
+      this.installedTotal++;
+      this.catchingUpPeers.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
       report({ kind: 'snapshotDelivered', peer, sendingId, index: pinnedIndex, bytesSent });
     } else {
-      this.failedCount++;
+      this.failedTotal++;
       report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason: outcome.reason });
     }
     if (pauseMs !== undefined) {
       const resume = (): void => {
-        this.paused.delete(peer);
+        this.backoffTimers.delete(peer);
         this.options.ended(peer, false);
       };
-      this.paused.set(peer, timers.set(pauseMs, resume));
+      this.backoffTimers.set(peer, timers.set(pauseMs, resume));
     }
     this.beginNext();
     if (pauseMs === undefined) this.options.ended(peer, outcome.installed);
@@ -236,9 +236,9 @@ export class SnapshotSender {
   /** Cancels the peer's running, queued or paused snapshot. Returns whether there was one. */
   private forget(peer: NodeId): boolean {
     if (!this.isInProgress(peer)) return false;
-    const outgoing = this.running.get(peer);
+    const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
-      this.failedCount++;
+      this.failedTotal++;
       const { sendingId, bytesSent } = outgoing;
       const reason = 'the link is down';
       this.options.report({ kind: 'snapshotSendFailed', peer, sendingId, bytesSent, reason });
@@ -249,15 +249,15 @@ export class SnapshotSender {
   }
 
   private drop(peer: NodeId): void {
-    const outgoing = this.running.get(peer);
+    const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
       outgoing.cancel();
       this.finishedTransferBytes += outgoing.bytesSent;
-      this.running.delete(peer);
+      this.transfers.delete(peer);
     }
-    const timer = this.paused.get(peer);
+    const timer = this.backoffTimers.get(peer);
     if (timer !== undefined) this.options.timers.clear(timer);
-    this.paused.delete(peer);
-    this.waiting.delete(peer);
+    this.backoffTimers.delete(peer);
+    this.waitingPeers.delete(peer);
   }
 }

@@ -4,7 +4,7 @@
 import { assert, defined } from '../../base/assert.js';
 import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Software } from '../../kv/format-level.js';
+import type { FormatSupport } from '../../kv/format-level.js';
 import type { GcProgress } from '../../kv/records/schema.js';
 import { prepareStaging } from '../../kv/snapshot/staging.js';
 import type { SnapshotWriter } from '../../kv/snapshot/writer.js';
@@ -13,18 +13,18 @@ import { tableKinds } from '../../kv/tables/index.js';
 
 export class StagingStore {
   private readonly stores: Stores;
-  private readonly software: Software;
+  private readonly software: FormatSupport;
   private readonly currentName: () => string;
   /**
    * The open store and its name. The name is kept here because `currentName` may change while the store is
    * open.
    */
-  private opened: { readonly name: string; readonly store: OpenStore } | undefined;
+  private openStore: { readonly name: string; readonly store: OpenStore } | undefined;
   private preparedWriter: SnapshotWriter | undefined;
   private busy = false;
 
   /** `currentName` names the store to open next, or to remove if none is open. */
-  constructor(stores: Stores, software: Software, currentName: () => string) {
+  constructor(stores: Stores, software: FormatSupport, currentName: () => string) {
     this.stores = stores;
     this.software = software;
     this.currentName = currentName;
@@ -60,19 +60,19 @@ export class StagingStore {
   }
 
   write(operations: readonly StoreOperation[], done: Done): void {
-    const { store } = defined(this.opened, 'the staging store');
+    const { store } = defined(this.openStore, 'the staging store');
     store.writeBatch(operations, this.begin(done), true);
   }
 
   /** Closes the store if it is open, keeps it on disk, and passes its name to `done`. */
   close(done: (error: Error | undefined, name: string) => void): void {
-    const { opened } = this;
-    const name = opened?.name ?? this.currentName();
-    this.opened = undefined;
+    const { openStore } = this;
+    const name = openStore?.name ?? this.currentName();
+    this.openStore = undefined;
     this.preparedWriter = undefined;
     const finish = this.begin((error) => done(error, name));
-    if (opened === undefined) finish(undefined);
-    else opened.store.close(finish);
+    if (openStore === undefined) finish(undefined);
+    else openStore.store.close(finish);
   }
 
   /** Closes the store if it is open, and removes it. */
@@ -91,10 +91,10 @@ export class StagingStore {
   }
 
   private open(done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
-    if (this.opened !== undefined) return done(undefined, this.opened.store);
+    if (this.openStore !== undefined) return done(undefined, this.openStore.store);
     const name = this.currentName();
     this.stores.open(name, (error, store) => {
-      if (store !== undefined) this.opened = { name, store };
+      if (store !== undefined) this.openStore = { name, store };
       done(error ?? missingStoreError(store, name), store);
     });
   }

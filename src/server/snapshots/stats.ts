@@ -18,7 +18,7 @@ export interface SnapshotStats {
   readonly bytesReceived: number;
 }
 
-type CatchingUp = Pick<Raft, 'isCatchingUp' | 'leaderId' | 'appliedIndex' | 'lastIndex'>;
+type CatchUpState = Pick<Raft, 'isCatchingUp' | 'leaderId' | 'appliedIndex' | 'lastIndex'>;
 
 const catchingUpReportMs = 10_000;
 
@@ -50,7 +50,7 @@ export function collectSnapshotStats(source: SnapshotSource | undefined): Snapsh
  */
 export function reportCatchingUp(
   env: { readonly timers: Timers; readonly report: Report<NodeEvent> },
-  replica: { readonly raft: CatchingUp; readonly isHalted: boolean },
+  replica: { readonly raft: CatchUpState; readonly isHalted: boolean },
 ): void {
   if (!replica.raft.isCatchingUp) return;
   env.timers.set(catchingUpReportMs, () => {

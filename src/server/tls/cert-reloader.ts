@@ -4,8 +4,8 @@
 
 import type { X509Certificate } from 'node:crypto';
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
-import { fingerprintOf } from '../../certificates/verify.js';
-import { expiryMsOf, oneLine } from '../../certificates/x509.js';
+import { certificateFingerprint } from '../../certificates/verify.js';
+import { parseExpiryMs, formatDistinguishedName } from '../../certificates/x509.js';
 import type { TlsPolicy } from '../../transport/tls-policy.js';
 import type { NodeEvent } from '../events.js';
 
@@ -16,9 +16,9 @@ export interface CertificateReloaderOptions {
   /** Throws for files that cannot be used. */
   readonly load: () => TlsPolicy;
   /** Loads only the deny list. Throws if it is unusable. */
-  readonly loadDenied: () => ReadonlySet<string>;
+  readonly loadDenyList: () => ReadonlySet<string>;
   /** A string that changes whenever a file changes. */
-  readonly version: () => string;
+  readonly filesVersion: () => string;
   readonly applyPolicy: (policy: TlsPolicy) => void;
 }
 
@@ -32,7 +32,7 @@ export class CertificateReloader {
   private readonly options: CertificateReloaderOptions;
   /** The policy in use. */
   private policy: TlsPolicy;
-  private version: string;
+  private filesVersion: string;
   /** The last threshold of `warningDays` that was logged, by certificate fingerprint. */
   private readonly lastWarningDays = new Map<string, number>();
   /** Why the current files are unusable, if they are. */
@@ -43,7 +43,7 @@ export class CertificateReloader {
   constructor(options: CertificateReloaderOptions, policy: TlsPolicy, version: string) {
     this.options = options;
     this.policy = policy;
-    this.version = version;
+    this.filesVersion = version;
     this.poll();
   }
 
@@ -59,7 +59,7 @@ export class CertificateReloader {
   get caExpiries(): { readonly label: string; readonly leftMs: Millis }[] {
     const { cas: authorities, chain } = this.policy.credentials;
     const all = [...authorities, ...(chain?.path.slice(1) ?? [])];
-    const distinct = new Map(all.map((one) => [fingerprintOf(one), this.msUntilExpiry(one)]));
+    const distinct = new Map(all.map((one) => [certificateFingerprint(one), this.msUntilExpiry(one)]));
     return [...distinct].map(([label, leftMs]) => ({ label, leftMs }));
   }
 
@@ -72,7 +72,7 @@ export class CertificateReloader {
 
   /** Reads the files again, whether they have changed or not. */
   read(): void {
-    this.version = this.options.version();
+    this.filesVersion = this.options.filesVersion();
     const fault = this.reload();
     if (fault !== undefined) this.options.report({ kind: 'certificatesRefused', error: fault });
   }
@@ -100,15 +100,15 @@ export class CertificateReloader {
    */
   private applyDenyList(): void {
     const { credentials, rules, clients } = this.policy;
-    let denied: ReadonlySet<string>;
+    let denyList: ReadonlySet<string>;
     try {
-      denied = new Set([...rules.denied, ...this.options.loadDenied()]);
+      denyList = new Set([...rules.denyList, ...this.options.loadDenyList()]);
     } catch {
       // The failed reload has already been reported.
       return;
     }
-    if (denied.size === rules.denied.size) return;
-    this.policy = { credentials, rules: { ...rules, denied }, clients };
+    if (denyList.size === rules.denyList.size) return;
+    this.policy = { credentials, rules: { ...rules, denyList }, clients };
     this.options.applyPolicy(this.policy);
   }
 
@@ -117,7 +117,7 @@ export class CertificateReloader {
   }
 
   private msUntilExpiry(certificate: X509Certificate): Millis {
-    return expiryMsOf(certificate) - this.options.clock.wallMs();
+    return parseExpiryMs(certificate) - this.options.clock.wallMs();
   }
 
   /**
@@ -129,10 +129,10 @@ export class CertificateReloader {
   private get expiringCertificates(): X509Certificate[] {
     const { cas: authorities, chain } = this.policy.credentials;
     const isReplaced = (one: X509Certificate): boolean =>
-      authorities.some((other) => other.subject === one.subject && expiryMsOf(other) > expiryMsOf(one));
+      authorities.some((other) => other.subject === one.subject && parseExpiryMs(other) > parseExpiryMs(one));
     const isDue = (one: X509Certificate): boolean => this.msUntilExpiry(one) <= warningDays[0] * dayMs;
     const others = authorities.filter((one) => isDue(one) && this.msUntilExpiry(one) >= 0 && !isReplaced(one));
-    return [...new Set([...(chain?.path ?? []), ...others])].sort((a, b) => expiryMsOf(a) - expiryMsOf(b));
+    return [...new Set([...(chain?.path ?? []), ...others])].sort((a, b) => parseExpiryMs(a) - parseExpiryMs(b));
   }
 
   private get expiryWarning(): string {
@@ -141,7 +141,7 @@ export class CertificateReloader {
     if (first === undefined || days > warningDays[1]) return '';
     if (first !== this.policy.credentials.certificate) {
       const when = days < 0 ? 'has expired' : `expires in ${days.toFixed(1)} days`;
-      return `the CA certificate ${oneLine(first.subject)} ${when}`;
+      return `the CA certificate ${formatDistinguishedName(first.subject)} ${when}`;
     }
     if (days < 0) return 'the certificate of this node has expired: run kvorum cert renew';
     return `the certificate of this node expires in ${days.toFixed(1)} days`;
@@ -149,17 +149,17 @@ export class CertificateReloader {
 
   private warnOfExpiry(certificate: X509Certificate): void {
     const leftMs = this.msUntilExpiry(certificate);
-    const fingerprint = fingerprintOf(certificate);
+    const fingerprint = certificateFingerprint(certificate);
     const due = warningDays.findLast((days) => leftMs <= days * dayMs);
     if (due === undefined || due >= (this.lastWarningDays.get(fingerprint) ?? Infinity)) return;
     this.lastWarningDays.set(fingerprint, due);
     const isOwn = certificate === this.policy.credentials.certificate;
-    const which = isOwn ? {} : { authority: oneLine(certificate.subject), fingerprint };
+    const which = isOwn ? {} : { authority: formatDistinguishedName(certificate.subject), fingerprint };
     this.options.report({ kind: 'certificateEnds', daysLeft: Math.floor(leftMs / dayMs), ...which });
   }
 
   private poll(): void {
-    if (this.options.version() !== this.version) this.read();
+    if (this.options.filesVersion() !== this.filesVersion) this.read();
     else if (this.loadError !== undefined) this.reload();
     for (const certificate of this.expiringCertificates) this.warnOfExpiry(certificate);
     this.timer = this.options.timers.set(pollIntervalMs, () => this.poll());

@@ -9,12 +9,12 @@ import { assertNever } from '../../base/assert.js';
 import type { Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { subMax, type HistoryPosition } from '../../kv/records/schema.js';
-import type { RangePage, Revisions, StateMachine } from '../../kv/state-machine.js';
+import { subRevisionMax, type HistoryPosition } from '../../kv/records/schema.js';
+import type { RangePage, RevisionBatch, StateMachine } from '../../kv/state-machine.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { NodeEvent } from '../events.js';
 import { encodePayload, type BatchSource } from './event-batch.js';
-import type { Unsynced, Entries, Watcher } from './watcher.js';
+import type { UnsyncedState, ResyncState, Watcher } from './watcher.js';
 
 export interface WatchCatchUpOptions {
   readonly stateMachine: Pick<StateMachine, 'revision' | 'readRevisions' | 'range'>;
@@ -24,7 +24,7 @@ export interface WatchCatchUpOptions {
    * Delivers revisions to the listeners, each from its own position and as far as its buffer allows. The
    * first listener is always served. Returns those skipped for lack of time.
    */
-  deliver(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
+  deliver(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher>;
   readonly share: BatchSource['share'];
   /** Whether there is memory to send another page. If not, `advance` is called later. */
   mayRead(): boolean;
@@ -36,7 +36,7 @@ export interface WatchCatchUpOptions {
 }
 
 /** Concurrent store reads. */
-const runningMax = 4;
+const concurrentReadsMax = 4;
 /**
  * How many already served watchers may stay at the front of the queue before the array is trimmed. Trimming
  * is batched because removing an array's first element takes linear time.
@@ -55,7 +55,7 @@ export class WatchCatchUp {
   /** Watchers that can receive more, in round-robin order. Those before `queueHead` have been served. */
   private queue: Watcher[] = [];
   private queueHead = 0;
-  private running = 0;
+  private activeReadCount = 0;
   private isHalted = false;
 
   constructor(options: WatchCatchUpOptions) {
@@ -63,23 +63,23 @@ export class WatchCatchUp {
   }
 
   /** Starts catching up the watcher from `progress`. */
-  begin(watcher: Watcher, progress: Unsynced | Entries): void {
+  begin(watcher: Watcher, progress: UnsyncedState | ResyncState): void {
     watcher.progress = progress;
     this.watchers.add(watcher);
     this.schedule(watcher);
   }
 
   /** Sends the state at `revision`, followed by the changes after it. */
-  beginResync(watcher: Watcher, revision: Revision, reason: Entries['reason']): void {
+  beginResync(watcher: Watcher, revision: Revision, reason: ResyncState['reason']): void {
     watcher.put(encodePayload([{ kind: 'resync', revision, reason }]));
     if (revision === 0) {
       // A read at revision 0 would mean the latest revision, so handle the empty store here.
       watcher.put(encodePayload([{ kind: 'entries', records: [], more: false }]));
-      this.begin(watcher, { kind: 'behind', position: { revision, sub: subMax } });
+      this.begin(watcher, { kind: 'behind', position: { revision, sub: subRevisionMax } });
       return;
     }
     const start = watcher.group.ranges[0]?.start ?? '';
-    this.begin(watcher, { kind: 'entries', revision, reason, rangeAt: 0, start });
+    this.begin(watcher, { kind: 'entries', revision, reason, rangeIndex: 0, start });
   }
 
   /** Resumes a blocked watcher. */
@@ -115,7 +115,7 @@ export class WatchCatchUp {
         this.watchersAhead.add(watcher);
         return;
       }
-      if (revision === syncedRevision && sub === subMax) {
+      if (revision === syncedRevision && sub === subRevisionMax) {
         this.watchers.delete(watcher);
         this.options.caughtUp(watcher);
         return;
@@ -131,7 +131,7 @@ export class WatchCatchUp {
 
   /** Starts reads for the queued watchers. */
   advance(): void {
-    while (this.running < runningMax && !this.isHalted) {
+    while (this.activeReadCount < concurrentReadsMax && !this.isHalted) {
       if (this.queueHead < this.queue.length && !this.options.mayRead()) return;
       const watcher = this.takeNext();
       if (watcher === undefined) return;
@@ -165,9 +165,9 @@ export class WatchCatchUp {
 
   /** Reads one page of history after `position`, for all watchers whose position lies within it. */
   private readHistory(watcher: Watcher, position: HistoryPosition): void {
-    this.running++;
+    this.activeReadCount++;
     this.options.stateMachine.readRevisions(position, this.options.syncedRevision(), (error, found) => {
-      this.running--;
+      this.activeReadCount--;
       if (this.isHalted) return;
       if (error === undefined) this.deliverPage(position, found, watcher);
       else if (this.watchers.has(watcher)) this.onReadFailed(watcher, error);
@@ -175,22 +175,22 @@ export class WatchCatchUp {
     });
   }
 
-  private deliverPage(from: HistoryPosition, found: Revisions, reader: Watcher): void {
+  private deliverPage(from: HistoryPosition, found: RevisionBatch, reader: Watcher): void {
     // The watcher that triggered the read is served first.
     const listeners = new Set<Watcher>(this.watchers.has(reader) && isAtPosition(reader, from) ? [reader] : []);
     for (const watcher of this.watchers) {
       if (watcher.isBlocked || watcher.progress.kind !== 'behind') continue;
       const { revision, sub } = watcher.progress.position;
       // A read that starts within a revision serves only the watcher that triggered it.
-      const isWithin = sub === subMax && revision >= from.revision && revision < found.through;
-      if (isWithin && from.sub === subMax) listeners.add(watcher);
+      const isWithin = sub === subRevisionMax && revision >= from.revision && revision < found.throughRevision;
+      if (isWithin && from.sub === subRevisionMax) listeners.add(watcher);
     }
     const skipped = this.options.deliver(found, listeners);
     let caughtUp = 0;
     for (const watcher of listeners) {
       // A blocked or skipped watcher stays at the position it has reached.
       if (!watcher.isBlocked && !skipped.has(watcher)) {
-        watcher.progress = { kind: 'behind', position: { revision: found.through, sub: subMax } };
+        watcher.progress = { kind: 'behind', position: { revision: found.throughRevision, sub: subRevisionMax } };
       }
       this.schedule(watcher);
       if (!this.watchers.has(watcher)) caughtUp++;
@@ -198,14 +198,14 @@ export class WatchCatchUp {
     this.options.report({ kind: 'historyTold', watches: listeners.size, caughtUp });
   }
 
-  private readEntries(watcher: Watcher, progress: Entries): void {
+  private readEntries(watcher: Watcher, progress: ResyncState): void {
     const { ranges, keysOnly } = watcher.group;
-    const { revision, rangeAt, start } = progress;
-    const query = { start, end: ranges[rangeAt]?.end, revision, keysOnly, reverse: false };
+    const { revision, rangeIndex, start } = progress;
+    const query = { start, end: ranges[rangeIndex]?.end, revision, keysOnly, reverse: false };
     const limits = { limit: wireLimits.pageRecordsMax, pageRecordsMax, pageBytesMax };
-    this.running++;
+    this.activeReadCount++;
     this.options.stateMachine.range({ ...query, ...limits }, (error, page) => {
-      this.running--;
+      this.activeReadCount--;
       if (this.isHalted) return;
       // The watcher may have been closed or rewound during the read.
       if (this.watchers.has(watcher) && watcher.progress === progress) {
@@ -216,9 +216,9 @@ export class WatchCatchUp {
     });
   }
 
-  private deliverEntries(watcher: Watcher, progress: Entries, { records, more }: RangePage): void {
-    const { revision, rangeAt } = progress;
-    const next = watcher.group.ranges[rangeAt + 1];
+  private deliverEntries(watcher: Watcher, progress: ResyncState, { records, more }: RangePage): void {
+    const { revision, rangeIndex } = progress;
+    const next = watcher.group.ranges[rangeIndex + 1];
     const last = records.at(-1);
     const isLast = !more && next === undefined;
     // A page holds every key from its first to its last, so these and the revision identify it.
@@ -226,9 +226,9 @@ export class WatchCatchUp {
     const bytes = records.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
     const payload = this.options.share(name, bytes, () => [{ kind: 'entries', records, more: !isLast }]);
     watcher.put(payload, progress);
-    if (isLast) watcher.progress = { kind: 'behind', position: { revision, sub: subMax } };
+    if (isLast) watcher.progress = { kind: 'behind', position: { revision, sub: subRevisionMax } };
     else if (more && last !== undefined) watcher.progress = { ...progress, start: `${last.key}\x00` };
-    else watcher.progress = { ...progress, rangeAt: rangeAt + 1, start: next?.start ?? '' };
+    else watcher.progress = { ...progress, rangeIndex: rangeIndex + 1, start: next?.start ?? '' };
     if (!watcher.hasCapacity) watcher.isBlocked = true;
     this.schedule(watcher);
   }
@@ -241,7 +241,7 @@ export class WatchCatchUp {
     if (!KvorumError.is(error, 'COMPACTED')) this.options.corrupted(error);
     else if (progress.kind === 'entries') this.beginResync(watcher, revision, progress.reason);
     else if (watcher.resyncs) this.beginResync(watcher, revision, 'compacted');
-    else watcher.out.end(error.code, error.message);
+    else watcher.sink.end(error.code, error.message);
   }
 }
 

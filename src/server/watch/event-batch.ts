@@ -4,7 +4,7 @@
 
 import type { KeyRecord, Revision } from '../../kv/commands.js';
 import { isLarge } from '../../kv/format-level.js';
-import { subMax, type HistoryPosition, type Version } from '../../kv/records/schema.js';
+import { subRevisionMax, type HistoryPosition, type Version } from '../../kv/records/schema.js';
 import { encodeWatchFrames, type WatchedChange, type WatchFrame } from '../../wire/clients/watches.js';
 import { isLargeRecord } from '../api/protocol-3.js';
 
@@ -19,12 +19,12 @@ export interface Payload {
   readonly bytes: Uint8Array;
   /** It holds a value that a client of protocol 3 cannot decode. */
   readonly hasLargeValue: boolean;
-  holders: number;
+  refCount: number;
 }
 
 export function encodePayload(frames: readonly WatchFrame[]): Payload {
   const bytes = encodeWatchFrames(frames);
-  return { bytes, hasLargeValue: isLarge(bytes) && frames.some(hasLargeValue), holders: 0 };
+  return { bytes, hasLargeValue: isLarge(bytes) && frames.some(hasLargeValue), refCount: 0 };
 }
 
 function hasLargeValue(frame: WatchFrame): boolean {
@@ -46,25 +46,25 @@ export function changesCacheKey(versions: readonly Version[], { keysOnly, previo
 }
 
 /** One payload, and the history position that a watcher has reached after receiving it. */
-export interface Part {
+export interface BatchPart {
   readonly payload: Payload;
   readonly position: HistoryPosition;
   /** The index in the batch at which the next part starts. */
-  readonly next: number;
+  readonly nextIndex: number;
 }
 
 /** Bytes of keys and values per payload. A single larger change is allowed. */
 const partBytesMax = 65_536;
 /** The minimum overhead of a change, apart from its keys and values. */
-const changeBytes = 16;
+const changeOverheadBytes = 16;
 const noValue = new Uint8Array(0);
 
 export class EventBatch {
   private readonly versions: readonly Version[];
-  private readonly through: Revision;
+  private readonly throughRevision: Revision;
   private readonly delivery: DeliveryOptions;
   private readonly source: BatchSource;
-  private readonly parts = new Map<number, Part>();
+  private readonly parts = new Map<number, BatchPart>();
 
   /**
    * `versions` holds all matching changes up to `through`, in whole revisions. Only the first revision may
@@ -72,7 +72,7 @@ export class EventBatch {
    */
   constructor(versions: readonly Version[], through: Revision, delivery: DeliveryOptions, source: BatchSource) {
     this.versions = versions;
-    this.through = through;
+    this.throughRevision = through;
     this.delivery = delivery;
     this.source = source;
   }
@@ -94,7 +94,7 @@ export class EventBatch {
   }
 
   /** `from` must be less than `length`. */
-  partFrom(from: number): Part {
+  partFrom(from: number): BatchPart {
     let part = this.parts.get(from);
     if (part === undefined) {
       part = this.buildPart(from);
@@ -103,7 +103,7 @@ export class EventBatch {
     return part;
   }
 
-  private buildPart(from: number): Part {
+  private buildPart(from: number): BatchPart {
     const { versions } = this;
     let bytes = 0;
     let at = from;
@@ -114,12 +114,12 @@ export class EventBatch {
     }
     const { modRevision: revision, sub } = versions[at - 1] as Version;
     const isWhole = versions[at]?.modRevision !== revision;
-    const deliveredRevision = at === versions.length ? this.through : revision;
+    const deliveredRevision = at === versions.length ? this.throughRevision : revision;
     const name = (): string => `${isWhole} ${changesCacheKey(versions.slice(from, at), this.delivery)}`;
     return {
       payload: this.source.share(name, bytes, () => this.toFrames(from, at)),
-      position: { revision: deliveredRevision, sub: isWhole ? subMax : sub },
-      next: at,
+      position: { revision: deliveredRevision, sub: isWhole ? subRevisionMax : sub },
+      nextIndex: at,
     };
   }
 
@@ -143,7 +143,7 @@ export class EventBatch {
 
   private changeSize({ key, valueBytes, previousValueBytes }: Version): number {
     const { keysOnly, previous } = this.delivery;
-    const ownBytes = changeBytes + key.length + (keysOnly ? 0 : valueBytes);
+    const ownBytes = changeOverheadBytes + key.length + (keysOnly ? 0 : valueBytes);
     return previous ? ownBytes + key.length + previousValueBytes : ownBytes;
   }
 

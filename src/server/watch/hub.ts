@@ -7,10 +7,10 @@
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { sharedBytesMin, SharedValues } from '../../base/sharing.js';
+import { sharedBytesMin, LruValueCache } from '../../base/sharing.js';
 import type { Revision } from '../../kv/commands.js';
-import { subMax } from '../../kv/records/schema.js';
-import type { Revisions, StateMachine } from '../../kv/state-machine.js';
+import { subRevisionMax } from '../../kv/records/schema.js';
+import type { RevisionBatch, StateMachine } from '../../kv/state-machine.js';
 import { decodeWatchRequest, type WatchRequest } from '../../wire/clients/watches.js';
 import type { NodeEvent } from '../events.js';
 import type { Caller } from '../api/caller.js';
@@ -18,7 +18,14 @@ import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
 import { WatcherGroups } from './watcher-groups.js';
 import { encodePayload, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
 import { WatchCatchUp } from './catch-up.js';
-import { live, Watcher, type WatcherGroup, type Unsynced, type Progress, type WatcherOwner } from './watcher.js';
+import {
+  liveState,
+  Watcher,
+  type WatcherGroup,
+  type UnsyncedState,
+  type DeliveryState,
+  type WatcherOwner,
+} from './watcher.js';
 
 export interface WatchHubOptions {
   readonly stateMachine: Pick<
@@ -59,7 +66,7 @@ const haltMessage = 'the node is stopping or replacing its data; try another nod
 const deliverySlices = 5;
 const deliveryBytesMax = 16 * 1_048_576;
 /** Recent payloads are remembered up to this size, for watchers that reach the same changes at other times. */
-const rememberedBytesMax = 16 * 1_048_576;
+const payloadCacheBytesMax = 16 * 1_048_576;
 /** The delay before a failed reservation is tried again. */
 const reserveRetryMs = 20;
 /** Each idle watcher gets a progress notification at this interval. */
@@ -72,7 +79,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private readonly groups: WatcherGroups;
   private readonly watchers: Watcher[] = [];
   private readonly catchUp: WatchCatchUp;
-  private readonly remembered = new SharedValues<Payload>(rememberedBytesMax);
+  private readonly payloadCache = new LruValueCache<Payload>(payloadCacheBytesMax);
   private readonly source: BatchSource;
   /** The watchers whose next payload waits for a reservation, in order of arrival. */
   private readonly awaitingReservation = new Set<Watcher>();
@@ -101,7 +108,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       share: (name, bytes, frames) =>
         bytes < sharedBytesMin || this.watchers.length < 2
           ? encodePayload(frames())
-          : this.remembered.getOrCreate(name(), bytes, () => encodePayload(frames())),
+          : this.payloadCache.getOrCreate(name(), bytes, () => encodePayload(frames())),
     };
     this.catchUp = new WatchCatchUp({
       share: (name, bytes, frames) => this.source.share(name, bytes, frames),
@@ -152,15 +159,15 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.catchUp.halt();
     for (const timer of [this.progressTimer, this.reserveTimer])
       if (timer !== undefined) this.options.timers.clear(timer);
-    for (const { out } of [...this.watchers]) {
-      out.end('UNAVAILABLE', haltMessage);
+    for (const { sink } of [...this.watchers]) {
+      sink.end('UNAVAILABLE', haltMessage);
     }
   }
 
   private begin(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
       watcher.put(encodePayload([{ kind: 'begun', revision }]));
-      const position = { revision, sub: revision === 0 ? subMax : sub };
+      const position = { revision, sub: revision === 0 ? subRevisionMax : sub };
       this.catchUp.begin(watcher, { kind: 'behind', position });
       return;
     }
@@ -182,7 +189,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       const before = unsyncedAfter(this.syncedRevision);
       const found = this.liveCount === 0 ? undefined : stateMachine.recentRevisions(this.syncedRevision);
       // Advance before delivering, so that a watcher whose buffer fills up counts as unsynced.
-      this.syncedRevision = found?.through ?? stateMachine.revision;
+      this.syncedRevision = found?.throughRevision ?? stateMachine.revision;
       if (found === undefined) {
         this.unsyncAll(before);
       } else {
@@ -203,13 +210,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */
-  private unsyncAll(last: Unsynced): void {
+  private unsyncAll(last: UnsyncedState): void {
     if (this.liveCount === 0) return;
     for (const watcher of this.watchers) if (watcher.progress.kind === 'live') this.markUnsynced(watcher, last);
   }
 
   /** Delivers to the synced watchers, which are all at `before`. Those beyond the budget become unsynced. */
-  private deliverToSynced(found: Revisions, before: Unsynced): void {
+  private deliverToSynced(found: RevisionBatch, before: UnsyncedState): void {
     const isSpent = this.deliveryBudget();
     for (const [group, batch] of this.groups.collectMatches(found, undefined, this.source)) {
       for (const watcher of group.watchers) {
@@ -222,7 +229,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** See `WatchCatchUpOptions.deliver`. */
-  private deliverToListeners(found: Revisions, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
+  private deliverToListeners(found: RevisionBatch, listeners: ReadonlySet<Watcher>): ReadonlySet<Watcher> {
     const skipped = new Set<Watcher>();
     const isSpent = this.deliveryBudget();
     const wanted = new Set<WatcherGroup>();
@@ -259,15 +266,15 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   /** Buffers as much of the batch as the watcher has space for. */
-  private deliver(watcher: Watcher, batch: EventBatch, liveFrom: Unsynced | undefined): void {
+  private deliver(watcher: Watcher, batch: EventBatch, liveFrom: UnsyncedState | undefined): void {
     let progress = liveFrom ?? watcher.progress;
     if (progress.kind !== 'behind') return;
     let at = batch.indexAfter(progress.position);
     while (at < batch.length && watcher.hasCapacity) {
-      const { payload, position, next } = batch.partFrom(at);
+      const { payload, position, nextIndex } = batch.partFrom(at);
       watcher.put(payload, progress);
       progress = { kind: 'behind', position };
-      at = next;
+      at = nextIndex;
     }
     watcher.isBlocked = at < batch.length;
     if (liveFrom === undefined) watcher.progress = progress;
@@ -302,7 +309,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     if (!this.reserve(0)) return;
     const waiting = [...this.awaitingReservation];
     this.awaitingReservation.clear();
-    for (const { out } of waiting) out.wake();
+    for (const { sink } of waiting) sink.wake();
     this.catchUp.advance();
   }
 
@@ -319,7 +326,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.cancelStart();
     this.groups.remove(watcher);
     this.awaitingReservation.delete(watcher);
-    if (this.watchers.length === 0) this.remembered.clear();
+    if (this.watchers.length === 0) this.payloadCache.clear();
   }
 
   /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */
@@ -342,12 +349,12 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Marks a watcher as synced. It must have received everything through `syncedRevision`. */
   private markSynced(watcher: Watcher): void {
-    watcher.progress = live;
+    watcher.progress = liveState;
     this.liveCount++;
     this.notifyProgress(watcher);
   }
 
-  private markUnsynced(watcher: Watcher, progress: Unsynced): void {
+  private markUnsynced(watcher: Watcher, progress: UnsyncedState): void {
     this.liveCount--;
     this.options.report({ kind: 'watchFellBehind' });
     this.catchUp.begin(watcher, progress);
@@ -412,13 +419,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 }
 
-function unsyncedAfter(revision: Revision): Unsynced {
-  return { kind: 'behind', position: { revision, sub: subMax } };
+function unsyncedAfter(revision: Revision): UnsyncedState {
+  return { kind: 'behind', position: { revision, sub: subRevisionMax } };
 }
 
 /** The last revision delivered completely. 0 during a resync, because a partial state does not count. */
-function deliveredThrough(progress: Progress): Revision {
+function deliveredThrough(progress: DeliveryState): Revision {
   if (progress.kind !== 'behind') return 0;
   const { revision, sub } = progress.position;
-  return sub === subMax ? revision : Math.max(0, revision - 1);
+  return sub === subRevisionMax ? revision : Math.max(0, revision - 1);
 }

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Version } from '../../kv/records/schema.js';
-import type { Revisions } from '../../kv/state-machine.js';
+import type { RevisionBatch } from '../../kv/state-machine.js';
 import type { WatchRequest } from '../../wire/clients/watches.js';
 import { EventBatch, changesCacheKey, type BatchSource } from './event-batch.js';
 import { mergeSpans, RangeIndex } from './range-index.js';
@@ -65,7 +65,7 @@ export class WatcherGroups {
    * groups, in that order.
    */
   *collectMatches(
-    { versions, through }: Revisions,
+    { versions, throughRevision }: RevisionBatch,
     wanted: ReadonlySet<WatcherGroup> | undefined,
     source: BatchSource,
   ): Generator<readonly [WatcherGroup, EventBatch]> {
@@ -77,7 +77,7 @@ export class WatcherGroups {
       const name = matchedChanges.length > sharedChangesMax ? undefined : changesCacheKey(matchedChanges, group);
       let batch = name === undefined ? undefined : shared.get(name);
       if (batch === undefined) {
-        batch = new EventBatch(matchedChanges, through, group, source);
+        batch = new EventBatch(matchedChanges, throughRevision, group, source);
         if (name !== undefined) shared.set(name, batch);
       }
       yield [group, batch];

@@ -11,7 +11,7 @@ import type { StreamSink, StreamSource } from '../api/streams.js';
 import type { Payload, DeliveryOptions } from './event-batch.js';
 
 /** A watcher's delivery state. */
-export type Progress =
+export type DeliveryState =
   /** The start revision is not known yet. */
   | { readonly kind: 'starting' }
   /** Synced: it has received everything that the hub has delivered, and gets changes as they are applied. */
@@ -20,21 +20,21 @@ export type Progress =
   | { readonly kind: 'behind'; readonly position: HistoryPosition }
   /**
    * Resyncing: it is receiving the entries of its ranges at `revision`, next from key `start` of range
-   * `rangeAt`.
+   * `rangeIndex`.
    */
   | {
       readonly kind: 'entries';
       readonly revision: Revision;
       readonly reason: 'current' | 'compacted';
-      readonly rangeAt: number;
+      readonly rangeIndex: number;
       readonly start: ByteString;
     };
 
-export type Unsynced = Extract<Progress, { kind: 'behind' }>;
-export type Entries = Extract<Progress, { kind: 'entries' }>;
+export type UnsyncedState = Extract<DeliveryState, { kind: 'behind' }>;
+export type ResyncState = Extract<DeliveryState, { kind: 'entries' }>;
 
-export const starting: Progress = { kind: 'starting' };
-export const live: Progress = { kind: 'live' };
+export const startingState: DeliveryState = { kind: 'starting' };
+export const liveState: DeliveryState = { kind: 'live' };
 
 /** The watchers that have the same ranges and options. */
 export interface WatcherGroup extends DeliveryOptions {
@@ -50,7 +50,7 @@ export interface WatcherGroup extends DeliveryOptions {
 interface QueuedPayload {
   readonly payload: Payload;
   /** The watcher's position before this payload. `undefined` if no rewind can start here. */
-  readonly before: Unsynced | Entries | undefined;
+  readonly stateBefore: UnsyncedState | ResyncState | undefined;
 }
 
 /** Receives a watcher's notifications. */
@@ -73,8 +73,8 @@ export class Watcher implements StreamSource {
   readonly group: WatcherGroup;
   /** Whether to send the current state (resync) if its revision was compacted. */
   readonly resyncs: boolean;
-  readonly out: StreamSink;
-  progress: Progress = starting;
+  readonly sink: StreamSink;
+  progress: DeliveryState = startingState;
   /** The watcher's buffer was full. Delivery resumes when its stream reads. */
   isBlocked = false;
   /** The watcher is in the catch-up queue. */
@@ -89,12 +89,12 @@ export class Watcher implements StreamSource {
   isProtocol3 = false;
   private waitingBytes = 0;
   private readonly owner: WatcherOwner;
-  private readonly waiting: QueuedPayload[] = [];
+  private readonly queuedPayloads: QueuedPayload[] = [];
 
   constructor(group: WatcherGroup, resyncs: boolean, out: StreamSink, owner: WatcherOwner) {
     this.group = group;
     this.resyncs = resyncs;
-    this.out = out;
+    this.sink = out;
     this.owner = owner;
   }
 
@@ -104,40 +104,40 @@ export class Watcher implements StreamSource {
 
   /** Whether its buffer is empty. */
   get isIdle(): boolean {
-    return this.waiting.length === 0;
+    return this.queuedPayloads.length === 0;
   }
 
   get isClosed(): boolean {
     return this.listIndex < 0;
   }
 
-  put(payload: Payload, before?: Unsynced | Entries): void {
-    this.waiting.push({ payload, before });
+  put(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
+    this.queuedPayloads.push({ payload, stateBefore });
     this.waitingBytes += payload.bytes.length;
-    if (payload.holders++ === 0) this.owner.bufferedBytesChanged(payload.bytes.length);
-    this.out.wake();
+    if (payload.refCount++ === 0) this.owner.bufferedBytesChanged(payload.bytes.length);
+    this.sink.wake();
   }
 
   /**
    * Drops the payloads that can be delivered again, and blocks the watcher. Returns the position before the
    * first of them.
    */
-  rewind(): Unsynced | Entries | undefined {
-    const first = this.waiting.findIndex(({ before }) => before !== undefined);
-    const before = this.waiting[first]?.before;
+  rewind(): UnsyncedState | ResyncState | undefined {
+    const first = this.queuedPayloads.findIndex(({ stateBefore }) => stateBefore !== undefined);
+    const before = this.queuedPayloads[first]?.stateBefore;
     if (before === undefined) return undefined;
-    for (const { payload } of this.waiting.splice(first)) this.release(payload);
+    for (const { payload } of this.queuedPayloads.splice(first)) this.release(payload);
     this.isBlocked = true;
     return before;
   }
 
   next(): Uint8Array | undefined {
-    if (this.isProtocol3 && this.waiting[0]?.payload.hasLargeValue === true) {
+    if (this.isProtocol3 && this.queuedPayloads[0]?.payload.hasLargeValue === true) {
       throw new KvorumError('TOO_LARGE', largeValueMessage);
     }
-    const first = this.waiting[0];
+    const first = this.queuedPayloads[0];
     if (first !== undefined && !this.owner.reserveFor(this, first.payload)) return undefined;
-    const next = this.waiting.shift();
+    const next = this.queuedPayloads.shift();
     if (next !== undefined) this.release(next.payload);
     this.owner.onRead(this);
     return next?.payload.bytes;
@@ -148,12 +148,12 @@ export class Watcher implements StreamSource {
   }
 
   close(): void {
-    for (const { payload } of this.waiting.splice(0)) this.release(payload);
+    for (const { payload } of this.queuedPayloads.splice(0)) this.release(payload);
     this.owner.closed(this);
   }
 
   private release(payload: Payload): void {
     this.waitingBytes -= payload.bytes.length;
-    if (--payload.holders === 0) this.owner.bufferedBytesChanged(-payload.bytes.length);
+    if (--payload.refCount === 0) this.owner.bufferedBytesChanged(-payload.bytes.length);
   }
 }

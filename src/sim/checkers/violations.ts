@@ -73,23 +73,23 @@ const violationsMax = 50;
 export class Violations {
   readonly list: Violation[] = [];
   private readonly nowUs: () => number;
-  private readonly suspended = new Set<InvariantId>();
+  private readonly suspendedInvariants = new Set<InvariantId>();
 
   constructor(nowUs: () => number) {
     this.nowUs = nowUs;
   }
 
-  get any(): boolean {
+  get hasAny(): boolean {
     return this.list.length > 0;
   }
 
   /** Ignores these invariants from now on, because an injected fault exceeds what they tolerate. */
   suspend(ids: readonly InvariantId[]): void {
-    for (const id of ids) this.suspended.add(id);
+    for (const id of ids) this.suspendedInvariants.add(id);
   }
 
   add(id: InvariantId, where: string, message: string): void {
-    if (this.suspended.has(id)) return;
+    if (this.suspendedInvariants.has(id)) return;
     if (this.list.length < violationsMax) this.list.push({ id, timeUs: this.nowUs(), where, message });
   }
 }

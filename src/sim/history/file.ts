@@ -94,8 +94,8 @@ const kinds: readonly HistoryKind[] = ['get', 'put', 'delete', 'cas', 'txn'];
 const statuses: readonly HistoryStatus[] = ['ok', 'fail', 'unknown'];
 
 type Fields = Readonly<Record<string, unknown>>;
-type Keys = Pick<HistoryOperation, 'k' | 'keys'>;
-type Steps = Pick<HistoryOperation, 'steps'>;
+type KeyFields = Pick<HistoryOperation, 'k' | 'keys'>;
+type StepFields = Pick<HistoryOperation, 'steps'>;
 
 /**
  * Parses a history file. Operations are returned in file order, which need not be time order, and empty lines
@@ -232,7 +232,7 @@ class LineReader {
     }
   }
 
-  private parseKeys(fields: Fields, op: HistoryKind): Keys {
+  private parseKeys(fields: Fields, op: HistoryKind): KeyFields {
     const value = fields['k'];
     const mayBeList = op === 'txn' || (op === 'delete' && Array.isArray(value));
     if (!mayBeList) return { k: this.string(value, 'k') };
@@ -248,8 +248,8 @@ class LineReader {
     return { k: keys.join(','), keys };
   }
 
-  private parseSteps({ steps }: Fields, op: HistoryKind, { k, keys }: Keys): Steps {
-    if (op !== 'txn') this.absent(steps, 'steps', op);
+  private parseSteps({ steps }: Fields, op: HistoryKind, { k, keys }: KeyFields): StepFields {
+    if (op !== 'txn') this.requireAbsent(steps, 'steps', op);
     if (steps === undefined || steps === null) return {};
     if (!Array.isArray(steps)) this.fail('steps', `is ${describe(steps)}, not a list`);
     return { steps: steps.map((step: unknown, i) => this.step(step, `steps[${i}]`, keys ?? [k])) };
@@ -265,7 +265,7 @@ class LineReader {
       case 'add':
         return { op, k, v: this.string(v, `${field}.v`) };
       case 'increment':
-        this.absent(v, `${field}.v`, 'step that increments');
+        this.requireAbsent(v, `${field}.v`, 'step that increments');
         return { op, k };
       case 'list':
       case 'set':
@@ -286,15 +286,15 @@ class LineReader {
     const { v, exp } = fields;
     switch (op) {
       case 'put':
-        this.absent(exp, 'exp', op);
+        this.requireAbsent(exp, 'exp', op);
         return { v: this.string(v, 'v') };
       case 'cas':
         return { v: this.stringOrNull(v, 'v'), exp: this.stringOrNull(exp, 'exp') };
       case 'get':
       case 'delete':
       case 'txn':
-        this.absent(v, 'v', op);
-        this.absent(exp, 'exp', op);
+        this.requireAbsent(v, 'v', op);
+        this.requireAbsent(exp, 'exp', op);
         return {};
       default:
         return assertNever(op);
@@ -306,7 +306,7 @@ class LineReader {
     const { v, rev, mod, ver, n } = fields;
     const isRead = op === 'get' && st === 'ok';
     const isChecked = op === 'cas' && st === 'fail' && v !== undefined;
-    if (!isRead && !isChecked) this.absent(v, 'out.v', `${op} with out.st ${quote(st)}`);
+    if (!isRead && !isChecked) this.requireAbsent(v, 'out.v', `${op} with out.st ${quote(st)}`);
     return {
       st,
       ...(isRead || isChecked ? { v: this.stringOrNull(v, 'out.v') } : {}),
@@ -342,7 +342,7 @@ class LineReader {
   }
 
   /** Treats null as absent, because many programs write null for unset fields. */
-  private absent(value: unknown, field: string, owner: string): void {
+  private requireAbsent(value: unknown, field: string, owner: string): void {
     if (value === undefined || value === null) return;
     this.fail(field, `is ${describe(value)}, but this field is not allowed for a ${owner}`);
   }

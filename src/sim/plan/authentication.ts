@@ -10,7 +10,7 @@ const usersShare = 0.12;
 /** Few names, so that some clients share a user. */
 const users = ['ada', 'bob', 'eve'] as const;
 /** By this time the cluster has bootstrapped and clients have written. */
-const beginMs = 3_000;
+const bootstrappedMs = 3_000;
 const certificatesShare = 0.15;
 /**
  * The share of runs with an attacker that use certificates. The attacker then presents a certificate for
@@ -28,7 +28,7 @@ export function withUsers(random: Prng, plan: Plan): Plan {
   if (isMixed || plan.steady !== undefined || clients.length === 0 || random.chance(0.2)) return named;
   const meanGapMs = plan.safetyMs / random.pick([10, 50]);
   const faults: Fault[] = [];
-  for (let atMs = beginMs; atMs < plan.safetyMs - 1; atMs += random.integer(1, 2 * meanGapMs)) {
+  for (let atMs = bootstrappedMs; atMs < plan.safetyMs - 1; atMs += random.integer(1, 2 * meanGapMs)) {
     faults.push({ kind: 'theft', atMs, client: random.integer(0, clients.length - 1) });
   }
   const all = [...plan.faults, ...faults].sort((a, b) => a.atMs - b.atMs);

@@ -18,8 +18,8 @@ export interface FaultScope {
   readonly families?: readonly string[];
 }
 
-const unsyncedFates: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'subset', 'all'];
-const entryFates: readonly SurvivingEntries[] = ['none', 'prefix', 'subset', 'all'];
+const survivingWriteModes: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'subset', 'all'];
+const survivingEntryModes: readonly SurvivingEntries[] = ['none', 'prefix', 'subset', 'all'];
 
 /**
  * Isolates each new leader soon after its election, while the previous one returns with uncommitted entries.
@@ -62,8 +62,8 @@ export function clusterPowerLoss(random: Prng, scope: FaultScope): Fault[] {
     node,
     downMs: random.integer(200, 3_000),
     machine: 'power',
-    unsynced: random.pick(unsyncedFates),
-    entries: random.pick(entryFates),
+    unsynced: random.pick(survivingWriteModes),
+    entries: random.pick(survivingEntryModes),
     afterEffects: 0,
   }));
 }
@@ -109,8 +109,8 @@ export function crash(
     node: pickTarget(random, nodes),
     downMs: Math.max(50, endMs - atMs),
     machine,
-    unsynced: random.pick(unsyncedFates),
-    entries: random.pick(entryFates),
+    unsynced: random.pick(survivingWriteModes),
+    entries: random.pick(survivingEntryModes),
     afterEffects,
   };
 }

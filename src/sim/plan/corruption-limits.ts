@@ -19,13 +19,13 @@ export const enabledCorruptionKinds: readonly CorruptionKind[] = [
 ];
 
 /** The maximum number of machines that one run may corrupt. */
-export function corruptedMax(nodes: number): number {
+export function corruptedNodesMax(nodes: number): number {
   return Math.floor((nodes - 1) / 2);
 }
 
 /** Picks the machines that may be corrupted: at most a minority, ascending. */
 export function pickVictims(random: Prng, nodes: number): number[] {
-  const count = random.integer(Math.min(1, corruptedMax(nodes)), corruptedMax(nodes));
+  const count = random.integer(Math.min(1, corruptedNodesMax(nodes)), corruptedNodesMax(nodes));
   const victims = new Set<number>();
   while (victims.size < count) victims.add(random.integer(0, nodes - 1));
   return [...victims].sort((a, b) => a - b);
@@ -51,7 +51,7 @@ function affectedNodes(faults: readonly Fault[], matches: (harm: DiskDamage) => 
 /** Throws INVALID_ARGUMENT if the faults corrupt more than the cluster can survive. */
 export function checkCorruptionLimits(nodes: number, faults: readonly Fault[]): void {
   const corrupted = corruptedNodes(faults);
-  const max = corruptedMax(nodes);
+  const max = corruptedNodesMax(nodes);
   if (corrupted.length > max) {
     const message = `the plan corrupts ${corrupted.length} of ${nodes} machines, but the cluster survives at most ${max}; corrupt fewer or add machines`;
     throw new KvorumError('INVALID_ARGUMENT', message);

@@ -5,7 +5,7 @@
 import type { Prng } from '../../base/prng.js';
 import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
 
-const watchedShare = 0.2;
+const watcherRunsShare = 0.2;
 /** Larger than what a node buffers for one watcher or sends at once. */
 const largeValueBytes = 40_000;
 /** The total size of large values, chosen to fit in the log and the store. */
@@ -13,7 +13,7 @@ const largeBytesMax = 2_000_000;
 
 /** Adds watchers to some plans. */
 export function withWatchers(random: Prng, plan: Plan): Plan {
-  if (!random.chance(watchedShare) || plan.clients.length === 0) return plan;
+  if (!random.chance(watcherRunsShare) || plan.clients.length === 0) return plan;
   // In half of the runs all watchers start together, because watchers at the same position can share one
   // history read after a failover.
   const atMs = random.integer(0, plan.safetyMs / 2);
@@ -62,7 +62,7 @@ export function withEtcdOptions(random: Prng, plan: Plan): Plan {
   return { ...plan, clients: [{ ...first, usesEtcdOptions: true }, ...others] };
 }
 
-const leasedShare = 0.2;
+const leaseholderRunsShare = 0.2;
 /**
  * The share of lease runs with a stalling holder. Random faults rarely hit between a lease check and the next
  * write.
@@ -75,7 +75,7 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
   // In a mixed-version run, not every version supports leases.
   const isMixed = machines.some(({ formatLevelMax }) => formatLevelMax !== undefined);
   // A run that limits elections must not be slowed by extra load.
-  if (!random.chance(leasedShare) || clients.length === 0 || isMixed || plan.steady !== undefined) return plan;
+  if (!random.chance(leaseholderRunsShare) || clients.length === 0 || isMixed || plan.steady !== undefined) return plan;
   const ttlMs = random.pick([1_000, 2_000, 5_000]);
   const leaseholders = Array.from({ length: random.integer(2, 4) }, (): LeaseholderPlan => {
     return {

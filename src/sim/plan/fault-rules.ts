@@ -68,9 +68,9 @@ const routeFields = { ...lastingFields, ways: routeList };
 const nodeFields = { atMs: time, node: integer };
 const lastingNodeFields = { ...lastingFields, node: integer };
 
-const levels = integerFrom(formatLevels.min, newerLevel);
-const unsyncedFates = oneOf<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
-const entryFates = oneOf<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const formatLevelCheck = integerFrom(formatLevels.min, newerLevel);
+const survivingWriteModes = oneOf<SurvivingWrites>({ none: 1, prefix: 1, subset: 1, all: 1 });
+const survivingEntryModes = oneOf<SurvivingEntries>({ none: 1, prefix: 1, subset: 1, all: 1 });
 const corruptionKinds = oneOf<CorruptionKind>({
   bitFlip: 1,
   misdirected: 1,
@@ -80,7 +80,7 @@ const corruptionKinds = oneOf<CorruptionKind>({
   wipe: 1,
 });
 const resumeOrders = oneOf<ResumeOrder>({ timersFirst: 1, messagesFirst: 1 });
-const operations = oneOf<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
+const diskOperations = oneOf<DiskOperation>({ write: 1, shortWrite: 1, sync: 1, read: 1, batch: 1 });
 const forgeries = oneOf<Forgery>({
   noGreeting: 1,
   framesWithHello: 1,
@@ -94,8 +94,8 @@ const forgeries = oneOf<Forgery>({
 const stormFields = { loss: fraction, duplication: fraction, reordering: fraction, latencyFactor: positive };
 const crashFields = {
   machine: oneOf<CrashFault['machine']>({ kill: 1, power: 1 }),
-  unsynced: unsyncedFates,
-  entries: entryFates,
+  unsynced: survivingWriteModes,
+  entries: survivingEntryModes,
   afterEffects: time,
   during: optional(oneOf<CrashPhase>({ install: 1, recovery: 1, delivery: 1 })),
   nextStarts: optional(list(time)),
@@ -189,7 +189,7 @@ export const faultRules = {
   },
   failDisk: {
     description: 'a disk operation fails',
-    fields: { ...nodeFields, operation: operations },
+    fields: { ...nodeFields, operation: diskOperations },
     ...instantRule,
     durationFields: [],
   },
@@ -208,13 +208,13 @@ export const faultRules = {
   },
   replaceSoftware: {
     description: 'a node restarts with another version',
-    fields: { ...nodeFields, formatLevelMax: levels, downMs: time },
+    fields: { ...nodeFields, formatLevelMax: formatLevelCheck, downMs: time },
     ...instantRule,
     durationFields: ['downMs'],
   },
   raiseFormat: {
     description: 'a format upgrade is requested',
-    fields: { atMs: time, level: levels },
+    fields: { atMs: time, level: formatLevelCheck },
     ...instantRule,
     durationFields: [],
   },

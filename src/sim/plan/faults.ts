@@ -225,7 +225,7 @@ export interface SessionHijack {
 /**
  * A node joins the cluster with an empty disk, from a spare machine or one whose member was removed or lost.
  */
-export interface Join extends NodeFault {
+export interface MemberJoin extends NodeFault {
   readonly kind: 'join';
   /** The node's name, which may duplicate another node's. */
   readonly name: string;
@@ -246,12 +246,12 @@ export interface MemberRequest extends NodeFault {
 }
 
 /** Permanently destroys a machine and its disk, provided that the cluster can continue without it. */
-export interface Loss extends NodeFault {
+export interface MachineLoss extends NodeFault {
   readonly kind: 'loss';
 }
 
 /** A fault that changes the membership. */
-export type MemberFault = Join | MemberRequest | Loss;
+export type MemberFault = MemberJoin | MemberRequest | MachineLoss;
 
 export type Fault =
   | NetworkFault

@@ -17,12 +17,12 @@ export function reject(path: string, problem: string): never {
 }
 
 /** `faults[3].untilMs` from `faults[3]` and `untilMs`. */
-export function path(parent: string, field: string): string {
+export function fieldPath(parent: string, field: string): string {
   return parent === '' ? field : `${parent}.${field}`;
 }
 
 /** An object with these fields and no others. */
-export function objectOf<T extends object>(shape: FieldChecks<T>): Check {
+export function objectCheck<T extends object>(shape: FieldChecks<T>): Check {
   const checks = new Map<string, Check>(Object.entries(shape));
   return (value, where) => {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
@@ -30,12 +30,12 @@ export function objectOf<T extends object>(shape: FieldChecks<T>): Check {
     }
     const fields = value as Readonly<Record<string, unknown>>;
     for (const [field, check] of checks) {
-      if (Object.hasOwn(fields, field)) check(fields[field], path(where, field));
-      else if (!optionals.has(check)) reject(path(where, field), 'is missing');
+      if (Object.hasOwn(fields, field)) check(fields[field], fieldPath(where, field));
+      else if (!optionalChecks.has(check)) reject(fieldPath(where, field), 'is missing');
     }
     const unknown = Object.keys(fields).find((field) => !checks.has(field));
     if (unknown !== undefined) {
-      reject(path(where, unknown), `is not a known field; the fields are ${[...checks.keys()].join(', ')}`);
+      reject(fieldPath(where, unknown), `is not a known field; the fields are ${[...checks.keys()].join(', ')}`);
     }
   };
 }
@@ -50,12 +50,12 @@ export function list(check: Check, lengthMax = Number.POSITIVE_INFINITY): Check 
   };
 }
 
-const optionals = new WeakSet<Check>();
+const optionalChecks = new WeakSet<Check>();
 
 /** The field may be absent. */
 export function optional(check: Check): Check {
   const copy: Check = (value, where) => check(value, where);
-  optionals.add(copy);
+  optionalChecks.add(copy);
   return copy;
 }
 

@@ -19,10 +19,10 @@ import {
   list,
   number,
   numberFrom,
-  objectOf,
+  objectCheck,
   oneOf,
   optional,
-  path as at,
+  fieldPath as at,
   positive,
   reject,
   type FieldChecks,
@@ -87,7 +87,7 @@ const clientFields: FieldChecks<ClientPlan> = {
   timeoutMs: numberFrom(1, limits.phaseMs),
   readFrom: optional(oneOf<NonNullable<ClientPlan['readFrom']>>({ leader: 1, nearest: 1 })),
   consistency: optional(
-    objectOf({
+    objectCheck({
       kind: oneOf<Consistency['kind']>({ linearizable: 1, leaderLease: 1, bounded: 1, serializable: 1 }),
       maxStalenessMs: optional(time),
     }),
@@ -127,7 +127,7 @@ const operationFields: FieldChecks<PlannedOperation> = {
   withTwin: optional(boolean),
   steps: optional(
     list(
-      objectOf<PlannedStep>({ op: oneOf<StepKind>(stepKindTable), key: textUpTo(kvLimits.keyBytesMax) }),
+      objectCheck<PlannedStep>({ op: oneOf<StepKind>(stepKindTable), key: textUpTo(kvLimits.keyBytesMax) }),
       limits.steps,
     ),
   ),
@@ -161,7 +161,7 @@ const knobsFields: FieldChecks<Knobs> = {
 const coreFields: FieldChecks<CorePlan> = {
   nodes: list(integer),
   others: list(
-    objectOf<CorePlan['others'][number]>({
+    objectCheck<CorePlan['others'][number]>({
       node: integer,
       state: oneOf<PermanentFault>({ dead: 1, cut: 1, deaf: 1, mute: 1, flapping: 1, sick: 1, stuck: 1 }),
     }),
@@ -174,14 +174,14 @@ const planFields: FieldChecks<Plan> = {
   safetyMs: numberFrom(0, limits.phaseMs),
   healMs: numberFrom(0, limits.phaseMs),
   peerMode: oneOf<Plan['peerMode']>({ tcp: 1, datagram: 1 }),
-  conditions: objectOf<Plan['conditions']>({
+  conditions: objectCheck<Plan['conditions']>({
     latencyUsMin: time,
     latencyUsMean: time,
     loss: fraction,
     duplication: fraction,
     reordering: fraction,
   }),
-  disk: objectOf<Plan['disk']>({
+  disk: objectCheck<Plan['disk']>({
     writeUsMin: time,
     writeUsMean: time,
     syncUsMin: time,
@@ -189,19 +189,19 @@ const planFields: FieldChecks<Plan> = {
     unitBytes: optional(positive),
     tearsUnits: optional(boolean),
   }),
-  store: objectOf<Plan['store']>({ readUsMean: time, batchUsMin: time, batchUsMean: time }),
-  knobs: objectOf(knobsFields),
-  machines: list(objectOf(machineFields), membersMax),
-  spares: optional(list(objectOf(machineFields), limits.spares)),
-  clients: list(objectOf(clientFields), limits.clients),
-  watchers: optional(list(objectOf(watcherFields), limits.watchers)),
-  leaseholders: optional(list(objectOf(leaseholderFields), limits.leaseholders)),
-  operations: list(objectOf(operationFields), limits.operations),
+  store: objectCheck<Plan['store']>({ readUsMean: time, batchUsMin: time, batchUsMean: time }),
+  knobs: objectCheck(knobsFields),
+  machines: list(objectCheck(machineFields), membersMax),
+  spares: optional(list(objectCheck(machineFields), limits.spares)),
+  clients: list(objectCheck(clientFields), limits.clients),
+  watchers: optional(list(objectCheck(watcherFields), limits.watchers)),
+  leaseholders: optional(list(objectCheck(leaseholderFields), limits.leaseholders)),
+  operations: list(objectCheck(operationFields), limits.operations),
   families: list(text, limits.families),
   faults: list(checkFault, limits.faults),
-  core: optional(objectOf(coreFields)),
+  core: optional(objectCheck(coreFields)),
   steady: optional(
-    objectOf<AvailabilityGoal>({ fromMs: time, electionsMax: integerFrom(0, limits.faults), silenceMsMax: time }),
+    objectCheck<AvailabilityGoal>({ fromMs: time, electionsMax: integerFrom(0, limits.faults), silenceMsMax: time }),
   ),
 };
 
@@ -235,7 +235,7 @@ export function readPlan(planText: string): Plan {
       `its formatVersion is ${JSON.stringify(version)}, but this kvorum supports only ${formatVersion}; run it with the version that wrote it`,
     );
   }
-  objectOf(planFields)(plan, '');
+  objectCheck(planFields)(plan, '');
   const checked = plan as Plan;
   checkKnobs(checked.knobs);
   checkReferences(checked);
@@ -292,7 +292,7 @@ function checkFault(value: unknown, where: string): void {
     const known = Object.keys(rules).join(', ');
     reject(at(where, 'kind'), `is ${JSON.stringify(kind)}; the known faults are ${known}`);
   }
-  objectOf({ kind: text, ...shape })(value, where);
+  objectCheck({ kind: text, ...shape })(value, where);
 }
 
 function invalid(problem: string): KvorumError {

@@ -6,7 +6,7 @@ import { leaderLeaseScenario } from './scenarios/leases.js';
 import type { ClientPlan, Plan } from './plan.js';
 
 const leaseShare = 0.15;
-const weakShare = 0.15;
+const weakReadsShare = 0.15;
 /** The share of leader lease runs that use the dedicated scenario. */
 const leaseScenarioShare = 0.15;
 
@@ -24,7 +24,7 @@ export function withReadLevels(random: Prng, plan: Plan, hasChosenShape = false)
     });
     return { ...plan, knobs: { ...plan.knobs, leaderLease: true }, clients };
   }
-  if (sample < 1 - weakShare) return plan;
+  if (sample < 1 - weakReadsShare) return plan;
   return {
     ...plan,
     clients: plan.clients.map((client) => (random.chance(0.7) ? withWeakReads(random, client) : client)),

@@ -20,8 +20,8 @@ import type { SurvivingEntries } from '../world/disk/directories.js';
 /** Returns the plan fields that a scenario overrides. */
 type Scenario = (random: Prng, plan: Plan) => Partial<Plan> & { readonly faults: readonly Fault[] };
 
-const unsyncedFates: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'all'];
-const entryFates: readonly SurvivingEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
+const survivingWriteModes: readonly SurvivingWrites[] = ['none', 'prefix', 'subset', 'all'];
+const survivingEntryModes: readonly SurvivingEntries[] = ['none', 'none', 'prefix', 'subset', 'all'];
 
 /** Compacts the log early, so that a member that is away for a second needs a snapshot of several chunks. */
 const shortLog: Partial<Knobs> = { snapshotLogEntriesMax: 10, snapshotChunkBytes: 4_096 };
@@ -443,8 +443,8 @@ function crash(random: Prng, facts: Pick<Crash, 'atMs' | 'node'> & Partial<Crash
     kind: 'crash',
     downMs: random.integer(50, 700),
     machine: random.chance(0.8) ? 'power' : 'kill',
-    unsynced: random.pick(unsyncedFates),
-    entries: random.pick(entryFates),
+    unsynced: random.pick(survivingWriteModes),
+    entries: random.pick(survivingEntryModes),
     afterEffects: 0,
     ...facts,
   };

@@ -235,14 +235,14 @@ function fewerSteps(plan: Plan): Plan[] {
 }
 
 function simplifyRoutes(plan: Plan): Plan[] {
-  return eachFault(plan, fewerRoutes);
+  return simplifyEachFault(plan, fewerRoutes);
 }
 
 function simplifyTimes(plan: Plan): Plan[] {
-  return eachFault(plan, shorterVariants);
+  return simplifyEachFault(plan, shorterVariants);
 }
 
-function eachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Plan[] {
+function simplifyEachFault(plan: Plan, simplerOf: (fault: Fault) => Fault[]): Plan[] {
   return plan.faults.flatMap((fault, i) =>
     simplerOf(fault).map((plainFault) => ({ ...plan, faults: plan.faults.with(i, plainFault) })),
   );
@@ -258,19 +258,19 @@ function fewerRoutes(fault: Fault): Fault[] {
 }
 
 /** Durations up to this are not shrunk further. */
-const shortMs = 100;
+const shrunkDurationMsMin = 100;
 
 function shorterVariants(fault: Fault): Fault[] {
   const candidates: Fault[] = [];
   const fields: Readonly<Record<string, unknown>> = { ...fault };
   for (const field of ruleOf(fault).durationFields) {
     const value = fields[field];
-    if (typeof value === 'number' && value > shortMs) {
+    if (typeof value === 'number' && value > shrunkDurationMsMin) {
       candidates.push({ ...fault, [field]: Math.floor(value / 2) });
     }
   }
   const endMs = faultEndMs(fault);
-  if (endMs !== undefined && ruleOf(fault).mayEndEarly && endMs - fault.atMs > shortMs) {
+  if (endMs !== undefined && ruleOf(fault).mayEndEarly && endMs - fault.atMs > shrunkDurationMsMin) {
     candidates.push(withEndTime(fault, fault.atMs + Math.floor((endMs - fault.atMs) / 2)));
   }
   return candidates;

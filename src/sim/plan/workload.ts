@@ -104,7 +104,7 @@ const transactionsShare = 0.4;
 /** The number of transactions is limited because every read returns a whole list, and lists only grow. */
 const transactionsMax = 150;
 
-interface Topic {
+interface KeyGroup {
   readonly keys: readonly string[];
   readonly write: StepKind;
   /** The maximum number of steps per transaction. On lists and counters each step uses a different key. */
@@ -115,7 +115,7 @@ interface Topic {
  * These keys sort before all others, so range reads never see them. There are few lists, so that transactions
  * overlap in more than one.
  */
-const topics = {
+const keyGroups = {
   list: {
     keys: ['grown/list/0', 'grown/list/1', 'grown/list/2', 'grown/list/3'],
     write: 'append',
@@ -123,7 +123,7 @@ const topics = {
   },
   set: { keys: ['grown/set'], write: 'add', stepsMax: 3 },
   number: { keys: ['grown/counter/0', 'grown/counter/1'], write: 'increment', stepsMax: 2 },
-} as const satisfies Partial<Record<StepKind, Topic>>;
+} as const satisfies Partial<Record<StepKind, KeyGroup>>;
 
 /**
  * Adds transactions to some plans. All clients start theirs at the same times, so that they conflict. The
@@ -144,7 +144,7 @@ export function withTransactions(random: Prng, plan: Plan): Plan {
 
 function generateTransaction(random: Prng, atMs: number, client: number, readsFirstShare: number): PlannedOperation {
   const read = random.pick(['list', 'list', 'list', 'set', 'number', 'number'] as const);
-  const { keys, write, stepsMax } = topics[read];
+  const { keys, write, stepsMax } = keyGroups[read];
   const first = random.integer(0, keys.length - 1);
   const steps = Array.from({ length: random.integer(1, stepsMax) }, (_, i): PlannedStep => {
     return { op: random.chance(0.6) ? write : read, key: keys[(first + i) % keys.length] ?? keys[0] };

@@ -11,7 +11,7 @@ export interface AvailabilityOptions {
   readonly scheduler: Scheduler;
   readonly violations: Violations;
   readonly history: History;
-  readonly steady: AvailabilityGoal;
+  readonly goal: AvailabilityGoal;
   readonly untilMs: number;
   /** The number of terms that have had a leader. */
   electionCount(): number;
@@ -23,39 +23,39 @@ export class AvailabilityChecker {
 
   constructor(options: AvailabilityOptions) {
     this.options = options;
-    const { scheduler, steady, untilMs } = options;
+    const { scheduler, goal, untilMs } = options;
     // Shrinking can end the safety phase before the steady phase begins.
-    if (untilMs <= steady.fromMs) return;
-    scheduler.schedule(steady.fromMs * 1_000, 'workload', undefined, () => {
+    if (untilMs <= goal.fromMs) return;
+    scheduler.schedule(goal.fromMs * 1_000, 'workload', undefined, () => {
       this.electionsBefore = options.electionCount();
     });
     scheduler.schedule(untilMs * 1_000, 'workload', undefined, () => this.verify());
   }
 
   private verify(): void {
-    const { violations, steady, untilMs } = this.options;
-    const { fromMs, electionsMax } = steady;
+    const { violations, goal, untilMs } = this.options;
+    const { fromMs, electionsMax } = goal;
     const elections = this.options.electionCount() - this.electionsBefore;
     if (elections > electionsMax) {
       const message = `${elections} elections from ${fromMs} to ${untilMs} ms, but the faults justify at most ${electionsMax}`;
       violations.add('steadiness', 'cluster', message);
     }
     const { fromUs, lengthMs } = this.longestSilence();
-    if (lengthMs <= steady.silenceMsMax) return;
+    if (lengthMs <= goal.silenceMsMax) return;
     const message = `no write was acknowledged for ${Math.floor(lengthMs)} ms from ${fromUs / 1_000} ms on`;
     violations.add('steadiness', 'cluster', message);
   }
 
   /** The longest time without an acknowledged write. */
   private longestSilence(): { readonly fromUs: number; readonly lengthMs: number } {
-    const { history, steady, untilMs } = this.options;
+    const { history, goal, untilMs } = this.options;
     const timesUs = history.operations
       .filter(({ result, returnedUs }) => result?.kind === 'written' && returnedUs !== undefined)
       .map(({ returnedUs }) => returnedUs ?? 0)
-      .filter((us) => us > steady.fromMs * 1_000)
+      .filter((us) => us > goal.fromMs * 1_000)
       .sort((a, b) => a - b);
-    let longest = { fromUs: steady.fromMs * 1_000, lengthMs: 0 };
-    let lastUs = steady.fromMs * 1_000;
+    let longest = { fromUs: goal.fromMs * 1_000, lengthMs: 0 };
+    let lastUs = goal.fromMs * 1_000;
     for (const us of [...timesUs, untilMs * 1_000]) {
       if ((us - lastUs) / 1_000 > longest.lengthMs) longest = { fromUs: lastUs, lengthMs: (us - lastUs) / 1_000 };
       lastUs = us;

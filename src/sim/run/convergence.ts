@@ -13,7 +13,7 @@ export interface ConvergenceOptions {
   readonly violations: Violations;
   readonly machines: readonly Machine[];
   /** The machines that must converge, under the current membership. */
-  readonly core: () => readonly Machine[];
+  readonly coreMachines: () => readonly Machine[];
   /** Describes a pending membership change; `undefined` if there is none. */
   readonly pendingChange: () => string | undefined;
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
@@ -36,7 +36,7 @@ const stableTermTimeouts = 20;
 export class ConvergenceChecker {
   private readonly options: ConvergenceOptions;
   private leaderSeen = false;
-  private probesDone = 0;
+  private finishedProbeCount = 0;
   private convergedTerm = 0;
   /** When the core first converged. */
   convergedAtUs: number | undefined;
@@ -89,7 +89,7 @@ export class ConvergenceChecker {
       this.leaderSeen = true;
       for (const [i, client] of clients.entries()) this.probe(client, `probe/${i}`);
     }
-    if (this.probesDone < clients.length || clients.some(({ isIdle }) => !isIdle)) return;
+    if (this.finishedProbeCount < clients.length || clients.some(({ isIdle }) => !isIdle)) return;
     if (this.whyNotConverged() !== undefined) return;
     this.convergedAtUs = scheduler.nowUs;
     this.convergedTerm = this.term();
@@ -102,9 +102,9 @@ export class ConvergenceChecker {
       const message = `no leader ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? ''}`;
       violations.add('availability', 'cluster', message);
     }
-    if (this.probesDone === clients.length) return;
+    if (this.finishedProbeCount === clients.length) return;
     if (spentMs <= responseWithinTimeouts * electionTimeoutMsMax + graceMs) return;
-    const message = `${this.probesDone} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? 'the nodes have converged'}`;
+    const message = `${this.finishedProbeCount} of ${clients.length} clients could read and write ${Math.floor(spentMs)} ms after healing: ${this.whyNotConverged() ?? 'the nodes have converged'}`;
     violations.add('availability', 'cluster', message);
   }
 
@@ -116,20 +116,20 @@ export class ConvergenceChecker {
         if (put.result?.kind !== 'written') return this.probe(client, key);
         client.run({ kind: 'get', key }, (late) => {
           if (late.result?.kind !== 'read' || late.result.records.length !== 1) return this.probe(client, key);
-          this.probesDone++;
+          this.finishedProbeCount++;
         });
       });
     });
   }
 
   private term(): number {
-    return Math.max(...this.options.core().map(({ node }) => node?.raft?.currentTerm ?? 0));
+    return Math.max(...this.options.coreMachines().map(({ node }) => node?.raft?.currentTerm ?? 0));
   }
 
   /** The leader that the whole core follows. It may be outside the core. */
   private leader(): Machine | undefined {
-    const { machines, core } = this.options;
-    const followed = new Set(core().map(({ node }) => node?.raft?.leaderId));
+    const { machines, coreMachines } = this.options;
+    const followed = new Set(coreMachines().map(({ node }) => node?.raft?.leaderId));
     const [leaderId] = followed;
     if (followed.size !== 1 || leaderId === undefined) return undefined;
     const leader = machines.find(({ nodeId, isUp }) => nodeId === leaderId && isUp);
@@ -138,7 +138,7 @@ export class ConvergenceChecker {
 
   /** Describes why the core has not converged; `undefined` if it has. */
   private whyNotConverged(): string | undefined {
-    const core = this.options.core();
+    const core = this.options.coreMachines();
     const leader = this.leader();
     if (leader === undefined) {
       const views = core.map(({ name, node }) => {

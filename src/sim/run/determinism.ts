@@ -28,11 +28,11 @@ export class Checkpoints implements SimulationObserver {
   /** Events between two checkpoints. */
   interval = 64;
   readonly hashes: string[] = [];
-  private events = 0;
+  private eventCount = 0;
 
   event(_event: ScheduledEvent, hash: () => string): void {
-    this.events++;
-    if (this.events % this.interval !== 0) return;
+    this.eventCount++;
+    if (this.eventCount % this.interval !== 0) return;
     this.hashes.push(hash());
     if (this.hashes.length < checkpointsMax) return;
     this.hashes.splice(0, this.hashes.length, ...this.hashes.filter((_, position) => position % 2 === 1));
@@ -63,18 +63,18 @@ export function findDivergence(plan: Plan, before: SimulationResult, run: Run = 
 /** Describes `count` events of a run, after skipping the first `skipped`. */
 class EventList implements SimulationObserver {
   readonly events: string[] = [];
-  private readonly skipped: number;
+  private readonly skipCount: number;
   private readonly count: number;
-  private seen = 0;
+  private seenCount = 0;
 
   constructor(skipped: number, count: number) {
-    this.skipped = skipped;
+    this.skipCount = skipped;
     this.count = count;
   }
 
   event(event: ScheduledEvent, hash: () => string): void {
-    this.seen++;
-    if (this.seen > this.skipped && this.events.length < this.count) {
+    this.seenCount++;
+    if (this.seenCount > this.skipCount && this.events.length < this.count) {
       this.events.push(describe(event, hash()));
     }
   }

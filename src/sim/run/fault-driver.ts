@@ -137,7 +137,7 @@ export class FaultDriver {
         if (client === undefined) return;
         this.world.log(`${client.name} is paused`);
         client.pause();
-        this.until(atMs + forMs, () => client.resume());
+        this.atUnlessHealed(atMs + forMs, () => client.resume());
       },
       raiseFormat: ({ level }) => {
         const leader = this.leader();
@@ -152,7 +152,7 @@ export class FaultDriver {
         const { name: to, address } = this.machines[node] ?? this.leader() ?? {};
         if (to === undefined || address === undefined || to === name) return;
         this.world.log(`an attacker connects to ${to} as ${name}: ${says}`);
-        this.getAttacker().visit(name, to, address, says);
+        this.getAttacker().dialAs(name, to, address, says);
       },
       impostor: ({ node, untilMs, says }) => {
         const { name, address } = this.machines[node] ?? this.leader() ?? {};
@@ -161,7 +161,7 @@ export class FaultDriver {
         if (name === undefined || address === undefined || !this.isBootstrapped) return;
         this.world.log(`an attacker impersonates ${name} while it is unreachable: ${says}`);
         this.getAttacker().impersonate(name, address, says);
-        this.until(untilMs, () => this.attacker?.stopImpersonating(name));
+        this.atUnlessHealed(untilMs, () => this.attacker?.stopImpersonating(name));
       },
       theft: ({ client: position }) => {
         const client = this.world.plan.clients[position];
@@ -172,7 +172,7 @@ export class FaultDriver {
       },
       rollback: (fault) => {
         this.machines[fault.node]?.saveDiskCopy();
-        this.until(fault.backAtMs, () => this.rollBack(fault));
+        this.atUnlessHealed(fault.backAtMs, () => this.rollBack(fault));
       },
     };
   }
@@ -198,18 +198,18 @@ export class FaultDriver {
       crash: (fault) => this.machineOf(fault)?.crash(fault),
       damage: this.onMachine((machine, fault) => {
         // Corrupt a disk only after bootstrap, and only while other voters have copies of its data.
-        const leaving = this.members?.leaving ?? [];
+        const leaving = this.members?.leavingMembers ?? [];
         const isSafe = this.world.plan.spares === undefined || hasTwoOtherVoters(machine, this.machines, leaving);
         if (this.isBootstrapped && isSafe) machine.corrupt(fault);
       }),
       restart: this.onMachine((machine, { downMs }) => machine.restart(downMs)),
       pause: this.onMachine((machine, { atMs, forMs, resume }) => {
         machine.pause();
-        this.until(atMs + forMs, () => machine.resume(resume));
+        this.atUnlessHealed(atMs + forMs, () => machine.resume(resume));
       }),
       slowProcessor: this.onMachine((machine, { untilMs, eventCostUs }) => {
         machine.slowProcessor(eventCostUs);
-        this.until(untilMs, () => machine.slowProcessor(0));
+        this.atUnlessHealed(untilMs, () => machine.slowProcessor(0));
       }),
       wallJump: this.onMachine((machine, { byMs }) => machine.jumpWallClock(byMs)),
       replaceSoftware: this.onMachine((machine, { formatLevelMax, downMs }) =>
@@ -222,16 +222,16 @@ export class FaultDriver {
   private diskDrivers(): Pick<Drivers, DiskFaultKind> {
     return {
       slowDisk: this.onMachine((machine, { untilMs, factor }) => {
-        machine.disk.slowness = factor;
-        machine.stores.slowness = factor;
-        this.until(untilMs, () => {
-          machine.disk.slowness = 1;
-          machine.stores.slowness = 1;
+        machine.disk.slowdownFactor = factor;
+        machine.stores.slowdownFactor = factor;
+        this.atUnlessHealed(untilMs, () => {
+          machine.disk.slowdownFactor = 1;
+          machine.stores.slowdownFactor = 1;
         });
       }),
       diskSpikes: this.onMachine((machine, { untilMs, chance, spikeMs }) => {
         machine.disk.spikes = { chance, spikeUs: spikeMs * 1000 };
-        this.until(untilMs, () => {
+        this.atUnlessHealed(untilMs, () => {
           machine.disk.spikes = undefined;
         });
       }),
@@ -239,7 +239,7 @@ export class FaultDriver {
       failDisk: this.onMachine(({ disk, stores }, { operation }) => failNext(operation, disk, stores)),
       fullDisk: this.onMachine(({ disk }, { untilMs, freeBytes }) => {
         disk.capacityBytes = disk.usedBytes() + freeBytes;
-        this.until(untilMs, () => {
+        this.atUnlessHealed(untilMs, () => {
           disk.capacityBytes = Number.POSITIVE_INFINITY;
         });
       }),
@@ -275,7 +275,7 @@ export class FaultDriver {
       if (!machine.isHardStateUnchanged) return;
       this.world.loseHistory();
     } else if (!this.isSafeToRollBack(machine)) {
-      this.until(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
+      this.atUnlessHealed(this.scheduler.nowUs / 1000 + rollbackPollMs, () => this.rollBack(fault));
       return;
     }
     if (machine.rollBack(fault.downMs)) this.world.forget(machine.name);
@@ -370,7 +370,7 @@ export class FaultDriver {
   }
 
   /** Like `at`, but skipped after healing, which has already ended the fault. */
-  private until(timeMs: number, action: () => void): void {
+  private atUnlessHealed(timeMs: number, action: () => void): void {
     this.at(timeMs, () => {
       if (!this.healed) action();
     });

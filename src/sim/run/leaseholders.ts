@@ -19,7 +19,7 @@ export class Leaseholders {
   private readonly ttlUsMax: number;
   /** When each revision was first applied anywhere. */
   private readonly appliedUs = new Map<number, number>();
-  private newest = 0;
+  private latestRevision = 0;
   /** When the nodes converged. */
   private convergedUs: number | undefined;
 
@@ -45,7 +45,7 @@ export class Leaseholders {
   onEvent({ process }: ScheduledEvent): void {
     if (process === undefined || this.leaseholders.length === 0) return;
     const revision = this.world.machines[process.ordinal - 1]?.node?.stateMachine?.revision ?? 0;
-    while (this.newest < revision) this.appliedUs.set(++this.newest, this.world.scheduler.nowUs);
+    while (this.latestRevision < revision) this.appliedUs.set(++this.latestRevision, this.world.scheduler.nowUs);
     for (const leaseholder of this.leaseholders) if (leaseholder.process === process) leaseholder.observe();
   }
 

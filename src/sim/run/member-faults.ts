@@ -4,7 +4,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import type { Configuration } from '../../raft/types.js';
-import type { Join, MemberFault, MemberRequest } from '../plan/faults.js';
+import type { MemberJoin, MemberFault, MemberRequest } from '../plan/faults.js';
 import { buildNodeConfig } from '../world/machine/config.js';
 import { isFinalRejection } from '../world/machine/joining.js';
 import type { Machine } from '../world/machine/machine.js';
@@ -26,9 +26,9 @@ export class MemberFaults {
   private readonly operator: Operator;
   private lastToken: string | undefined;
   /** The number of requests that may still take effect. */
-  private undecided = 0;
+  private undecidedCount = 0;
   /** The nodes that those requests would remove. */
-  private readonly removals: string[] = [];
+  private readonly pendingRemovals: string[] = [];
   /** The number of requests that the operator is still waiting for. */
   private pendingRequests = 0;
   /**
@@ -48,8 +48,8 @@ export class MemberFaults {
   }
 
   /** Members whose removal was requested and may take effect at any time. */
-  get leaving(): readonly string[] {
-    return this.removals;
+  get leavingMembers(): readonly string[] {
+    return this.pendingRemovals;
   }
 
   /** `machine` is the fault's target. */
@@ -62,14 +62,14 @@ export class MemberFaults {
         this.requestChange(fault, machine);
         return;
       case 'loss':
-        if (this.mayLose(machine)) this.lose(machine);
+        if (this.mayLose(machine)) this.loseMachine(machine);
         return;
       default:
         assertNever(fault);
     }
   }
 
-  private join({ name, replaces, isLearner = false, sharesToken }: Join, machine: Machine): void {
+  private join({ name, replaces, isLearner = false, sharesToken }: MemberJoin, machine: Machine): void {
     const { machines } = this.world;
     const shared = sharesToken === true ? this.lastToken : undefined;
     const token = shared ?? this.operator.makeToken();
@@ -81,7 +81,7 @@ export class MemberFaults {
     machine.join({ name, token, isLearner, replaces: replaced, endpoints });
   }
 
-  private lose(machine: Machine): void {
+  private loseMachine(machine: Machine): void {
     const { scheduler, plan } = this.world;
     machine.destroy();
     const { electionTimeoutMsMax } = buildNodeConfig(plan.knobs).raft;
@@ -101,18 +101,18 @@ export class MemberFaults {
     const address = change === 'move' ? this.newAddress(machine) : undefined;
     const description = [change, nodeId, replacement, address].filter((part) => part !== undefined).join(' ');
     log(`the operator requests: ${description}`);
-    this.undecided++;
+    this.undecidedCount++;
     this.pendingRequests++;
-    if (change === 'remove') this.removals.push(nodeId);
+    if (change === 'remove') this.pendingRemovals.push(nodeId);
     if (change === 'promote' || change === 'replace') this.world.allowPromotion(replacement ?? nodeId);
     this.operator.requestChange({ change, nodeId, by: replacement, address }, requestTimeoutMs, (error) => {
       log(`${description}: ${error?.message ?? 'done'}`);
       this.pendingRequests--;
       // A request that timed out may still take effect, without any notification.
       const isDecided = error === undefined || isFinalRejection(error);
-      if (isDecided) this.undecided--;
-      if (isDecided && change === 'remove') this.removals.splice(this.removals.indexOf(nodeId), 1);
-      const isKnown = error === undefined && this.undecided === 0 && machine.address === address;
+      if (isDecided) this.undecidedCount--;
+      if (isDecided && change === 'remove') this.pendingRemovals.splice(this.pendingRemovals.indexOf(nodeId), 1);
+      const isKnown = error === undefined && this.undecidedCount === 0 && machine.address === address;
       if (isKnown) machine.leaveOldAddresses();
     });
   }
@@ -122,7 +122,7 @@ export class MemberFaults {
     const { machines } = this.world;
     if (!machines.some((machine) => machine.hasLostAckedData && machine !== removed)) return true;
     const configurations = knownConfigurations(machines);
-    return configurations.every(({ voters }) => voters.length - this.undecided - 1 >= 3);
+    return configurations.every(({ voters }) => voters.length - this.undecidedCount - 1 >= 3);
   }
 
   /** Gives the machine a new address. The old ones keep working. */
@@ -139,7 +139,7 @@ export class MemberFaults {
    */
   private mayLose(lost: Machine): boolean {
     const { machines } = this.world;
-    if (this.undecided > 0 || machines.some(({ isJoining }) => isJoining)) return false;
+    if (this.undecidedCount > 0 || machines.some(({ isJoining }) => isJoining)) return false;
     const rafts = machines.flatMap(({ node }) => (node?.raft === undefined ? [] : [node.raft]));
     const [first] = rafts;
     if (first === undefined || !rafts.some(({ nodeId }) => nodeId === lost.nodeId)) return false;

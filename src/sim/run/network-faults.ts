@@ -25,7 +25,7 @@ export interface NetworkFaultsOptions {
 
 export class NetworkFaults {
   private readonly options: NetworkFaultsOptions;
-  private readonly conditions = new Set<ConditionsFault>();
+  private readonly conditionFaults = new Set<ConditionsFault>();
   /** A function that ends each active fault. */
   private readonly activeFaults = new Set<() => void>();
   private healed = false;
@@ -103,7 +103,7 @@ export class NetworkFaults {
   heal(): void {
     this.healed = true;
     for (const end of [...this.activeFaults]) end();
-    this.conditions.clear();
+    this.conditionFaults.clear();
     this.applyConditions();
   }
 
@@ -122,22 +122,22 @@ export class NetworkFaults {
     const routes = planned.ways === undefined ? {} : { ways: this.resolve(planned.ways) };
     const fault: ConditionsFault = { ...planned, ...routes };
     this.options.log(`messages: ${JSON.stringify(fault)}`);
-    this.conditions.add(fault);
+    this.conditionFaults.add(fault);
     this.applyConditions();
     this.endAt(fault.untilMs, 'network conditions restored', () => {
-      this.conditions.delete(fault);
+      this.conditionFaults.delete(fault);
       this.applyConditions();
     });
   }
 
   private applyConditions(): void {
     const { network } = this.options;
-    const everywhere = [...this.conditions].filter(({ ways }) => ways === undefined);
+    const everywhere = [...this.conditionFaults].filter(({ ways }) => ways === undefined);
     Object.assign(network.conditions, this.worstConditions(everywhere));
     // Rebuild the per-route overrides. Routes without one use the global conditions.
     network.clearConditionOverrides();
     const own = new Map<string, ConditionsFault[]>();
-    for (const fault of this.conditions) {
+    for (const fault of this.conditionFaults) {
       for (const [from, to] of fault.ways ?? []) {
         const name = `${from}>${to}`;
         const faults = own.get(name) ?? [...everywhere];

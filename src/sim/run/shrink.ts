@@ -79,7 +79,7 @@ export function shrinkPlan(plan: Plan, options: ShrinkOptions = {}): ShrinkResul
 }
 
 class Shrinker {
-  private best: Plan;
+  private smallestPlan: Plan;
   private violation: Violation;
   private readonly check: (plan: Plan) => Violation | undefined;
   private readonly options: ShrinkOptions;
@@ -87,7 +87,7 @@ class Shrinker {
   private phase = '';
 
   constructor(plan: Plan, violation: Violation, check: (plan: Plan) => Violation | undefined, options: ShrinkOptions) {
-    this.best = plan;
+    this.smallestPlan = plan;
     this.violation = violation;
     this.check = check;
     this.options = options;
@@ -99,10 +99,10 @@ class Shrinker {
     const keepsSetup = this.violation.id === 'steadiness';
     let previous: Plan | undefined;
     // Remove large chunks first, which makes all later runs shorter.
-    for (let parts = coarseChunkCount; previous !== this.best || parts !== Infinity;) {
+    for (let parts = coarseChunkCount; previous !== this.smallestPlan || parts !== Infinity;) {
       if (this.isOver) break;
-      if (previous === this.best) parts = Infinity;
-      previous = this.best;
+      if (previous === this.smallestPlan) parts = Infinity;
+      previous = this.smallestPlan;
       this.shortenRun();
       if (!keepsSetup) {
         this.dropClients();
@@ -113,7 +113,7 @@ class Shrinker {
     }
     this.shortenRun();
     if (!keepsSetup) this.simplify();
-    return { plan: this.best, violation: this.violation, runs: this.runs };
+    return { plan: this.smallestPlan, violation: this.violation, runs: this.runs };
   }
 
   private get isOver(): boolean {
@@ -121,22 +121,22 @@ class Shrinker {
   }
 
   /** Keeps the candidate if it violates the same invariant with its own seed or one of `otherSeeds` others. */
-  private try(candidate: Plan, otherSeeds: number): boolean {
+  private tryCandidate(candidate: Plan, otherSeeds: number): boolean {
     for (let i = 0; i <= otherSeeds; i++) {
       if (this.isOver) return false;
       const seed = i === 0 ? candidate.seed : hashUint32(candidate.seed, seedStream, this.runs);
       const plan = { ...candidate, seed };
       this.runs++;
       const violation = this.check(plan);
-      const { best } = this;
+      const { smallestPlan } = this;
       this.options.onProgress?.({
         phase: this.phase,
         runs: this.runs,
-        faults: best.faults.length,
-        operations: best.operations.length,
+        faults: smallestPlan.faults.length,
+        operations: smallestPlan.operations.length,
       });
       if (violation?.id !== this.violation.id) continue;
-      this.best = plan;
+      this.smallestPlan = plan;
       this.violation = violation;
       return true;
     }
@@ -147,40 +147,41 @@ class Shrinker {
   private shortenRun(): void {
     this.phase = 'end';
     const seenMs = Math.ceil(this.violation.timeUs / 1000) + 1;
-    const { safetyMs } = this.best;
+    const { safetyMs } = this.smallestPlan;
     const shorter = [0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 0.9].map((share) => Math.ceil(safetyMs * share));
     for (const endMs of [seenMs, ...shorter]) {
-      if (endMs < safetyMs && this.try(truncatePlan(this.best, endMs), 0)) return;
+      if (endMs < safetyMs && this.tryCandidate(truncatePlan(this.smallestPlan, endMs), 0)) return;
     }
   }
 
   private removeFaults(parts: number): void {
     this.phase = 'faults';
-    for (const kind of new Set(this.best.faults.map((fault) => fault.kind))) {
+    for (const kind of new Set(this.smallestPlan.faults.map((fault) => fault.kind))) {
       this.keepFaults((fault) => fault.kind !== kind);
     }
     this.removeChunks(
       parts,
       ({ faults }) => faults,
-      (faults) => ({ ...this.best, faults }),
+      (faults) => ({ ...this.smallestPlan, faults }),
     );
   }
 
   private keepFaults(isKept: (fault: Plan['faults'][number]) => boolean): void {
-    const faults = this.best.faults.filter(isKept);
-    if (faults.length < this.best.faults.length) this.try({ ...this.best, faults }, otherSeedsMax);
+    const faults = this.smallestPlan.faults.filter(isKept);
+    if (faults.length < this.smallestPlan.faults.length)
+      this.tryCandidate({ ...this.smallestPlan, faults }, otherSeedsMax);
   }
 
   private dropClients(): void {
     this.phase = 'clients';
-    for (let client = this.best.clients.length - 1; client >= 0; client--) {
-      this.try(withoutClient(this.best, client), otherSeedsMax);
+    for (let client = this.smallestPlan.clients.length - 1; client >= 0; client--) {
+      this.tryCandidate(withoutClient(this.smallestPlan, client), otherSeedsMax);
     }
   }
 
   private removeOperations(parts: number): void {
     this.phase = 'operations';
-    const { operations } = this.best;
+    const { operations } = this.smallestPlan;
     for (const key of new Set(operations.map((operation) => operation.key))) {
       this.keepOperations((operation) => operation.key !== key);
     }
@@ -190,23 +191,23 @@ class Shrinker {
     this.removeChunks(
       parts,
       (plan) => plan.operations,
-      (kept) => ({ ...this.best, operations: kept }),
+      (kept) => ({ ...this.smallestPlan, operations: kept }),
     );
   }
 
   private keepOperations(isKept: (operation: Plan['operations'][number]) => boolean): void {
-    const operations = this.best.operations.filter(isKept);
-    if (operations.length < this.best.operations.length) {
-      this.try({ ...this.best, operations }, otherSeedsMax);
+    const operations = this.smallestPlan.operations.filter(isKept);
+    if (operations.length < this.smallestPlan.operations.length) {
+      this.tryCandidate({ ...this.smallestPlan, operations }, otherSeedsMax);
     }
   }
 
   private dropMachines(): void {
     this.phase = 'machines';
-    const { machines, spares = [] } = this.best;
+    const { machines, spares = [] } = this.smallestPlan;
     for (let node = machines.length + spares.length - 1; node >= 0; node--) {
-      const plan = withoutMachine(this.best, node);
-      if (plan !== undefined) this.try(plan, otherSeedsMax);
+      const plan = withoutMachine(this.smallestPlan, node);
+      if (plan !== undefined) this.tryCandidate(plan, otherSeedsMax);
     }
   }
 
@@ -216,14 +217,14 @@ class Shrinker {
     itemsOf: (plan: Plan) => readonly T[],
     withItems: (items: readonly T[]) => Plan,
   ): void {
-    let length = Math.ceil(itemsOf(this.best).length / 2);
-    const lengthMin = Math.max(1, itemsOf(this.best).length / parts);
+    let length = Math.ceil(itemsOf(this.smallestPlan).length / 2);
+    const lengthMin = Math.max(1, itemsOf(this.smallestPlan).length / parts);
     while (length >= lengthMin && !this.isOver) {
-      for (let end = itemsOf(this.best).length; end > 0; end -= length) {
-        const items = itemsOf(this.best);
+      for (let end = itemsOf(this.smallestPlan).length; end > 0; end -= length) {
+        const items = itemsOf(this.smallestPlan);
         const kept = [...items.slice(0, Math.max(0, end - length)), ...items.slice(end)];
         const isWorthReseeding = kept.length <= items.length * reseedShareMax;
-        this.try(withItems(kept), isWorthReseeding ? otherSeedsMax : 0);
+        this.tryCandidate(withItems(kept), isWorthReseeding ? otherSeedsMax : 0);
       }
       length = length === 1 ? 0 : Math.ceil(length / 2);
     }
@@ -237,9 +238,9 @@ class Shrinker {
       // list, while an accepted one disappears from it.
       let rejected = 0;
       while (!this.isOver) {
-        const candidate = step(this.best)[rejected];
+        const candidate = step(this.smallestPlan)[rejected];
         if (candidate === undefined) break;
-        if (!this.try(candidate, 0)) rejected++;
+        if (!this.tryCandidate(candidate, 0)) rejected++;
       }
     }
   }

@@ -109,7 +109,7 @@ class Simulation {
         scheduler,
         violations,
         history: this.history,
-        steady: plan.steady,
+        goal: plan.steady,
         untilMs: plan.safetyMs,
         electionCount: () => world.checkers.elections.electionCount,
       });
@@ -121,7 +121,7 @@ class Simulation {
       clients,
       beginMs: plan.safetyMs,
       electionTimeoutMsMax: buildNodeConfig(plan.knobs).raft.electionTimeoutMsMax,
-      core: () => this.core,
+      coreMachines: () => this.core,
       pendingChange: () => this.pendingMemberChange(driver),
       mayLead: (machine) => ['sick', undefined].includes(driver.permanentFaults.get(machine)),
     });
@@ -131,13 +131,13 @@ class Simulation {
     const { plan, world } = this;
     if (plan.spares === undefined) return undefined;
     if (driver.isMemberRequestPending) return 'a membership request is pending';
-    return pendingChange(world.machines, world.checkers.members.newest);
+    return pendingChange(world.machines, world.checkers.members.latestMembers);
   }
 
   /** The machines that must converge in the healed phase. */
   private get core(): Machine[] {
     const { plan, world } = this;
-    if (plan.spares !== undefined) return memberMachines(world.machines, world.checkers.members.newest);
+    if (plan.spares !== undefined) return memberMachines(world.machines, world.checkers.members.latestMembers);
     return world.machines.filter((_, i) => plan.core === undefined || plan.core.nodes.includes(i));
   }
 
@@ -146,9 +146,9 @@ class Simulation {
     const endUs = (this.plan.safetyMs + this.plan.healMs) * 1000;
     const isOver = (): boolean =>
       convergence.isOver && this.leaseholders.isOver && this.watches.isOver && convergence.isConverged;
-    while (!world.violations.any && !isOver() && this.step(endUs));
-    if (!world.violations.any) this.verify();
-    for (const violation of world.violations.list) world.trace.violates(violation);
+    while (!world.violations.hasAny && !isOver() && this.step(endUs));
+    if (!world.violations.hasAny) this.verify();
+    for (const violation of world.violations.list) world.trace.addViolation(violation);
     return this.result();
   }
 
@@ -173,7 +173,7 @@ class Simulation {
   private verify(): void {
     const { machines, violations, scheduler } = this.world;
     this.convergence.finish();
-    if (violations.any) return;
+    if (violations.hasAny) return;
     const holders = machines.map(({ name, node }) => ({ name, raft: node?.raft }));
     checkOneHistory(holders, violations);
     const facts = checkStores(this.core, machines, violations);

@@ -22,14 +22,14 @@ export function checkStores(
   machines: readonly Machine[],
   violations: Violations,
 ): VersionFact[] {
-  const corrupted = machines.flatMap((machine) => machine.corrupted);
+  const corrupted = machines.flatMap((machine) => machine.corruptedRecords);
   const written = (records: readonly StoreRecord[]): readonly StoreRecord[] =>
     corrupted.length === 0 ? records : records.map((record) => undoCorruption(record, corrupted));
   const recordsOf = (machine: Machine): readonly StoreRecord[] => written(machine.records());
   const replicas = core.map((machine) => ({ name: machine.name, records: recordsOf(machine) }));
   checkReplicas(replicas, violations);
   const removed = written(removedRecords(machines));
-  const histories = replicas.map(({ records }) => readVersionFacts(withRemoved(records, removed)));
+  const histories = replicas.map(({ records }) => readVersionFacts(withCompactedHistory(records, removed)));
   const [first = []] = histories;
   const all = JSON.stringify(first);
   for (const history of histories) {
@@ -39,7 +39,7 @@ export function checkStores(
   for (const machine of machines) {
     if (core.includes(machine)) continue;
     // A node outside the core may lag, but must never diverge.
-    const lagging = readVersionFacts(withRemoved(recordsOf(machine), removed));
+    const lagging = readVersionFacts(withCompactedHistory(recordsOf(machine), removed));
     if (JSON.stringify(lagging) === JSON.stringify(first.slice(0, lagging.length))) continue;
     violations.add(
       'stateMachineSafety',
@@ -65,7 +65,10 @@ function removedRecords(machines: readonly Machine[]): readonly StoreRecord[] {
 }
 
 /** Adds back the history records that compaction has removed. */
-function withRemoved(records: readonly StoreRecord[], removed: readonly StoreRecord[]): readonly StoreRecord[] {
+function withCompactedHistory(
+  records: readonly StoreRecord[],
+  removed: readonly StoreRecord[],
+): readonly StoreRecord[] {
   const applied = records.find(({ key }) => key === appliedKey);
   const compacted = applied === undefined ? 0 : decodeApplied(applied.value).compactedRevision;
   if (compacted === 0) return records;

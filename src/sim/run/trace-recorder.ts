@@ -53,7 +53,7 @@ export class TraceRecorder implements SimulationObserver {
   private readonly write: (event: TraceEvent) => void;
   private recordedCalls = 0;
   /** Pending calls, by their number. */
-  private readonly open = new Map<number, OperationRecord>();
+  private readonly pendingCalls = new Map<number, OperationRecord>();
 
   constructor(write: (event: TraceEvent) => void) {
     this.write = write;
@@ -96,13 +96,13 @@ export class TraceRecorder implements SimulationObserver {
     for (; this.recordedCalls < operations.length; this.recordedCalls++) {
       const operation = operations[this.recordedCalls];
       if (operation === undefined) return;
-      this.open.set(this.recordedCalls, operation);
+      this.pendingCalls.set(this.recordedCalls, operation);
       const { client: node, call } = operation;
       this.write({ timeUs, node, kind: 'call', call: this.recordedCalls, ...kindAsType(call) });
     }
-    for (const [call, { client: node, result }] of this.open) {
+    for (const [call, { client: node, result }] of this.pendingCalls) {
       if (result === undefined) continue;
-      this.open.delete(call);
+      this.pendingCalls.delete(call);
       this.write({ timeUs, node, kind: 'answer', call, ...kindAsType(result) });
     }
   }

@@ -7,26 +7,26 @@ import type { Observation } from '../checkers/raft/node-view.js';
 import type { Violation } from '../checkers/violations.js';
 import type { SimulationObserver } from './trace-recorder.js';
 
-const linesKept = 4_000;
+const linesMax = 4_000;
 
 export class Trace {
   private lines: string[] = [];
   private readonly nowUs: () => number;
-  private readonly keepsAll: boolean;
+  private readonly keepsAllLines: boolean;
   private readonly keepsMessages: boolean;
   private readonly observer: SimulationObserver | undefined;
 
   /** `detail`: `words` keeps the newest lines without messages; `full` keeps everything. */
   constructor(nowUs: () => number, detail: 'words' | 'full', observer?: SimulationObserver) {
     this.nowUs = nowUs;
-    this.keepsAll = detail === 'full';
+    this.keepsAllLines = detail === 'full';
     this.keepsMessages = detail === 'full';
     this.observer = observer;
   }
 
   /** Oldest first. */
   get text(): readonly string[] {
-    return this.lines.slice(this.keepsAll ? 0 : -linesKept);
+    return this.lines.slice(this.keepsAllLines ? 0 : -linesMax);
   }
 
   /** Records an action of the simulator on the world or a node. */
@@ -35,7 +35,7 @@ export class Trace {
     this.line(who, what);
   }
 
-  violates(violation: Violation): void {
+  addViolation(violation: Violation): void {
     this.observer?.violated?.(violation);
     this.line(violation.where, `VIOLATES ${violation.id}: ${violation.message}`);
   }
@@ -72,6 +72,6 @@ export class Trace {
   private line(who: string, what: string): void {
     const time = (this.nowUs() / 1000).toFixed(3).padStart(10);
     this.lines.push(`[${time}] ${who} > ${what}`);
-    if (!this.keepsAll && this.lines.length > 2 * linesKept) this.lines = this.lines.slice(-linesKept);
+    if (!this.keepsAllLines && this.lines.length > 2 * linesMax) this.lines = this.lines.slice(-linesMax);
   }
 }

@@ -61,7 +61,7 @@ export class World {
   );
   /** Set only if leader leases are enabled. */
   private readonly leases: LeaseChecker | undefined;
-  private readonly watched = new WeakSet<Raft>();
+  private readonly watchedRafts = new WeakSet<Raft>();
   /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
   isHistoryLost = false;
   /** The messages sent during the current event. */
@@ -94,7 +94,7 @@ export class World {
       members: this.members,
       network: this.network,
       log: (who, level, message, fields) => this.trace.log(who, level, message, fields),
-      processStarts: ({ nodeId }, formatLevelMax) => this.checkers.formatLevels.starts(nodeId, formatLevelMax),
+      processStarted: ({ nodeId }, formatLevelMax) => this.checkers.formatLevels.processStarted(nodeId, formatLevelMax),
       highestLevel: () => this.checkers.formatLevels.highestLevel,
       stateChanged: ({ nodeId }) => this.checkers.committed.markStateAltered(nodeId),
       isHistoryLost: () => this.isHistoryLost,
@@ -208,8 +208,8 @@ export class World {
 
   /** Wraps `raft.step` to check Raft's internal invariants around each step. A violation stops the node. */
   private watchSteps(name: string, raft: Raft): void {
-    if (this.watched.has(raft)) return;
-    this.watched.add(raft);
+    if (this.watchedRafts.has(raft)) return;
+    this.watchedRafts.add(raft);
     this.checkers.replicaStarted(name, raft);
     const step = raft.step.bind(raft);
     // Only a step changes Raft's state, so one step's `after` is the next one's `before`.

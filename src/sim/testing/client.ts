@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { KvorumClient } from '../../client/client.js';
 import { ClientEngine, type EngineOptions } from '../../client/engine/engine.js';
 import type { ClientEnv } from '../../client/engine/env.js';
-import type { EngineDone, EngineRequest, EngineResult } from '../../client/engine/requests.js';
+import type { EngineCallback, EngineRequest, EngineResult } from '../../client/engine/requests.js';
 import { disposedError, type OpenCalls, type VirtualTime } from './time.js';
 
 /** What the test cluster provides to its client engines. */
@@ -31,7 +31,7 @@ export class AwaitedEngine extends ClientEngine {
     this.testContext = context;
   }
 
-  protected override beginCall(request: EngineRequest, done: EngineDone): EngineDone {
+  protected override beginCall(request: EngineRequest, done: EngineCallback): EngineCallback {
     const { time, trace, isDisposed } = this.testContext;
     const description = describe(requestTexts, request);
     time.begin();
@@ -83,7 +83,7 @@ type Method = (...parameters: unknown[]) => unknown;
  */
 function trackedCall(method: unknown, owner: object, calls: OpenCalls): Method {
   return (...parameters) => {
-    const result = calls.make(() => Reflect.apply(method as Method, owner, parameters));
+    const result = calls.track(() => Reflect.apply(method as Method, owner, parameters));
     const isRange = typeof result === 'object' && result !== null && Symbol.asyncIterator in result;
     return isRange ? trackedRange(result, calls) : result;
   };

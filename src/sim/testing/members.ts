@@ -23,7 +23,7 @@ const changeTimeoutMs = 30_000;
 export class Membership {
   private readonly world: World;
   private readonly wait: Wait;
-  private readonly gone = new Set<Machine>();
+  private readonly removedMachines = new Set<Machine>();
   private operator: Operator | undefined;
 
   constructor(world: World, wait: Wait) {
@@ -33,7 +33,7 @@ export class Membership {
 
   /** The machines whose nodes are members, or about to be. */
   get machines(): Machine[] {
-    return this.world.machines.filter((machine) => !this.gone.has(machine));
+    return this.world.machines.filter((machine) => !this.removedMachines.has(machine));
   }
 
   /** Resolves with the new machine once its node has caught up. */
@@ -97,13 +97,13 @@ export class Membership {
   }
 
   private end(machine: Machine): void {
-    this.gone.add(machine);
+    this.removedMachines.add(machine);
     machine.destroy();
   }
 
   private isVoter({ nodeId }: Machine): boolean {
-    const { newest } = this.world.checkers.members;
-    return newest?.members.some((member) => member.nodeId === nodeId && member.role === 'voter') ?? false;
+    const { latestMembers } = this.world.checkers.members;
+    return latestMembers?.members.some((member) => member.nodeId === nodeId && member.role === 'voter') ?? false;
   }
 
   private getOperator(): Operator {

@@ -79,8 +79,8 @@ export class TestCluster implements AsyncDisposable {
   /** The clients' processes, by name. */
   readonly #processes = new Map<string, VirtualProcess>();
   /** The blocked routes, as `from>to`. */
-  readonly #cuts = new Set<string>();
-  #disposed: Promise<void> | undefined;
+  readonly #blockedRoutes = new Set<string>();
+  #disposal: Promise<void> | undefined;
   #isDisposed = false;
   /** Whether a violation has already been reported to the test. */
   #isViolationReported = false;
@@ -185,8 +185,8 @@ export class TestCluster implements AsyncDisposable {
   heal(): void {
     this.#assertOpen();
     this.#record('heal');
-    const routes = [...this.#cuts].map((route) => route.split('>') as [string, string]);
-    this.#cuts.clear();
+    const routes = [...this.#blockedRoutes].map((route) => route.split('>') as [string, string]);
+    this.#blockedRoutes.clear();
     this.#world.network.unblock(routes);
   }
 
@@ -286,8 +286,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Awaits `work` with virtual time stopped, even if other calls are pending. @internal */
-  standStill<T>(work: Promise<T>): Promise<T> {
-    return this.#time.standStill(work);
+  withTimeStopped<T>(work: Promise<T>): Promise<T> {
+    return this.#time.withTimeStopped(work);
   }
 
   /** Returns a snapshot of a node's current state. */
@@ -300,7 +300,7 @@ export class TestCluster implements AsyncDisposable {
    * code under test. Rejects with INTERNAL as soon as an invariant is violated.
    */
   advance(ms: number): Promise<void> {
-    return this.#calls.make(async () => {
+    return this.#calls.track(async () => {
       this.#assertOpen();
       await this.#time.wait(this.#microsecondsFrom(check.checkDuration(ms)));
     });
@@ -315,7 +315,7 @@ export class TestCluster implements AsyncDisposable {
    * and with INTERNAL as soon as an invariant is violated.
    */
   waitFor<T>(condition: () => T | Promise<T>, options: WaitOptions = {}): Promise<Exclude<T, Falsy>> {
-    return this.#calls.make(() => this.#waitFor(condition, options));
+    return this.#calls.track(() => this.#waitFor(condition, options));
   }
 
   /** Returns the last 4,000 trace lines, oldest first, each with its virtual time. */
@@ -347,8 +347,8 @@ export class TestCluster implements AsyncDisposable {
    * yet. Repeated calls return the same promise.
    */
   close(): Promise<void> {
-    this.#disposed ??= this.#dispose();
-    return this.#disposed;
+    this.#disposal ??= this.#dispose();
+    return this.#disposal;
   }
 
   /** Calls `close` at the end of an `await using` scope. */
@@ -357,7 +357,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #change<T>(what: string, make: () => Promise<T>): Promise<T> {
-    return this.#calls.make(async () => {
+    return this.#calls.track(async () => {
       this.#assertOpen();
       this.#record(what);
       return make();
@@ -368,7 +368,7 @@ export class TestCluster implements AsyncDisposable {
     this.#isDisposed = true;
     this.#record('dispose');
     compareReplicas(this.#world);
-    this.#calls.silence();
+    this.#calls.markHandled();
     // A paused client would never finish closing.
     for (const process of this.#processes.values()) process.resume('timersFirst');
     const closing = [...this.#clients.values()].map((client) => client.close());
@@ -489,8 +489,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #block(routes: readonly (readonly [from: string, to: string])[]): void {
-    const open = routes.filter(([from, to]) => !this.#cuts.has(`${from}>${to}`));
-    for (const [from, to] of open) this.#cuts.add(`${from}>${to}`);
+    const open = routes.filter(([from, to]) => !this.#blockedRoutes.has(`${from}>${to}`));
+    for (const [from, to] of open) this.#blockedRoutes.add(`${from}>${to}`);
     this.#world.network.block(open);
   }
 

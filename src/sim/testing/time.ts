@@ -27,9 +27,9 @@ export class VirtualTime {
   private readonly world: World;
   private readonly failure: () => Error | undefined;
   /** The number of pending calls, including waiters. */
-  private awaited = 0;
+  private pendingCallCount = 0;
   /** The number of completed calls. */
-  private completions = 0;
+  private completedCallCount = 0;
   private waiters: Waiter[] = [];
   /** The reject functions of pending `awaitExternal` calls. */
   private readonly externalWaits = new Set<(error: Error) => void>();
@@ -47,16 +47,16 @@ export class VirtualTime {
 
   /** Registers a pending call. Time advances until every `begin` has had its `end`. */
   begin(): void {
-    this.awaited++;
+    this.pendingCallCount++;
     if (this.isRunning) return;
     this.isRunning = true;
-    realSetImmediate(() => this.slice());
+    realSetImmediate(() => this.runSlice());
   }
 
   /** Completes a pending call. */
   end(): void {
-    this.awaited--;
-    this.completions++;
+    this.pendingCallCount--;
+    this.completedCallCount++;
   }
 
   /**
@@ -93,7 +93,7 @@ export class VirtualTime {
   }
 
   /** Awaits real `work` with virtual time stopped, even if other calls are pending. */
-  async standStill<T>(work: Promise<T>): Promise<T> {
+  async withTimeStopped<T>(work: Promise<T>): Promise<T> {
     this.isStopped = true;
     try {
       return await work;
@@ -109,16 +109,20 @@ export class VirtualTime {
     for (const reject of this.externalWaits) reject(error);
   }
 
-  private slice(): void {
-    const completionsBefore = this.completions;
-    for (let events = 0; events < sliceEvents && this.completions === completionsBefore && !this.isStopped; events++) {
-      if (this.awaited === 0) {
+  private runSlice(): void {
+    const completionsBefore = this.completedCallCount;
+    for (
+      let events = 0;
+      events < sliceEvents && this.completedCallCount === completionsBefore && !this.isStopped;
+      events++
+    ) {
+      if (this.pendingCallCount === 0) {
         this.isRunning = false;
         return;
       }
       this.step();
     }
-    realSetImmediate(() => this.slice());
+    realSetImmediate(() => this.runSlice());
   }
 
   private step(): void {
@@ -169,7 +173,7 @@ export class OpenCalls {
   private readonly promises = new Set<Promise<unknown>>();
 
   /** Runs the call and tracks the promise that it returns, if any, until it settles. */
-  make<T>(call: () => T): T {
+  track<T>(call: () => T): T {
     const result = call();
     if (!(result instanceof Promise)) return result;
     // Return a derived promise. Attaching a handler to the original marks its rejection as handled, and Node
@@ -183,7 +187,7 @@ export class OpenCalls {
   }
 
   /** Marks all tracked promises as handled. */
-  silence(): void {
+  markHandled(): void {
     for (const promise of this.promises) promise.catch(() => undefined);
   }
 }

@@ -6,7 +6,7 @@ import { toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { LeaseRenewer } from '../../client/leases/renewer.js';
 import { OpenLease } from '../../client/leases/open-lease.js';
-import type { EngineDone, EngineWrite } from '../../client/engine/requests.js';
+import type { EngineCallback, EngineWrite } from '../../client/engine/requests.js';
 import type { LeaseId, Revision } from '../../kv/commands.js';
 import type { LeaseholderPlan } from '../plan/plan.js';
 import type { CoveragePointName } from '../run/coverage.js';
@@ -166,7 +166,7 @@ export class Leaseholder {
     this.after(retryMs, () => this.begin());
   }
 
-  private write(write: Omit<EngineWrite, 'kind'>, done: EngineDone): void {
+  private write(write: Omit<EngineWrite, 'kind'>, done: EngineCallback): void {
     this.client.engine.submit({ kind: 'write', ...write }, requestTimeoutMs, done);
   }
 

@@ -18,11 +18,11 @@ export class ReadThenWrite {
   private readonly steps: readonly HistoryStep[];
   private readonly readFrom: ReadFrom;
   private readonly timeLeftMs: () => number;
-  private readonly end: (result: OperationResult) => void;
+  private readonly onResult: (result: OperationResult) => void;
   /** The revision of all reads; 0 before the first read, or if the store was empty. */
   private revision = 0;
   /** The record read for each step so far. */
-  private found: (KeyRecord | undefined)[] = [];
+  private foundRecords: (KeyRecord | undefined)[] = [];
 
   /** `steps` must be on lists and counters, each on a different key. */
   constructor(
@@ -36,23 +36,23 @@ export class ReadThenWrite {
     this.steps = steps;
     this.readFrom = readFrom;
     this.timeLeftMs = timeLeftMs;
-    this.end = end;
+    this.onResult = end;
   }
 
   begin(): void {
     this.revision = 0;
-    this.found = [];
+    this.foundRecords = [];
     this.read();
   }
 
   private read(): void {
-    const step = this.steps[this.found.length];
+    const step = this.steps[this.foundRecords.length];
     if (step === undefined) {
       this.write();
       return;
     }
-    if (this.found.length > 0 && this.revision === 0) {
-      this.found.push(undefined);
+    if (this.foundRecords.length > 0 && this.revision === 0) {
+      this.foundRecords.push(undefined);
       this.read();
       return;
     }
@@ -62,8 +62,8 @@ export class ReadThenWrite {
       if (KvorumError.is(response, 'COMPACTED')) this.begin();
       else if (KvorumError.is(response) || response.kind !== 'getResponse') this.fail(response);
       else {
-        if (this.found.length === 0) this.revision = response.revision;
-        this.found.push(response.record);
+        if (this.foundRecords.length === 0) this.revision = response.revision;
+        this.foundRecords.push(response.record);
         this.read();
       }
     });
@@ -72,7 +72,7 @@ export class ReadThenWrite {
   private write(): void {
     const operation = this.operation();
     if (operation.success.length === 0) {
-      this.end({ kind: 'transacted', code: 'OK', revision: this.revision, steps: this.readings() });
+      this.onResult({ kind: 'transacted', code: 'OK', revision: this.revision, steps: this.readings() });
       return;
     }
     this.engine.submit({ kind: 'transaction', operation }, this.timeLeftMs(), (response) => {
@@ -83,14 +83,14 @@ export class ReadThenWrite {
       const code = response.path === '\x01' ? 'OK' : 'CONFLICT';
       const writes = code === 'OK' ? this.steps.filter(({ op }) => isWriting(op)) : [];
       const { revision } = response;
-      this.end({ kind: 'transacted', code, revision, steps: [...this.readings(), ...writes] });
+      this.onResult({ kind: 'transacted', code, revision, steps: [...this.readings(), ...writes] });
     });
   }
 
   private operation(): TransactionOperation {
-    const compare = this.steps.map(({ k }, i) => unchangedSince(this.found[i]?.modRevision ?? 0, k));
+    const compare = this.steps.map(({ k }, i) => unchangedSince(this.foundRecords[i]?.modRevision ?? 0, k));
     const success = this.steps.flatMap((step, i) => {
-      const before = decoder.decode(this.found[i]?.value);
+      const before = decoder.decode(this.foundRecords[i]?.value);
       const after = step.op === 'append' ? `${before}${step.v},` : `${Number(before) + 1}`;
       return isWriting(step.op) ? [{ kind: 'put', key: textToKey(step.k), value: toBytes(after) } as const] : [];
     });
@@ -99,7 +99,7 @@ export class ReadThenWrite {
 
   private readings(): HistoryStep[] {
     return this.steps.map((step, i) => {
-      const record = this.found[i];
+      const record = this.foundRecords[i];
       return toReadStep(step, record === undefined ? [] : [decoder.decode(record.value)]);
     });
   }
@@ -107,6 +107,6 @@ export class ReadThenWrite {
   private fail(response: EngineResult | KvorumError): void {
     const isError = KvorumError.is(response);
     const code = isError ? response.code : `unexpected response ${response.kind} to a transaction`;
-    this.end({ kind: 'failed', code, outcome: isError ? response.outcome : 'unknown' });
+    this.onResult({ kind: 'failed', code, outcome: isError ? response.outcome : 'unknown' });
   }
 }

@@ -36,12 +36,12 @@ export class Watcher {
   private client: StartedClient;
   private subscription: Subscription | undefined;
   private session: WatchSession | undefined;
-  private unread: ReceivedBatch[] = [];
+  private unreadBatches: ReceivedBatch[] = [];
   /** The resume position; `undefined` until the watch's start is known. */
   private position: WatchPosition | undefined;
   private progressRevision: Revision = 0;
   /** The highest revision that the status has reported in any process. */
-  private furthest: Revision = 0;
+  private highestRevision: Revision = 0;
   private nodeId: string | undefined;
 
   /** The watch starts in the process of `client`, which other workloads share. */
@@ -66,7 +66,7 @@ export class Watcher {
 
   /** Whether everything through the revision has been read. */
   hasRead(revision: Revision): boolean {
-    return this.unread.length === 0 && (this.subscription?.status.revision ?? 0) >= revision;
+    return this.unreadBatches.length === 0 && (this.subscription?.status.revision ?? 0) >= revision;
   }
 
   /** Records the revision in the watch's status. Call after each event of its process. */
@@ -75,8 +75,8 @@ export class Watcher {
     if (revision === this.progressRevision) return;
     this.progressRevision = revision;
     this.note({ kind: 'mark', revision });
-    if (revision <= this.furthest) return;
-    this.furthest = revision;
+    if (revision <= this.highestRevision) return;
+    this.highestRevision = revision;
     this.advancedUs = this.context.scheduler.nowUs;
   }
 
@@ -93,14 +93,14 @@ export class Watcher {
       this.withPlannedWindow(client),
       parseWatchQuery({ prefix, previous, ...start }),
       {
-        arrived: (arrived) => this.arrive(arrived),
-        began: (revision) => {
+        onBatch: (arrived) => this.onBatch(arrived),
+        onStart: (revision) => {
           this.note({ kind: 'began', revision });
           if (from === 'now') this.position ??= { revision };
         },
-        ended: ({ code }) => this.note({ kind: 'ended', code }),
-        reached: () => undefined,
-        hasUnread: () => this.unread.length > 0,
+        onEnd: ({ code }) => this.note({ kind: 'ended', code }),
+        onProgress: () => undefined,
+        hasUnread: () => this.unreadBatches.length > 0,
       },
     );
     if (readsEveryMs > 0) this.readEvery(readsEveryMs, session);
@@ -113,9 +113,10 @@ export class Watcher {
     const { subscription, client, context } = this;
     // With nothing unread, the watch may resume from the revision in its status.
     const reached = subscription?.status.revision ?? 0;
-    if (this.unread.length === 0 && reached > (this.position?.revision ?? 0)) this.position = { revision: reached };
+    if (this.unreadBatches.length === 0 && reached > (this.position?.revision ?? 0))
+      this.position = { revision: reached };
     subscription?.close();
-    this.unread = [];
+    this.unreadBatches = [];
     // The first process is shared, so it must keep running.
     if (this.record.sessions.length > 1) client.engine.close(() => client.process.kill());
     this.client = context.startClient();
@@ -123,22 +124,22 @@ export class Watcher {
     this.open();
   }
 
-  private arrive(arrived: ReceivedBatch): void {
+  private onBatch(arrived: ReceivedBatch): void {
     const { kind, revision, more, isFirst, reason, events } = arrived.batch;
     const batch = { kind, revision, more, isFirst, reason, events: events.map(eventSeen) };
     this.note({ kind: 'batch', batch, compactedRevision: this.context.compactedRevision() });
     if (reason === 'compacted' && isFirst) this.context.count('watch resynced');
     if (kind === 'changes' && more) this.context.count('watch told of a revision in parts');
-    this.unread.push(arrived);
+    this.unreadBatches.push(arrived);
     const { scheduler, healedMs } = this.context;
     if (this.plan.readsEveryMs === 0 || scheduler.nowUs >= healedMs * 1000) this.read();
   }
 
   private read(): void {
-    for (const { batch, bytes, from } of this.unread.splice(0)) {
+    for (const { batch, bytes, sourceStream } of this.unreadBatches.splice(0)) {
       if (this.session !== undefined) this.session.readCount++;
       this.position = batch.position;
-      from.consumed(bytes);
+      sourceStream.consumed(bytes);
     }
   }
 
@@ -157,7 +158,7 @@ export class Watcher {
   /** Wraps the engine to use the plan's window size, so that watchers often fall behind. */
   private withPlannedWindow({ engine }: StartedClient): SubscriptionEngine {
     return {
-      alarm: (callback) => engine.alarm(callback),
+      createTimer: (callback) => engine.createTimer(callback),
       nodes: () => engine.nodes(),
       nowMs: () => engine.nowMs(),
       pause: (msMin, msMax, done) => engine.pause(msMin, msMax, done),

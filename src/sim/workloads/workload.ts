@@ -27,15 +27,15 @@ const rangeLimit = 100;
 export class ClientWorkload {
   private readonly context: WorkloadContext;
   private readonly plan: ClientPlan;
-  private readonly waiting: PlannedOperation[] = [];
+  private readonly queuedOperations: PlannedOperation[] = [];
   /** The modRevision of each key as this client last saw it; 0: it did not exist. */
-  private readonly known = new Map<string, number>();
+  private readonly knownRevisions = new Map<string, number>();
   private nextNumber = 1;
   /** The requests in flight. */
-  private readonly open = new Set<OperationRecord>();
-  private planned: number;
+  private readonly inFlightOperations = new Set<OperationRecord>();
+  private notYetDueCount: number;
   /** The highest revision that this client has seen. */
-  private newest = 0;
+  private highestRevision = 0;
   private pausedAtUs: number | undefined;
   private readFrom: ReadFrom;
 
@@ -43,11 +43,11 @@ export class ClientWorkload {
     this.context = plan.usesEtcdOptions === true ? { ...context, engine: usingEtcdOptions(context.engine) } : context;
     this.plan = plan;
     this.readFrom = plan.readFrom ?? 'leaderOrFaster';
-    this.planned = operations.length;
+    this.notYetDueCount = operations.length;
     for (const operation of operations) {
       context.scheduler.schedule(operation.atMs * 1000, 'workload', context.process, () => {
-        this.planned--;
-        this.waiting.push(operation);
+        this.notYetDueCount--;
+        this.queuedOperations.push(operation);
         this.begin();
       });
     }
@@ -63,13 +63,13 @@ export class ClientWorkload {
   }
 
   /** The number of requests in flight. */
-  get outstanding(): number {
-    return this.open.size;
+  get inFlightCount(): number {
+    return this.inFlightOperations.size;
   }
 
   /** Whether all planned operations have completed. */
   get isIdle(): boolean {
-    return this.planned === 0 && this.waiting.length === 0 && this.outstanding === 0;
+    return this.notYetDueCount === 0 && this.queuedOperations.length === 0 && this.inFlightCount === 0;
   }
 
   /** Pauses the process, unless it is already paused. */
@@ -85,7 +85,7 @@ export class ClientWorkload {
     const { process, scheduler } = this.context;
     if (this.pausedAtUs === undefined) return;
     const pausedMs = (scheduler.nowUs - this.pausedAtUs) / 1000;
-    for (const operation of this.open) operation.timeoutMs += pausedMs;
+    for (const operation of this.inFlightOperations) operation.timeoutMs += pausedMs;
     this.pausedAtUs = undefined;
     process.resume('timersFirst');
   }
@@ -105,7 +105,7 @@ export class ClientWorkload {
 
   /** Compacts to `keptRevisions` below the latest revision seen. It changes no key, so it is not recorded. */
   private compact(keptRevisions: number): void {
-    const revision = this.newest - keptRevisions;
+    const revision = this.highestRevision - keptRevisions;
     if (revision < 1) return;
     const request = { kind: 'write', operation: { kind: 'compact', revision } } as const;
     this.context.engine.submit(request, this.plan.timeoutMs, () => undefined);
@@ -115,9 +115,9 @@ export class ClientWorkload {
   run(call: OperationCall, done: (operation: OperationRecord) => void): void {
     const { scheduler, history, engine } = this.context;
     const operation = history.begin(this.plan.name, call, scheduler.nowUs, this.plan.timeoutMs);
-    this.open.add(operation);
+    this.inFlightOperations.add(operation);
     const end = (result: OperationResult): void => {
-      this.open.delete(operation);
+      this.inFlightOperations.delete(operation);
       operation.returnedUs = scheduler.nowUs;
       operation.result = result;
       this.recordResult(operation);
@@ -146,8 +146,8 @@ export class ClientWorkload {
   }
 
   private begin(): void {
-    while (this.outstanding < this.plan.concurrency) {
-      const operation = this.waiting.shift();
+    while (this.inFlightCount < this.plan.concurrency) {
+      const operation = this.queuedOperations.shift();
       if (operation === undefined) return;
       this.run(this.toCall(operation), () => undefined);
     }
@@ -189,20 +189,21 @@ export class ClientWorkload {
       case 'absent':
         return 0;
       case 'known':
-        return this.known.get(key);
+        return this.knownRevisions.get(key);
       default:
         return assertNever(condition);
     }
   }
 
   private recordResult({ call, result }: OperationRecord): void {
-    if (result !== undefined && result.kind !== 'failed') this.newest = Math.max(this.newest, result.revision);
+    if (result !== undefined && result.kind !== 'failed')
+      this.highestRevision = Math.max(this.highestRevision, result.revision);
     if (result?.kind === 'read') {
-      if (call.kind === 'get') this.known.set(call.key, result.records[0]?.modRevision ?? 0);
-      for (const { key, modRevision } of result.records) this.known.set(key, modRevision);
+      if (call.kind === 'get') this.knownRevisions.set(call.key, result.records[0]?.modRevision ?? 0);
+      for (const { key, modRevision } of result.records) this.knownRevisions.set(key, modRevision);
     } else if (result?.kind === 'written' && result.code === 'OK') {
-      if (call.kind === 'put') this.known.set(call.key, result.revision);
-      if (call.kind === 'delete') this.known.set(call.key, 0);
+      if (call.kind === 'put') this.knownRevisions.set(call.key, result.revision);
+      if (call.kind === 'delete') this.knownRevisions.set(call.key, 0);
     }
   }
 }

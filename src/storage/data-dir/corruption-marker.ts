@@ -5,12 +5,12 @@
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { Current } from './current.js';
+import type { CurrentFile } from './current.js';
 import { readJsonFile, writeJsonFile } from './json-file.js';
 
 export interface Corruption {
   readonly what: 'store' | 'log';
-  /** The affected directory: `Current.store` or `Current.log`. */
+  /** The affected directory: `CurrentFile.store` or `CurrentFile.log`. */
   readonly name: string;
   /** What was found, with file and position. */
   readonly message: string;
@@ -22,7 +22,7 @@ export interface Corruption {
  */
 export interface DivergedHistory {
   readonly what: 'history';
-  /** The affected directory: `Current.log`. */
+  /** The affected directory: `CurrentFile.log`. */
   readonly name: string;
   readonly message: string;
 }
@@ -33,7 +33,7 @@ export const corruptionMarkerPath = 'damaged.json';
 const formatVersion = 1;
 
 /** The marker for the store or WAL in use, or `undefined` if there is none. Throws `CORRUPT`. */
-export function readCorruptionMarker(disk: Disk, current: Current): CorruptionMarker | undefined {
+export function readCorruptionMarker(disk: Disk, current: CurrentFile): CorruptionMarker | undefined {
   const fields = readJsonFile(disk, corruptionMarkerPath, formatVersion);
   if (fields === undefined) return undefined;
   const { what, name, message } = fields;
@@ -65,7 +65,7 @@ export function clearCorruptionMarker(disk: Disk): void {
 }
 
 /** The marker to write for a fatal error, or `undefined` if the next start need not know about it. */
-export function markerForError(error: unknown, current: Current): CorruptionMarker | undefined {
+export function markerForError(error: unknown, current: CurrentFile): CorruptionMarker | undefined {
   if (KvorumError.is(error, 'DIVERGED') && error.details['diverged'] === 'history') {
     return { what: 'history', name: current.log, message: error.message };
   }
@@ -77,7 +77,7 @@ export function markerForError(error: unknown, current: Current): CorruptionMark
  * not corruption. Not every `CORRUPT` error means local corruption either: an undecodable entry is the same
  * on all members.
  */
-export function corruptionFromError(error: unknown, current: Current): Corruption | undefined {
+export function corruptionFromError(error: unknown, current: CurrentFile): Corruption | undefined {
   if (KvorumError.is(error, 'DIVERGED')) {
     const { message, details } = error;
     if (details['diverged'] === 'state') return { what: 'store', name: current.store, message };

@@ -10,7 +10,7 @@ import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { commitJsonFile, prepareJsonFile, readJsonFile, writeJsonFile } from './json-file.js';
 
-export interface Current {
+export interface CurrentFile {
   /** `db`, or `db-2`, `db-3` … */
   readonly store: string;
   /** `wal` or `wal-2`. */
@@ -25,12 +25,12 @@ const storePattern = /^db(?:-([1-9]\d{0,14}))?$/;
 const logNames = ['wal', 'wal-2'] as const;
 
 /** The initial value for a node that has never been in a cluster. */
-export const firstCurrent: Current = { store: 'db', log: 'wal', catchingUp: false };
+export const initialCurrentFile: CurrentFile = { store: 'db', log: 'wal', catchingUp: false };
 
 /**
  * Returns `undefined` if the file does not exist. Throws `CORRUPT` if it is corrupt or has a newer format.
  */
-export function readCurrent(disk: Disk): Current | undefined {
+export function readCurrent(disk: Disk): CurrentFile | undefined {
   const fields = readJsonFile(disk, path, formatVersion);
   if (fields === undefined) return undefined;
   const { store, log, catchingUp } = fields;
@@ -43,14 +43,14 @@ export function readCurrent(disk: Disk): Current | undefined {
 }
 
 /** Durably switches to `current`, whose store and WAL must already be durable. Throws `DISK`. */
-export function writeCurrent(disk: Disk, current: Current): void {
+export function writeCurrent(disk: Disk, current: CurrentFile): void {
   writeJsonFile(disk, path, formatVersion, { ...current });
 }
 
 /**
  * The first half of `writeCurrent`. `commitCurrent` then makes the switch without needing more disk space.
  */
-export function prepareCurrent(disk: Disk, current: Current): void {
+export function prepareCurrent(disk: Disk, current: CurrentFile): void {
   prepareJsonFile(disk, path, formatVersion, { ...current });
 }
 
@@ -63,13 +63,13 @@ export function commitCurrent(disk: Disk): void {
  * The name of the staging store, in which a replacement store is built: `db-2` after `db`, `db-8` after
  * `db-7`. The name of a store that was in use is never reused.
  */
-export function stagingStoreName(current: Pick<Current, 'store'>): string {
+export function stagingStoreName(current: Pick<CurrentFile, 'store'>): string {
   const number = Number(storePattern.exec(current.store)?.[1] ?? 1);
   return `db-${number + 1}`;
 }
 
 /** The name of the replacement WAL. The two names alternate. */
-export function nextLogName(current: Pick<Current, 'log'>): string {
+export function nextLogName(current: Pick<CurrentFile, 'log'>): string {
   return current.log === 'wal' ? 'wal-2' : 'wal';
 }
 

@@ -13,7 +13,7 @@ import { writePrivateFile } from './permissions.js';
 
 const lockName = 'lock';
 /** A file in the lock directory. LevelDB does not use this name. */
-const holderName = 'HOLDER';
+const holderFileName = 'HOLDER';
 /** Lists the open file descriptors of this process on Linux and macOS. */
 const descriptorDirectory = '/dev/fd';
 
@@ -134,7 +134,7 @@ export function directoryInUse(directory: string, cause: unknown): KvorumError {
 /** Records this process's PID, on a best-effort basis. */
 function writeHolder(directory: string): void {
   try {
-    writePrivateFile(join(directory, holderName), `${process.pid}\n`);
+    writePrivateFile(join(directory, holderFileName), `${process.pid}\n`);
   } catch {
     // The disk may be full. A second process then only gets a less precise error.
   }
@@ -142,7 +142,7 @@ function writeHolder(directory: string): void {
 
 function readHolderPid(directory: string): number | undefined {
   try {
-    const pid = Number(readFileSync(join(directory, holderName), 'utf8').trim());
+    const pid = Number(readFileSync(join(directory, holderFileName), 'utf8').trim());
     return Number.isInteger(pid) && pid > 0 ? pid : undefined;
   } catch {
     return undefined;

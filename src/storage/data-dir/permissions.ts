@@ -17,7 +17,7 @@ const groupAndOtherBits = 0o077;
 const ownFilePattern = /^(lock|\w+\.json(\.tmp)?|db(-\d+)?(\.opening|\.removed)?|wal(-\d+)?)$/;
 
 /** Windows has no POSIX modes; a directory inherits its parent's permissions. */
-const hasModes = process.platform !== 'win32';
+const hasPosixModes = process.platform !== 'win32';
 
 /**
  * Durably creates the data directory and any missing parents, private to this user. An existing directory
@@ -35,7 +35,7 @@ export function makePrivateDirectory(directory: string, report: Report<StorageEv
   }
   // Sync even if the directory existed, because its creator or a crashed start may not have done so.
   if (!existsSync(join(directory, 'identity.json'))) syncAncestors(directory);
-  if (hasModes) restrict(directory, report);
+  if (hasPosixModes) restrict(directory, report);
 }
 
 /** Creates or replaces a small file that only this user can read. */

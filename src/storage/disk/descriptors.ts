@@ -20,7 +20,7 @@ export interface DescriptorCalls {
 
 export interface DescriptorsOptions {
   /** The number of descriptors to reserve. Default 0. */
-  readonly spares?: number;
+  readonly spareCount?: number;
   readonly report?: Report<StorageEvent>;
   /** Frees less important descriptors, such as those of connections. */
   readonly freeDescriptors?: () => void;
@@ -41,12 +41,12 @@ const syncWaitMsMax = 5_000;
 /** The system's text for EMFILE and ENFILE, which is all that LevelDB reports. The second is musl's. */
 const shortageText = /Too many open files|No file descriptors available/i;
 
-const sleeper = new Int32Array(new SharedArrayBuffer(4));
+const sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
 const systemCalls: DescriptorCalls = {
   open: () => fs.openSync(devNull, 'r'),
   close: (descriptor) => fs.closeSync(descriptor),
-  pause: (ms) => void Atomics.wait(sleeper, 0, 0, ms),
+  pause: (ms) => void Atomics.wait(sleepCell, 0, 0, ms),
 };
 
 /** Whether the error means that the process or the system is out of file descriptors. */
@@ -70,7 +70,7 @@ export class Descriptors {
   constructor(options: DescriptorsOptions = {}) {
     this.options = options;
     this.calls = options.calls ?? systemCalls;
-    this.sparesMax = options.spares ?? 0;
+    this.sparesMax = options.spareCount ?? 0;
     this.refill();
   }
 

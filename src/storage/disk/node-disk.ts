@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import type { Disk, DiskFile, Done } from '../../base/env.js';
 import { Descriptors } from './descriptors.js';
 import { FreeSpaceMeter } from './free-space-meter.js';
-import { withDiskError, diskError, DiskUsage, NodeFile, type WriteCalls } from './node-file.js';
+import { withDiskError, diskError, DiskActivity, NodeFile, type WriteCalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
 
 /**
@@ -23,9 +23,9 @@ export class NodeDisk implements Disk {
   private readonly root: string;
   private readonly calls: WriteCalls;
   private readonly descriptors: Descriptors;
-  private readonly usage = new DiskUsage();
+  private readonly activity = new DiskActivity();
   private readonly freeSpace: FreeSpaceMeter;
-  private backgroundFrees = 0;
+  private backgroundFreeCount = 0;
 
   /** Tests replace `calls` to inject short writes. `descriptors` is closed with the disk. */
   constructor(root: string, calls: WriteCalls = fs, descriptors: Descriptors = new Descriptors()) {
@@ -38,9 +38,9 @@ export class NodeDisk implements Disk {
   openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile {
     const flags = options.create ? 'wx+' : options.readOnly === true ? 'r' : 'r+';
     return withDiskError('open', path, undefined, () => {
-      this.usage.assertOpen();
+      this.activity.assertOpen();
       const open = (): number => fs.openSync(this.fullPath(path), flags, 0o600);
-      return new NodeFile(path, this.descriptors.retrySync(`open ${path}`, open), this.calls, this.usage);
+      return new NodeFile(path, this.descriptors.retrySync(`open ${path}`, open), this.calls, this.activity);
     });
   }
 
@@ -49,13 +49,13 @@ export class NodeDisk implements Disk {
     bytes: number,
     whenDone: (error: Error | undefined, file: DiskFile | undefined) => void,
   ): void {
-    const done = this.usage.begin(whenDone);
+    const done = this.activity.begin(whenDone);
     this.create(path, (openError, descriptor) => {
       if (openError !== undefined) {
         done(diskError('create', path, undefined, openError), undefined);
         return;
       }
-      const file = new NodeFile(path, descriptor, this.calls, this.usage);
+      const file = new NodeFile(path, descriptor, this.calls, this.activity);
       writeZeros(file, bytes, (error) => {
         if (error !== undefined) file.discard();
         done(error, error === undefined ? file : undefined);
@@ -111,11 +111,11 @@ export class NodeDisk implements Disk {
   }
 
   syncDirectory(directory: string, done: Done): void {
-    syncDirectoryAt(this.fullPath(directory), directory, this.usage.begin(done), this.descriptors);
+    syncDirectoryAt(this.fullPath(directory), directory, this.activity.begin(done), this.descriptors);
   }
 
   freeBytes(whenDone: (error: Error | undefined, bytes: number) => void): void {
-    const done = this.usage.begin(whenDone);
+    const done = this.activity.begin(whenDone);
     this.freeSpace.measure().then(
       (bytes) => setImmediate(done, undefined, bytes),
       (error: unknown) =>
@@ -129,12 +129,12 @@ export class NodeDisk implements Disk {
    */
   closeAll(): Promise<void> {
     this.descriptors.close();
-    return this.usage.end();
+    return this.activity.end();
   }
 
   /** Opens the file to defer freeing its space, if possible. Removal works without this too. */
   private holdOpen(path: string): number | undefined {
-    if (this.backgroundFrees >= backgroundFreesMax) return undefined;
+    if (this.backgroundFreeCount >= backgroundFreesMax) return undefined;
     try {
       return fs.openSync(this.fullPath(path), 'r');
     } catch {
@@ -144,8 +144,8 @@ export class NodeDisk implements Disk {
 
   /** Closes the descriptor in the background. Nothing was written through it, so errors are ignored. */
   private closeInBackground(descriptor: number): void {
-    this.backgroundFrees++;
-    const closed = this.usage.begin(() => void this.backgroundFrees--);
+    this.backgroundFreeCount++;
+    const closed = this.activity.begin(() => void this.backgroundFreeCount--);
     fs.close(descriptor, closed);
   }
 

@@ -10,7 +10,7 @@ import { KvorumError } from '../../base/errors.js';
 export type WriteCalls = Pick<typeof fs, 'write' | 'writev' | 'writevSync'>;
 
 /** Tracks a disk's open files and pending operations. */
-export class DiskUsage {
+export class DiskActivity {
   readonly files = new Set<NodeFile>();
   private pendingCount = 0;
   private isClosing = false;
@@ -47,13 +47,13 @@ export class NodeFile implements DiskFile {
   readonly path: string;
   private readonly descriptor: number;
   private readonly calls: WriteCalls;
-  private readonly usage: DiskUsage;
+  private readonly activity: DiskActivity;
 
-  constructor(path: string, descriptor: number, calls: WriteCalls, usage: DiskUsage) {
+  constructor(path: string, descriptor: number, calls: WriteCalls, usage: DiskActivity) {
     this.path = path;
     this.descriptor = descriptor;
     this.calls = calls;
-    this.usage = usage;
+    this.activity = usage;
     usage.files.add(this);
   }
 
@@ -63,7 +63,7 @@ export class NodeFile implements DiskFile {
 
   readSync(offset: number, length: number): Uint8Array {
     return withDiskError('read', this.path, offset, () => {
-      this.usage.assertOpen(this);
+      this.activity.assertOpen(this);
       const buffer = Buffer.allocUnsafeSlow(length);
       let read = 0;
       while (read < length) {
@@ -76,7 +76,7 @@ export class NodeFile implements DiskFile {
   }
 
   read(offset: number, length: number, whenDone: (error: Error | undefined, bytes: Uint8Array) => void): void {
-    const done = this.usage.begin(whenDone);
+    const done = this.activity.begin(whenDone);
     const closedError = this.closedError('read', offset);
     if (closedError !== undefined) {
       process.nextTick(done, closedError, noBytes);
@@ -94,7 +94,7 @@ export class NodeFile implements DiskFile {
   }
 
   write(offset: number, parts: readonly Uint8Array[], whenDone: Done): void {
-    const done = this.usage.begin(whenDone);
+    const done = this.activity.begin(whenDone);
     const closedError = this.closedError('write to', offset);
     if (closedError !== undefined) {
       process.nextTick(done, closedError);
@@ -108,13 +108,13 @@ export class NodeFile implements DiskFile {
 
   writeSync(offset: number, bytes: Uint8Array): void {
     withDiskError('write to', this.path, offset, () => {
-      this.usage.assertOpen(this);
+      this.activity.assertOpen(this);
       this.writeAll(offset, [bytes]);
     });
   }
 
   sync(whenDone: Done): void {
-    const done = this.usage.begin(whenDone);
+    const done = this.activity.begin(whenDone);
     const closedError = this.closedError('sync');
     if (closedError !== undefined) {
       process.nextTick(done, closedError);
@@ -127,13 +127,13 @@ export class NodeFile implements DiskFile {
 
   syncSync(): void {
     withDiskError('sync', this.path, undefined, () => {
-      this.usage.assertOpen(this);
+      this.activity.assertOpen(this);
       fs.fdatasyncSync(this.descriptor);
     });
   }
 
   closeSync(): void {
-    if (!this.usage.files.delete(this)) return;
+    if (!this.activity.files.delete(this)) return;
     withDiskError('close', this.path, undefined, () => fs.closeSync(this.descriptor));
   }
 
@@ -149,7 +149,7 @@ export class NodeFile implements DiskFile {
   /** The error for an operation started now, if the file or disk is closed. */
   private closedError(action: string, offset?: number): Error | undefined {
     try {
-      withDiskError(action, this.path, offset, () => this.usage.assertOpen(this));
+      withDiskError(action, this.path, offset, () => this.activity.assertOpen(this));
       return undefined;
     } catch (error) {
       return error as Error;

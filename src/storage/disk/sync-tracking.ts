@@ -81,8 +81,8 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
 class SyncOffsets {
   private readonly descriptor: number;
   private readonly buffer = Buffer.alloc(syncOffsetsBytes);
-  private synced = 0;
-  private written = 0;
+  private syncedOffset = 0;
+  private writtenOffset = 0;
   private readonly holdMarker: string;
 
   /** `fresh` means that the file is new, so any earlier note under its name is ignored. */
@@ -91,19 +91,19 @@ class SyncOffsets {
     const known = !fresh && existsSync(path);
     this.descriptor = openSync(path, known ? 'r+' : 'w+', 0o600);
     if (known && readSync(this.descriptor, this.buffer, 0, syncOffsetsBytes, 0) === syncOffsetsBytes) {
-      this.synced = Number(this.buffer.readBigUInt64LE(0));
-      this.written = Number(this.buffer.readBigUInt64LE(8));
+      this.syncedOffset = Number(this.buffer.readBigUInt64LE(0));
+      this.writtenOffset = Number(this.buffer.readBigUInt64LE(8));
     }
   }
 
   /** Bytes from `offset` to `end` are about to be written. */
-  writing(offset: number, end: number, parts: readonly Uint8Array[]): void {
-    const { written } = this;
-    if (end <= written) return;
+  beforeWrite(offset: number, end: number, parts: readonly Uint8Array[]): void {
+    const { writtenOffset } = this;
+    if (end <= writtenOffset) return;
     // Zeros written over the end of the content truncate it, as when a torn tail is repaired.
-    if (parts.every(isZero)) this.written = Math.max(this.synced, Math.min(written, offset));
-    else this.written = end;
-    if (this.written !== written) this.store();
+    if (parts.every(isZero)) this.writtenOffset = Math.max(this.syncedOffset, Math.min(writtenOffset, offset));
+    else this.writtenOffset = end;
+    if (this.writtenOffset !== writtenOffset) this.store();
   }
 
   /** Whether syncs have to wait. */
@@ -112,14 +112,14 @@ class SyncOffsets {
   }
 
   /** The offset that a sync started now will cover. */
-  get syncing(): number {
-    return this.written;
+  get nextSyncOffset(): number {
+    return this.writtenOffset;
   }
 
-  wasSynced(end: number): void {
-    const synced = Math.min(end, this.written);
-    if (synced <= this.synced) return;
-    this.synced = synced;
+  markSynced(end: number): void {
+    const synced = Math.min(end, this.writtenOffset);
+    if (synced <= this.syncedOffset) return;
+    this.syncedOffset = synced;
     this.store();
   }
 
@@ -129,8 +129,8 @@ class SyncOffsets {
 
   /** A single small write, so a killed process leaves either both old offsets or both new ones. */
   private store(): void {
-    this.buffer.writeBigUInt64LE(BigInt(this.synced), 0);
-    this.buffer.writeBigUInt64LE(BigInt(this.written), 8);
+    this.buffer.writeBigUInt64LE(BigInt(this.syncedOffset), 0);
+    this.buffer.writeBigUInt64LE(BigInt(this.writtenOffset), 8);
     writeSync(this.descriptor, this.buffer, 0, syncOffsetsBytes, 0);
   }
 }
@@ -164,12 +164,12 @@ class TrackedFile implements DiskFile {
   write(offset: number, parts: readonly Uint8Array[], done: Done): void {
     let end = offset;
     for (const part of parts) end += part.length;
-    this.offsets.writing(offset, end, parts);
+    this.offsets.beforeWrite(offset, end, parts);
     this.file.write(offset, parts, done);
   }
 
   writeSync(offset: number, bytes: Uint8Array): void {
-    this.offsets.writing(offset, offset + bytes.length, [bytes]);
+    this.offsets.beforeWrite(offset, offset + bytes.length, [bytes]);
     this.file.writeSync(offset, bytes);
   }
 
@@ -178,17 +178,17 @@ class TrackedFile implements DiskFile {
       setTimeout(() => this.sync(done), holdPollMs);
       return;
     }
-    const end = this.offsets.syncing;
+    const end = this.offsets.nextSyncOffset;
     this.file.sync((error) => {
-      if (error === undefined && !this.closed) this.offsets.wasSynced(end);
+      if (error === undefined && !this.closed) this.offsets.markSynced(end);
       done(error);
     });
   }
 
   syncSync(): void {
-    const end = this.offsets.syncing;
+    const end = this.offsets.nextSyncOffset;
     this.file.syncSync();
-    this.offsets.wasSynced(end);
+    this.offsets.markSynced(end);
   }
 
   closeSync(): void {

@@ -11,7 +11,7 @@ import type { StoreOperation } from '../../kv/store.js';
 import type { Database } from './database.js';
 
 /** These methods validate nothing, not even that the database is open. */
-interface Chained {
+interface UncheckedBatch {
   _put(key: Uint8Array, value: Uint8Array): void;
   _del(key: Uint8Array): void;
   _clear(): void;
@@ -25,11 +25,11 @@ export class Batch {
   /** The total size of the keys and values in the batch. */
   bytes = 0;
   private readonly database: Database;
-  private readonly unchecked: Chained;
+  private readonly uncheckedBatch: UncheckedBatch;
 
   constructor(database: Database) {
     this.database = database;
-    this.unchecked = database.batch() as unknown as Chained;
+    this.uncheckedBatch = database.batch() as unknown as UncheckedBatch;
   }
 
   /** Must not be called during a write. */
@@ -38,11 +38,11 @@ export class Batch {
     this.bytes += key.length;
     switch (operation.type) {
       case 'put':
-        this.chained._put(key, operation.value);
+        this.chainedBatch._put(key, operation.value);
         this.bytes += operation.value.length;
         return;
       case 'delete':
-        this.chained._del(key);
+        this.chainedBatch._del(key);
         return;
       default:
         assertNever(operation);
@@ -54,19 +54,19 @@ export class Batch {
    * progress.
    */
   async write(): Promise<void> {
-    if (this.bytes > 0) await this.chained._write({ sync: true });
+    if (this.bytes > 0) await this.chainedBatch._write({ sync: true });
     if (this.database.status === 'open') this.clear();
   }
 
   /** Must not be called during a write. */
   clear(): void {
-    this.chained._clear();
+    this.chainedBatch._clear();
     this.bytes = 0;
   }
 
-  private get chained(): Chained {
+  private get chainedBatch(): UncheckedBatch {
     if (this.database.status !== 'open') throw new Error('it is closed');
-    return this.unchecked;
+    return this.uncheckedBatch;
   }
 }
 

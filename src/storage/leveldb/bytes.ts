@@ -4,43 +4,43 @@
 /** Reads varints and length-prefixed strings. */
 export class FieldReader {
   /** Set if a field ran past the end of the record. */
-  isOver = false;
+  isPastEnd = false;
   private readonly bytes: Buffer;
-  private at = 0;
+  private offset = 0;
 
   constructor(bytes: Buffer) {
     this.bytes = bytes;
   }
 
   get atEnd(): boolean {
-    return this.at >= this.bytes.length;
+    return this.offset >= this.bytes.length;
   }
 
   number(): number {
     let value = 0;
     for (let factor = 1; ; factor *= 128) {
-      const byte = this.bytes[this.at++];
-      if (byte === undefined) this.isOver = true;
+      const byte = this.bytes[this.offset++];
+      if (byte === undefined) this.isPastEnd = true;
       value += ((byte ?? 0) & 0x7f) * factor;
       if (byte === undefined || byte < 0x80) return value;
     }
   }
 
   text(length = this.number()): Buffer {
-    const begin = this.at;
-    this.at += length;
-    if (this.at > this.bytes.length) this.isOver = true;
-    return this.bytes.subarray(begin, this.at);
+    const begin = this.offset;
+    this.offset += length;
+    if (this.offset > this.bytes.length) this.isPastEnd = true;
+    return this.bytes.subarray(begin, this.offset);
   }
 }
 
 const castagnoli = 0x82f6_3b78;
 /** Slicing-by-8 lookup tables: table k gives the contribution of a byte that is followed by k more. */
-const tables = new Int32Array(8 * 256);
-for (let index = 0; index < tables.length; index++) {
-  let value = index < 256 ? index : (tables[index - 256] as number);
+const crcTables = new Int32Array(8 * 256);
+for (let index = 0; index < crcTables.length; index++) {
+  let value = index < 256 ? index : (crcTables[index - 256] as number);
   for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ castagnoli : value >>> 1;
-  tables[index] = value;
+  crcTables[index] = value;
 }
 
 /** Processes eight bytes at a time, because every start checksums the keys of the whole store. */
@@ -52,17 +52,17 @@ export function crc32c(bytes: Buffer): number {
   for (; at + 8 <= length; at += 8) {
     crc = crcOfWord(crc ^ view.getInt32(at, true), 1_024) ^ crcOfWord(view.getInt32(at + 4, true), 0);
   }
-  for (; at < length; at++) crc = (crc >>> 8) ^ (tables[(crc ^ view.getUint8(at)) & 0xff] as number);
+  for (; at < length; at++) crc = (crc >>> 8) ^ (crcTables[(crc ^ view.getUint8(at)) & 0xff] as number);
   return ~crc >>> 0;
 }
 
 /** The contribution of four bytes, using the four tables from `first` on. */
 function crcOfWord(word: number, first: number): number {
   return (
-    (tables[first + 768 + (word & 0xff)] as number) ^
-    (tables[first + 512 + ((word >>> 8) & 0xff)] as number) ^
-    (tables[first + 256 + ((word >>> 16) & 0xff)] as number) ^
-    (tables[first + (word >>> 24)] as number)
+    (crcTables[first + 768 + (word & 0xff)] as number) ^
+    (crcTables[first + 512 + ((word >>> 8) & 0xff)] as number) ^
+    (crcTables[first + 256 + ((word >>> 16) & 0xff)] as number) ^
+    (crcTables[first + (word >>> 24)] as number)
   );
 }
 

@@ -16,7 +16,7 @@ import { checkBlocks, type TableCheckOptions } from './tables.js';
  * How many tables are checked concurrently, to overlap reads with checking. LevelDB itself opens more files
  * than this.
  */
-const tablesAtOnce = 4;
+const concurrentTablesMax = 4;
 
 /**
  * How many bytes of the history database's tables have their data blocks verified before a store opens.
@@ -43,8 +43,8 @@ export async function findStoreCorruption(directory: string, dataBytesMax = Infi
 async function checkTables(directory: string, manifest: Manifest, dataBytesMax: number): Promise<string | undefined> {
   const tables = [...manifest.tables].sort(([a], [b]) => b - a);
   let bytesLeft = dataBytesMax;
-  for (let first = 0; first < tables.length; first += tablesAtOnce) {
-    const checks = tables.slice(first, first + tablesAtOnce).map(([table, bytes]) => {
+  for (let first = 0; first < tables.length; first += concurrentTablesMax) {
+    const checks = tables.slice(first, first + concurrentTablesMax).map(([table, bytes]) => {
       bytesLeft -= bytes;
       return checkTable(directory, table, bytes, { skipsData: bytesLeft < 0 });
     });

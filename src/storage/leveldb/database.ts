@@ -18,7 +18,7 @@ import { readManifest } from './manifest.js';
 /** A database without the methods that iterate. Ranges are read through pages.ts, which checks them. */
 export type Database = Omit<ClassicLevel<Buffer, Uint8Array>, 'iterator' | 'keys' | 'values' | 'clear' | 'sublevel'>;
 
-interface Log {
+interface LogFile {
   readonly number: number;
   readonly bytes: Buffer;
 }
@@ -45,7 +45,7 @@ export async function reopenDatabase(database: Database): Promise<void> {
   await recover(database, await readLogs(database.location));
 }
 
-async function recover(database: Database, logs: readonly Log[]): Promise<void> {
+async function recover(database: Database, logs: readonly LogFile[]): Promise<void> {
   await database.open();
   if (logs.length === 0 || (await hasRecovered(database.location, logs))) return;
   // `logs` may now be the only copy of these batches. A caller's retry would find no log and succeed without
@@ -61,7 +61,7 @@ async function recover(database: Database, logs: readonly Log[]): Promise<void> 
 }
 
 /** Closes the database after a failure, because LevelDB may reject all writes until it is opened again. */
-async function openAndReplay(database: Database, logs: readonly Log[]): Promise<void> {
+async function openAndReplay(database: Database, logs: readonly LogFile[]): Promise<void> {
   await database.open();
   try {
     await replay(database, logs);
@@ -72,12 +72,12 @@ async function openAndReplay(database: Database, logs: readonly Log[]): Promise<
 }
 
 /** Reads the logs that hold batches: at most two, each about as large as LevelDB's write buffer. */
-async function readLogs(directory: string): Promise<Log[]> {
+async function readLogs(directory: string): Promise<LogFile[]> {
   if (!existsSync(join(directory, 'CURRENT'))) return [];
   const manifest = await readManifest(directory);
   // LevelDB reports a corrupt manifest itself, before it touches a log.
   if (typeof manifest === 'string') return [];
-  const logs: Log[] = [];
+  const logs: LogFile[] = [];
   for (const name of await logsInUse(directory, manifest)) {
     const bytes = await readFile(join(directory, name));
     if (bytes.length > 0) logs.push({ number: Number.parseInt(name, 10), bytes });
@@ -86,14 +86,14 @@ async function readLogs(directory: string): Promise<Log[]> {
 }
 
 /** Whether LOG shows that LevelDB read every log without an error. Any doubt counts as a failure. */
-async function hasRecovered(directory: string, logs: readonly Log[]): Promise<boolean> {
+async function hasRecovered(directory: string, logs: readonly LogFile[]): Promise<boolean> {
   const text = await readFile(join(directory, 'LOG'), 'latin1').catch(() => '');
   const hasOpenedAll = logs.every(({ number }) => new RegExp(`Recovering log #${number}\\b`).test(text));
   return hasOpenedAll && !/ignoring error/i.test(text);
 }
 
 /** Writes all batches again, in order. That gives the same state whichever of them LevelDB has kept. */
-async function replay(database: Database, logs: readonly Log[]): Promise<void> {
+async function replay(database: Database, logs: readonly LogFile[]): Promise<void> {
   const batch = database.batch();
   for (const record of logs.flatMap(({ bytes }) => [...splitRecords(bytes)])) {
     // Only the last batch can be torn (check.ts), and it was never reported as written.

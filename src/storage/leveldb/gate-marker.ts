@@ -15,15 +15,15 @@ const markerName = 'GATED';
  * Whether only releases with the snapshot gate have opened the store. Returns true for a store that does not
  * exist yet. Call this before LevelDB opens the directory.
  */
-export async function wasOnlyOpenedWithGate(directory: string): Promise<boolean> {
+export async function isStoreSnapshotSafe(directory: string): Promise<boolean> {
   const current = join(directory, 'CURRENT');
   const marker = join(directory, markerName);
   if (!existsSync(current)) return true;
   return existsSync(marker) && (await readFile(marker)).equals(await readFile(current));
 }
 
-/** Call right after LevelDB has opened a store for which `wasOnlyOpenedWithGate` was true. */
-export async function renewGateMarker(directory: string): Promise<void> {
+/** Call right after LevelDB has opened a store for which `isStoreSnapshotSafe` was true. */
+export async function markStoreSnapshotSafe(directory: string): Promise<void> {
   const manifest = await readFile(join(directory, 'CURRENT'));
   // Overwrite the marker in place, which needs no new block and so works on a full disk. Truncation is
   // unnecessary, because manifest names never get shorter.

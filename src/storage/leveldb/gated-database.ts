@@ -8,22 +8,22 @@ import type { Descriptors } from '../disk/descriptors.js';
 import { borrowKey, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
 import { readPage } from './pages.js';
-import { SnapshotGate, SnapshotRule } from './snapshot-gate.js';
+import { SnapshotGate, SnapshotOverlapChecker } from './snapshot-gate.js';
 import { openStandby, removeStandby } from './standby.js';
 
 export class GatedDatabase {
   private readonly database: Database;
-  private readonly gate = new SnapshotGate();
-  private readonly rule = new SnapshotRule();
+  private readonly snapshotGate = new SnapshotGate();
+  private readonly overlapChecker = new SnapshotOverlapChecker();
   /** Set while the database is being reopened. */
-  private standby: Database | undefined;
+  private standbyDatabase: Database | undefined;
 
   constructor(database: Database) {
     this.database = database;
   }
 
   getSync(key: ByteString): Uint8Array | undefined {
-    return (this.standby ?? this.database).getSync(borrowKey(key));
+    return (this.standbyDatabase ?? this.database).getSync(borrowKey(key));
   }
 
   range(range: StoreRange): Promise<StoreRecord[]> {
@@ -39,12 +39,12 @@ export class GatedDatabase {
   /** Writes the batch once no snapshot is open. New snapshots wait until it is durable. */
   async write(batch: Batch): Promise<void> {
     if (batch.bytes === 0) return;
-    const release = await new Promise<() => void>((admitted) => this.gate.write(admitted));
+    const release = await new Promise<() => void>((admitted) => this.snapshotGate.write(admitted));
     try {
-      this.rule.writeStarted();
+      this.overlapChecker.writeStarted();
       await batch.write();
     } finally {
-      this.rule.writeFinished();
+      this.overlapChecker.writeFinished();
       release();
     }
   }
@@ -55,25 +55,25 @@ export class GatedDatabase {
    */
   async reopen(descriptors: Descriptors): Promise<void> {
     const { location } = this.database;
-    const release = await new Promise<() => void>((admitted) => this.gate.write(admitted));
+    const release = await new Promise<() => void>((admitted) => this.snapshotGate.write(admitted));
     try {
-      this.standby = await descriptors.retryAsync('copy the store', () => openStandby(location));
+      this.standbyDatabase = await descriptors.retryAsync('copy the store', () => openStandby(location));
       await descriptors.retryAsync('reopen the store', () => reopenDatabase(this.database));
     } finally {
-      const { standby } = this;
-      this.standby = undefined;
+      const { standbyDatabase } = this;
+      this.standbyDatabase = undefined;
       release();
-      await standby?.close();
+      await standbyDatabase?.close();
       await descriptors.retryAsync('remove the copy of the store', () => removeStandby(location));
     }
   }
 
   /** Runs `read` through the gate. `read` must close its snapshot before its promise settles. */
   private async withSnapshot<T>(read: () => Promise<T>): Promise<T> {
-    const release = await new Promise<() => void>((admitted) => this.gate.read(admitted));
+    const release = await new Promise<() => void>((admitted) => this.snapshotGate.read(admitted));
     try {
-      this.rule.snapshotOpened();
-      return await read().finally(() => this.rule.snapshotClosed());
+      this.overlapChecker.snapshotOpened();
+      return await read().finally(() => this.overlapChecker.snapshotClosed());
     } finally {
       release();
     }

@@ -17,10 +17,10 @@ import { readPage } from './pages.js';
 const frontierKey = 'V';
 
 export class HistoryFrontier {
-  private highest: ByteString;
+  private highestKey: ByteString;
 
   private constructor(highest: ByteString) {
-    this.highest = highest;
+    this.highestKey = highest;
   }
 
   /**
@@ -45,8 +45,8 @@ export class HistoryFrontier {
    * held it.
    */
   advance(key: ByteString): boolean {
-    if (key <= this.highest) return false;
-    this.highest = key;
+    if (key <= this.highestKey) return false;
+    this.highestKey = key;
     return true;
   }
 
@@ -55,8 +55,8 @@ export class HistoryFrontier {
    * frontier and must be written in the same batch.
    */
   recordDeletion(key: ByteString): StoreOperation | undefined {
-    if (key < this.highest) return undefined;
-    this.highest = key;
+    if (key < this.highestKey) return undefined;
+    this.highestKey = key;
     return { type: 'put', key: frontierKey, value: Buffer.from(key, 'latin1') };
   }
 }

@@ -53,7 +53,7 @@ export function decodeLogBatch(record: Buffer): TableEntry[] | undefined {
     const key = fields.text().toString('latin1');
     entries.push({ key, value: isDeletion ? Buffer.alloc(0) : fields.text(), sequence, isDeletion });
   }
-  return fields.isOver ? undefined : entries;
+  return fields.isPastEnd ? undefined : entries;
 }
 
 /** Whether the fragment at `at`, assuming this length, lies within the block and has a valid checksum. */
@@ -78,7 +78,7 @@ function isBitRot(block: Buffer, at: number, length: number): boolean {
 class RecordAssembler {
   private fragments: Buffer[] = [];
   /** The offset of the record being assembled. */
-  private begun: number | undefined;
+  private recordOffset: number | undefined;
 
   /** `offset` is the position of `blocks` in the file, at a block boundary. */
   *takeBlocks(blocks: Buffer, offset: number): Generator<LogRecord> {
@@ -109,27 +109,27 @@ class RecordAssembler {
 
   /** Returns a bad record if the file ends before the last fragment. */
   end(): LogRecord | undefined {
-    return this.begun === undefined ? undefined : { kind: 'bad', offset: this.begun };
+    return this.recordOffset === undefined ? undefined : { kind: 'bad', offset: this.recordOffset };
   }
 
   private *takeFragment(kind: number, offset: number, fragment: Buffer): Generator<LogRecord> {
     const isFirst = kind === fragmentKinds.full || kind === fragmentKinds.first;
-    if (isFirst ? this.begun !== undefined : this.begun === undefined) {
-      yield { kind: 'bad', offset: this.begun ?? offset };
+    if (isFirst ? this.recordOffset !== undefined : this.recordOffset === undefined) {
+      yield { kind: 'bad', offset: this.recordOffset ?? offset };
       if (!isFirst) return;
       this.reset();
     }
-    this.begun ??= offset;
+    this.recordOffset ??= offset;
     this.fragments.push(fragment);
     if (kind !== fragmentKinds.full && kind !== fragmentKinds.last) return;
     const bytes = Buffer.concat(this.fragments);
-    const begun = this.begun;
+    const begun = this.recordOffset;
     this.reset();
     yield { kind: 'whole', offset: begun, bytes };
   }
 
   private reset(): void {
     this.fragments = [];
-    this.begun = undefined;
+    this.recordOffset = undefined;
   }
 }

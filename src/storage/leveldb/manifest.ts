@@ -91,5 +91,5 @@ function takeField(
     default:
       return false;
   }
-  return !fields.isOver;
+  return !fields.isPastEnd;
 }

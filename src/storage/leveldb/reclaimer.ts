@@ -12,8 +12,8 @@ import type { Database } from './database.js';
 interface Garbage {
   readonly records: number;
   readonly bytes: number;
-  readonly first: ByteString;
-  readonly last: ByteString;
+  readonly firstKey: ByteString;
+  readonly lastKey: ByteString;
 }
 
 /**
@@ -65,7 +65,7 @@ export class Reclaimer {
   /** Deletions of the batch that is being written. */
   private pendingGarbage: Garbage | undefined;
   private sampleBytes = 0;
-  private running: Promise<void> | undefined;
+  private activeReclaim: Promise<void> | undefined;
   private isCheckDue = false;
   private isUrgent = false;
   /**
@@ -94,8 +94,8 @@ export class Reclaimer {
     this.pendingGarbage = mergeGarbage(this.pendingGarbage, {
       records: 1,
       bytes: this.sampleBytes,
-      first: key,
-      last: key,
+      firstKey: key,
+      lastKey: key,
     });
   }
 
@@ -122,16 +122,16 @@ export class Reclaimer {
 
   /** Resolves when no compaction started here is running. */
   async idle(): Promise<void> {
-    while (this.running !== undefined) await this.running;
+    while (this.activeReclaim !== undefined) await this.activeReclaim;
   }
 
   private start(): void {
     this.isCheckDue = true;
-    this.running ??= this.reclaim()
+    this.activeReclaim ??= this.reclaim()
       // The error can be ignored: either the database was closed, or its next write reports the same failure.
       .catch(() => undefined)
       .then(() => {
-        this.running = undefined;
+        this.activeReclaim = undefined;
         if (this.isCheckDue) this.start();
       });
   }
@@ -142,9 +142,9 @@ export class Reclaimer {
     this.isUrgent = false;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
       // More records may have been deleted while `isWorthCompacting` ran.
-      const { first, last } = this.garbage ?? garbage;
+      const { firstKey, lastKey } = this.garbage ?? garbage;
       this.garbage = undefined;
-      await compactInSlices(this.history, first, last);
+      await compactInSlices(this.history, firstKey, lastKey);
     }
     if (!isUrgent || !this.maySweep) return;
     for (const database of [...this.needFullCompaction]) {
@@ -153,10 +153,10 @@ export class Reclaimer {
     }
   }
 
-  private async isWorthCompacting({ records, bytes, first, last }: Garbage): Promise<boolean> {
+  private async isWorthCompacting({ records, bytes, firstKey, lastKey }: Garbage): Promise<boolean> {
     if (records >= garbageRecordsMax) return true;
     if (bytes < garbageBytesMin) return false;
-    return bytes >= garbageShareMin * (await this.history.approximateSize(keyToBuffer(first), keyToBuffer(last)));
+    return bytes >= garbageShareMin * (await this.history.approximateSize(keyToBuffer(firstKey), keyToBuffer(lastKey)));
   }
 }
 
@@ -165,8 +165,8 @@ function mergeGarbage(a: Garbage | undefined, b: Garbage): Garbage {
   return {
     records: a.records + b.records,
     bytes: a.bytes + b.bytes,
-    first: a.first < b.first ? a.first : b.first,
-    last: a.last > b.last ? a.last : b.last,
+    firstKey: a.firstKey < b.firstKey ? a.firstKey : b.firstKey,
+    lastKey: a.lastKey > b.lastKey ? a.lastKey : b.lastKey,
   };
 }
 

@@ -18,7 +18,7 @@ const pendingBytesMax = 4 * 1_048_576;
 
 export class SalvagedRecords {
   private readonly database: Database;
-  private readonly pending = new Map<ByteString, Buffer>();
+  private readonly pendingRecords = new Map<ByteString, Buffer>();
   private pendingBytes = 0;
 
   private constructor(database: Database) {
@@ -99,19 +99,21 @@ export class SalvagedRecords {
     tagged.writeDoubleLE(sequence, 0);
     tagged[tagBytes - 1] = Number(isDeletion);
     tagged.set(value, tagBytes);
-    this.pending.set(key, tagged);
+    this.pendingRecords.set(key, tagged);
     this.pendingBytes += key.length + tagged.length;
     if (this.pendingBytes >= pendingBytesMax) await this.flush();
   }
 
   private getTagged(key: ByteString): Buffer | undefined {
-    const tagged = this.pending.get(key) ?? this.database.getSync(keyToBuffer(key));
+    const tagged = this.pendingRecords.get(key) ?? this.database.getSync(keyToBuffer(key));
     return tagged && asBuffer(tagged);
   }
 
   private async flush(): Promise<void> {
-    await this.database.batch([...this.pending].map(([key, value]) => ({ type: 'put', key: keyToBuffer(key), value })));
-    this.pending.clear();
+    await this.database.batch(
+      [...this.pendingRecords].map(([key, value]) => ({ type: 'put', key: keyToBuffer(key), value })),
+    );
+    this.pendingRecords.clear();
     this.pendingBytes = 0;
   }
 }

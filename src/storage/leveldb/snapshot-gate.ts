@@ -20,7 +20,7 @@ export type GatedOperation = (release: () => void) => void;
  */
 export class SnapshotGate {
   private readonly queue: { readonly isWrite: boolean; readonly start: GatedOperation }[] = [];
-  private readers = 0;
+  private readerCount = 0;
   private isWriting = false;
 
   /**
@@ -40,14 +40,14 @@ export class SnapshotGate {
   private admit(): void {
     for (let next = this.queue[0]; next !== undefined; next = this.queue[0]) {
       if (this.isWriting) return;
-      if (next.isWrite && this.readers > 0) return;
+      if (next.isWrite && this.readerCount > 0) return;
       this.queue.shift();
       const { isWrite, start } = next;
       if (isWrite) this.isWriting = true;
-      else this.readers++;
+      else this.readerCount++;
       start(() => {
         if (isWrite) this.isWriting = false;
-        else this.readers--;
+        else this.readerCount--;
         this.admit();
       });
     }
@@ -59,7 +59,7 @@ export class SnapshotGate {
  * the gate. Writes that only add keys which the database has never held are exempt, because such a key has a
  * single version.
  */
-export class SnapshotRule {
+export class SnapshotOverlapChecker {
   private openSnapshots = 0;
   private isWriting = false;
 

@@ -10,8 +10,8 @@ import { openDatabase, type Database } from './database.js';
 import { readManifest } from './manifest.js';
 
 const standbyName = 'standby';
-const tableName = /^\d+\.(ldb|sst)$/;
-const copiedName = /^(CURRENT|MANIFEST-\d+|\d+\.log)$/;
+const tableFilePattern = /^\d+\.(ldb|sst)$/;
+const copiedFilePattern = /^(CURRENT|MANIFEST-\d+|\d+\.log)$/;
 /** The least that LevelDB accepts. */
 const openFilesMax = 74;
 
@@ -21,14 +21,14 @@ export async function openStandby(directory: string): Promise<Database> {
   await removeStandby(directory);
   await mkdir(standby, { mode: 0o700 });
   for (const name of await readdir(directory)) {
-    if (copiedName.test(name)) await copyFile(join(directory, name), join(standby, name));
+    if (copiedFilePattern.test(name)) await copyFile(join(directory, name), join(standby, name));
   }
   // Link only the tables in use. Either instance may give a new table the number of an unfinished one, and
   // would then write through the link.
   const manifest = await readManifest(standby);
   if (typeof manifest === 'string') throw new Error(`cannot copy ${directory}: ${manifest}`);
   for (const name of await readdir(directory)) {
-    if (tableName.test(name) && manifest.tables.has(Number.parseInt(name, 10)))
+    if (tableFilePattern.test(name) && manifest.tables.has(Number.parseInt(name, 10)))
       await link(join(directory, name), join(standby, name));
   }
   return await openDatabase(standby, { compression: false, maxOpenFiles: openFilesMax });

@@ -27,7 +27,7 @@ import { Descriptors, isOutOfDescriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { Batch } from './batch.js';
 import { openDatabase, type Database } from './database.js';
-import { renewGateMarker, wasOnlyOpenedWithGate } from './gate-marker.js';
+import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryFrontier } from './history-frontier.js';
 import { beginOpening, endOpening } from './crash-marker.js';
@@ -76,7 +76,7 @@ interface PerDatabase<T> {
 }
 
 /** The open databases of a store, and what was found when they were opened. */
-interface Opened extends PerDatabase<Database> {
+interface OpenedDatabases extends PerDatabase<Database> {
   readonly frontier: HistoryFrontier;
   readonly needsRebuild: boolean;
 }
@@ -112,9 +112,9 @@ const measureIntervalMs = 5_000;
  */
 export async function openLevelStore(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
   const { descriptors = new Descriptors(), filesMax = storeFilesMax } = options;
-  let databases: Opened;
+  let databases: OpenedDatabases;
   try {
-    const open = (): Promise<Opened> => openDatabases(directory, filesMax, descriptors);
+    const open = (): Promise<OpenedDatabases> => openDatabases(directory, filesMax, descriptors);
     databases = await descriptors.retryAsync(`open the store ${basename(directory)}`, open);
   } catch (error) {
     throw KvorumError.is(error) ? error : openError(directory, error);
@@ -124,7 +124,7 @@ export async function openLevelStore(directory: string, options: LevelStoreOptio
   return store;
 }
 
-async function openDatabases(directory: string, filesMax: number, descriptors: Descriptors): Promise<Opened> {
+async function openDatabases(directory: string, filesMax: number, descriptors: Descriptors): Promise<OpenedDatabases> {
   const historyDirectory = join(directory, historySubdirectory);
   const corruption =
     (await findStoreCorruption(directory)) ?? (await findHistoryCorruption(directory, historyDirectory));
@@ -137,12 +137,12 @@ async function openDatabases(directory: string, filesMax: number, descriptors: D
       await syncDirectoryAsync(directory, descriptors);
     }
     const options = { ...databaseOptions, maxOpenFiles: Math.ceil(filesMax / 2) };
-    const needsRebuild = !(await wasOnlyOpenedWithGate(directory));
+    const needsRebuild = !(await isStoreSnapshotSafe(directory));
     // The main database's lock protects both databases.
     const main = await openDatabase(directory, { ...options, writeBufferSize: writeBufferBytes.main });
     let history: Database | undefined;
     try {
-      if (!needsRebuild) await renewGateMarker(directory);
+      if (!needsRebuild) await markStoreSnapshotSafe(directory);
       // A crash may have left these.
       for (const each of [directory, historyDirectory]) await removeStandby(each);
       history = await openDatabase(historyDirectory, {
@@ -172,7 +172,7 @@ export class LevelStore implements OpenStore {
   readonly reclaimer: Reclaimer;
   private readonly directory: string;
   private readonly databases: PerDatabase<Database>;
-  private readonly gated: PerDatabase<GatedDatabase>;
+  private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly frontier: HistoryFrontier;
   private readonly descriptors: Descriptors;
   private batches: Batches;
@@ -182,19 +182,19 @@ export class LevelStore implements OpenStore {
   /** The first write error. It fails all later writes. */
   private writeError: KvorumError | undefined;
   private measuredBytes = 0;
-  private readonly measuring: NodeJS.Timeout;
+  private readonly measureTimer: NodeJS.Timeout;
 
-  constructor(directory: string, databases: Opened, descriptors: Descriptors) {
+  constructor(directory: string, databases: OpenedDatabases, descriptors: Descriptors) {
     this.directory = directory;
     this.databases = databases;
     this.needsRebuild = databases.needsRebuild;
     this.frontier = databases.frontier;
     const { main, history } = databases;
-    this.gated = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
+    this.snapshotSafeDatabases = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
     this.batches = createBatches(databases);
     this.descriptors = descriptors;
     this.reclaimer = new Reclaimer(main, history);
-    this.measuring = setInterval(() => void this.measure(), measureIntervalMs).unref();
+    this.measureTimer = setInterval(() => void this.measure(), measureIntervalMs).unref();
   }
 
   getSync(key: ByteString): Uint8Array | undefined {
@@ -265,7 +265,7 @@ export class LevelStore implements OpenStore {
 
   /** Closes both databases and releases the directory lock. */
   close(done: Done): void {
-    clearInterval(this.measuring);
+    clearInterval(this.measureTimer);
     this.isClosed = true;
     const { main, history } = this.databases;
     settle(
@@ -279,12 +279,12 @@ export class LevelStore implements OpenStore {
   }
 
   private databaseFor(key: ByteString): GatedDatabase {
-    return isHistoryKey(key) ? this.gated.history : this.gated.main;
+    return isHistoryKey(key) ? this.snapshotSafeDatabases.history : this.snapshotSafeDatabases.main;
   }
 
   private async readRange(range: StoreRange): Promise<StoreRecord[]> {
     const parts = splitByDatabase(range).map(({ name, start, end }) =>
-      this.gated[name].range({ ...range, start, end }),
+      this.snapshotSafeDatabases[name].range({ ...range, start, end }),
     );
     const records: StoreRecord[][] = [];
     for (const part of await Promise.all(parts)) {
@@ -298,9 +298,9 @@ export class LevelStore implements OpenStore {
   private async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
     // Read the main database first. The history read afterwards then contains every version that a main
     // record refers to.
-    const others = await this.gated.main.getMany(keys.filter((key) => !isHistoryKey(key)));
+    const others = await this.snapshotSafeDatabases.main.getMany(keys.filter((key) => !isHistoryKey(key)));
     if (others.length === keys.length) return others;
-    const versions = await this.gated.history.getMany(keys.filter(isHistoryKey));
+    const versions = await this.snapshotSafeDatabases.history.getMany(keys.filter(isHistoryKey));
     let nextOther = 0;
     let nextVersion = 0;
     return keys.map((key) => (isHistoryKey(key) ? versions[nextVersion++] : others[nextOther++]));
@@ -326,10 +326,10 @@ export class LevelStore implements OpenStore {
   }
 
   private async reopen(name: keyof PerDatabase<unknown>): Promise<void> {
-    await this.gated[name].reopen(this.descriptors);
+    await this.snapshotSafeDatabases[name].reopen(this.descriptors);
     this.batches = createBatches(this.databases);
     if (name === 'main' && !this.needsRebuild)
-      await this.retryOnDescriptorLimit('write to the store', () => renewGateMarker(this.directory));
+      await this.retryOnDescriptorLimit('write to the store', () => markStoreSnapshotSafe(this.directory));
   }
 
   /** Builds the batch in time slices, because it may be large. */
@@ -339,7 +339,8 @@ export class LevelStore implements OpenStore {
     for (const each of [batch, piece, removals]) each.clear();
     let hasHistory = false;
     let overwritesHistory = false;
-    const writePiece = (): Promise<void> => (overwritesHistory ? this.gated.history.write(piece) : piece.write());
+    const writePiece = (): Promise<void> =>
+      overwritesHistory ? this.snapshotSafeDatabases.history.write(piece) : piece.write();
     let count = 0;
     const beganMs = performance.now();
     let sliceBeganMs = beganMs;
@@ -367,10 +368,10 @@ export class LevelStore implements OpenStore {
     }
     await writePiece();
     if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
-    await this.gated.main.write(batch);
+    await this.snapshotSafeDatabases.main.write(batch);
     await syncDirectoryAsync(this.directory, this.descriptors);
     if (removals.bytes === 0) return;
-    await this.gated.history.write(removals);
+    await this.snapshotSafeDatabases.history.write(removals);
     await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
     this.reclaimer.deletionsWritten();
   }

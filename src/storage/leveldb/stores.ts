@@ -14,7 +14,7 @@ import { Descriptors } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { endOpening } from './crash-marker.js';
 
-interface Opened {
+interface TrackedStore {
   readonly name: string;
   readonly opening: Promise<LevelStore>;
   /** Set once closing starts. The directory is unlocked when it resolves. */
@@ -30,13 +30,13 @@ export interface LevelStoresOptions {
   readonly sync?: typeof syncDirectoryAt;
 }
 
-const storeName = /^db(-[1-9]\d*)?$/;
-const removedName = /^db(-[1-9]\d*)?\.removed$/;
+const storeNamePattern = /^db(-[1-9]\d*)?$/;
+const removedStorePattern = /^db(-[1-9]\d*)?\.removed$/;
 
 export class LevelStores implements Stores {
   private readonly dataDirectory: string;
   /** The stores that are opening, open or closing. */
-  private readonly opened = new Set<Opened>();
+  private readonly trackedStores = new Set<TrackedStore>();
   private readonly descriptors: Descriptors;
   private readonly filesMax: number;
   private readonly sync: typeof syncDirectoryAt;
@@ -51,13 +51,13 @@ export class LevelStores implements Stores {
 
   open(name: string, done: (error: Error | undefined, store: OpenStore | undefined) => void): void {
     // A store of the same name that is still closing holds the directory lock.
-    const closing = [...this.opened].filter((other) => other.name === name).map((other) => other.closed);
-    const opened: Opened = { name, opening: this.openDurably(name, closing), closed: undefined };
-    this.opened.add(opened);
+    const closing = [...this.trackedStores].filter((other) => other.name === name).map((other) => other.closed);
+    const opened: TrackedStore = { name, opening: this.openDurably(name, closing), closed: undefined };
+    this.trackedStores.add(opened);
     opened.opening.then(
       (store) => setImmediate(done, undefined, this.trackStore(opened, store)),
       (error: unknown) => {
-        this.opened.delete(opened);
+        this.trackedStores.delete(opened);
         setImmediate(done, asError(error), undefined);
       },
     );
@@ -79,13 +79,13 @@ export class LevelStores implements Stores {
 
   /** Closes the stores that a stopped node left open, and waits for those already closing. */
   async closeAll(): Promise<void> {
-    for (const opened of [...this.opened]) {
+    for (const opened of [...this.trackedStores]) {
       const store = await opened.opening.catch(() => undefined);
       if (store !== undefined) await this.closeOnce(opened, store);
     }
   }
 
-  private trackStore(opened: Opened, store: LevelStore): OpenStore {
+  private trackStore(opened: TrackedStore, store: LevelStore): OpenStore {
     return {
       getSync: (key) => store.getSync(key),
       fetchRange: (range, done) => store.fetchRange(range, done),
@@ -103,8 +103,8 @@ export class LevelStores implements Stores {
     };
   }
 
-  private closeOnce(opened: Opened, store: LevelStore): Promise<void> {
-    opened.closed ??= closeStore(store).finally(() => this.opened.delete(opened));
+  private closeOnce(opened: TrackedStore, store: LevelStore): Promise<void> {
+    opened.closed ??= closeStore(store).finally(() => this.trackedStores.delete(opened));
     return opened.closed;
   }
 
@@ -127,8 +127,8 @@ export class LevelStores implements Stores {
     const list = (): Promise<string[]> => readdir(this.dataDirectory);
     const names = await this.descriptors.retryAsync('list the stores', list);
     // Finish removals that a crash interrupted after the rename.
-    for (const name of names) if (removedName.test(name)) await this.removeDirectory(name);
-    return names.filter((name) => storeName.test(name)).sort();
+    for (const name of names) if (removedStorePattern.test(name)) await this.removeDirectory(name);
+    return names.filter((name) => storeNamePattern.test(name)).sort();
   }
 
   private async removeAtomically(name: string): Promise<void> {

@@ -19,7 +19,7 @@ const runBytesMax = 262_144;
  */
 const keySuffixBytes = 8;
 const kindDeletion = 0;
-const uncompressed = 0;
+const noCompression = 0;
 
 interface BlockHandle {
   readonly offset: number;
@@ -111,7 +111,7 @@ export async function* readTable(path: string): AsyncGenerator<readonly TableEnt
 function leadingBlocks(table: Buffer): BlockHandle[] {
   const blocks: BlockHandle[] = [];
   for (let offset = 0, end = 8; end + trailerBytes <= table.length; end++) {
-    if (table[end] !== uncompressed) continue;
+    if (table[end] !== noCompression) continue;
     const restarts = table.readUInt32LE(end - 4);
     const restartsAt = end - 4 - 4 * restarts;
     if (restarts === 0 || restartsAt <= offset || table.readUInt32LE(restartsAt) !== 0) continue;
@@ -132,7 +132,7 @@ async function visitBlock(
   const block = await read(table.file, { ...handle, bytes: handle.bytes + trailerBytes }).catch(() => undefined);
   if (block === undefined) return `its block at offset ${handle.offset} cannot be read`;
   if (!hasValidChecksum(block)) return badChecksum(handle);
-  if (block[handle.bytes] !== uncompressed) return `its block at offset ${handle.offset} is compressed`;
+  if (block[handle.bytes] !== noCompression) return `its block at offset ${handle.offset} is compressed`;
   return findInBlock(block, (key, value) => void visit(key, value));
 }
 
@@ -180,14 +180,14 @@ async function checkIndexedBlocks(
 }
 
 /** Adjacent blocks that are read together. */
-interface Run {
+interface BlockRun {
   readonly offset: number;
   bytes: number;
   readonly blocks: BlockHandle[];
 }
 
-function groupIntoRuns(blocks: readonly BlockHandle[]): Run[] {
-  const runs: Run[] = [];
+function groupIntoRuns(blocks: readonly BlockHandle[]): BlockRun[] {
+  const runs: BlockRun[] = [];
   for (const blockHandle of blocks) {
     let run = runs.at(-1);
     if (
@@ -206,7 +206,7 @@ function groupIntoRuns(blocks: readonly BlockHandle[]): Run[] {
 
 async function checkRun(
   file: FileHandle,
-  run: Run,
+  run: BlockRun,
   { findRecordProblem, pace }: BlockCheck,
 ): Promise<string | undefined> {
   const buffer = await read(file, run);
@@ -232,7 +232,7 @@ function findInBlock(block: Buffer, visit: (key: ByteString, value: Buffer) => s
   const bytes = block.length - trailerBytes;
   // kvorum writes stores without compression. If another tool compressed this block, only its checksum is
   // verified.
-  if (block[bytes] !== uncompressed) return undefined;
+  if (block[bytes] !== noCompression) return undefined;
   const end = bytes < 4 ? -1 : bytes - 4 - 4 * block.readUInt32LE(bytes - 4);
   if (end < 0) return malformedBlock;
   const fields = new FieldReader(block.subarray(0, end));
@@ -240,7 +240,7 @@ function findInBlock(block: Buffer, visit: (key: ByteString, value: Buffer) => s
     const [sharedBytes, ownBytes, valueBytes] = [fields.number(), fields.number(), fields.number()];
     key = key.slice(0, sharedBytes) + fields.text(ownBytes).toString('latin1');
     const value = fields.text(valueBytes);
-    const problem = fields.isOver ? malformedBlock : visit(key, value);
+    const problem = fields.isPastEnd ? malformedBlock : visit(key, value);
     if (problem !== undefined) return problem;
   }
   return undefined;

@@ -34,12 +34,12 @@ export interface EncodedBatch {
 export class BatchEncoder {
   private buffer = Buffer.alloc(64 * 1024);
   /** Bytes of `buffer` in use. */
-  private used = 0;
+  private usedBytes = 0;
   /** Bodies kept outside `buffer`, each with the position in `buffer` at which it belongs. */
-  private external: { readonly at: number; readonly body: Uint8Array }[] = [];
+  private externalBodies: { readonly at: number; readonly body: Uint8Array }[] = [];
   private externalBytes = 0;
   private crcs = Buffer.alloc(4 * 1024);
-  private frames = 0;
+  private frameCount = 0;
   private seed = 0;
   private sequence = 0;
   private chain = 0;
@@ -50,10 +50,10 @@ export class BatchEncoder {
    */
   begin(seed: number, sequence: number, chain: number): void {
     if (this.buffer.length > bufferBytesKept) this.buffer = Buffer.alloc(64 * 1024);
-    this.used = 0;
-    this.external = [];
+    this.usedBytes = 0;
+    this.externalBodies = [];
     this.externalBytes = 0;
-    this.frames = 0;
+    this.frameCount = 0;
     this.seed = seed;
     this.sequence = sequence;
     this.chain = chain;
@@ -61,7 +61,7 @@ export class BatchEncoder {
 
   /** Bytes of the batch so far. */
   get bytes(): number {
-    return this.used + this.externalBytes;
+    return this.usedBytes + this.externalBytes;
   }
 
   segmentStart(lastIndex: LogIndex, lastTerm: Term, baseIndex: LogIndex, baseTerm: Term): void {
@@ -94,7 +94,7 @@ export class BatchEncoder {
 
   /** Ends the batch with its commit frame. */
   finish(commit: BatchCommit): EncodedBatch {
-    const chain = nextChain(this.chain, this.crcs.subarray(0, this.frames * 4));
+    const chain = nextChain(this.chain, this.crcs.subarray(0, this.frameCount * 4));
     const body = Buffer.alloc(commitBodyBytes);
     writeUint64(body, this.sequence, 0);
     writeUint64(body, commit.commitIndex, 8);
@@ -103,17 +103,17 @@ export class BatchEncoder {
     this.frame(frameKinds.commit, commit.sealed ? 1 : 0, commit.lastIndex, commit.lastTerm, body);
     const parts: Uint8Array[] = [];
     let from = 0;
-    for (const { at, body: payload } of this.external) {
+    for (const { at, body: payload } of this.externalBodies) {
       parts.push(this.buffer.subarray(from, at), payload);
       from = at;
     }
-    parts.push(this.buffer.subarray(from, this.used));
+    parts.push(this.buffer.subarray(from, this.usedBytes));
     return { parts, bytes: this.bytes, chain };
   }
 
   private frame(kind: number, detail: number, index: number, term: number, body: Uint8Array): void {
     const inline = body.length <= inlineBodyBytesMax;
-    const at = this.used;
+    const at = this.usedBytes;
     const padding = frameBytes(body.length) - frameHeaderBytes - body.length;
     this.reserve(frameHeaderBytes + (inline ? body.length : 0) + padding);
     const buffer = this.buffer;
@@ -133,19 +133,19 @@ export class BatchEncoder {
       crc = crc32(buffer.subarray(at + 4, end), this.seed);
     } else {
       crc = crc32(asBuffer(body), crc32(buffer.subarray(at + 4, end), this.seed));
-      this.external.push({ at: end, body });
+      this.externalBodies.push({ at: end, body });
       this.externalBytes += body.length;
     }
     buffer.fill(0, end, end + padding);
     buffer.writeUInt32LE(crc, at);
-    this.used = end + padding;
-    if (this.crcs.length < (this.frames + 1) * 4) this.crcs = growBuffer(this.crcs, this.crcs.length * 2);
-    this.crcs.writeUInt32LE(crc, this.frames * 4);
-    this.frames++;
+    this.usedBytes = end + padding;
+    if (this.crcs.length < (this.frameCount + 1) * 4) this.crcs = growBuffer(this.crcs, this.crcs.length * 2);
+    this.crcs.writeUInt32LE(crc, this.frameCount * 4);
+    this.frameCount++;
   }
 
   private reserve(bytes: number): void {
-    const needed = this.used + bytes;
+    const needed = this.usedBytes + bytes;
     if (needed > this.buffer.length) this.buffer = growBuffer(this.buffer, Math.max(needed, this.buffer.length * 2));
   }
 }

@@ -19,10 +19,10 @@ export interface ReadOnlyWal {
 /** Opens the WAL and ignores a torn last write. Throws `CORRUPT`, `IDENTITY` or `DISK`, like `openWal`. */
 export function openReadOnlyWal(options: RecoverOptions): ReadOnlyWal {
   const disk = readOnlyDisk(options.disk);
-  const { index, hardState, sealed, active, ready } = recoverLog({ ...options, disk });
-  for (const { file } of [active, ...ready]) file.closeSync();
+  const { index, hardState, sealedSegments, activeSegment, readySegments } = recoverLog({ ...options, disk });
+  for (const { file } of [activeSegment, ...readySegments]) file.closeSync();
   const segments = new Map<number, ReadableSegment>();
-  for (const segment of [...sealed, active]) segments.set(segment.number, segment);
+  for (const segment of [...sealedSegments, activeSegment]) segments.set(segment.number, segment);
   const { baseIndex, lastIndex, lastTerm } = index;
   return {
     hardState,

@@ -44,7 +44,7 @@ class EntryWalk {
   private readonly firstIndex: LogIndex;
   private lastIndex: LogIndex;
   private bytesLeft: number;
-  private mark: IndexPoint | undefined;
+  private indexPoint: IndexPoint | undefined;
   private segment: ReadableSegment | undefined;
   /** The offset of the next frame in the mark's segment. */
   private offset = 0;
@@ -101,12 +101,12 @@ class EntryWalk {
   private findPoint(wanted: LogIndex): boolean {
     const mark = this.index.pointFor(wanted);
     if (mark === undefined) return false;
-    if (mark === this.mark) return true;
-    if (mark.segment !== this.mark?.segment) {
+    if (mark === this.indexPoint) return true;
+    if (mark.segment !== this.indexPoint?.segment) {
       this.segment = this.findSegment(mark.segment);
       this.window = Buffer.alloc(0);
     }
-    this.mark = mark;
+    this.indexPoint = mark;
     this.offset = mark.offset;
     return true;
   }
@@ -127,7 +127,7 @@ class EntryWalk {
 }
 
 /** The one file that a read has open. */
-class ReadFile {
+class OpenSegmentFile {
   private readonly disk: Disk;
   private path: string | undefined;
   private file: DiskFile | undefined;
@@ -167,7 +167,7 @@ export function readEntriesSync(
   request: EntriesRequest,
 ): readonly LogEntry[] {
   const walk = new EntryWalk(index, findSegment, request);
-  const source = new ReadFile(disk);
+  const source = new OpenSegmentFile(disk);
   try {
     for (let needed = walk.advance(); needed !== undefined; needed = walk.advance()) {
       const { file, length } = source.open(needed);
@@ -184,14 +184,14 @@ export class EntryReader {
   private readonly index: WalIndex;
   private readonly request: EntriesRequest;
   private readonly walk: EntryWalk;
-  private readonly source: ReadFile;
+  private readonly source: OpenSegmentFile;
   private readonly done: ReadDone;
 
   constructor(disk: Disk, index: WalIndex, findSegment: FindSegment, request: EntriesRequest, done: ReadDone) {
     this.index = index;
     this.request = request;
     this.walk = new EntryWalk(index, findSegment, request);
-    this.source = new ReadFile(disk);
+    this.source = new OpenSegmentFile(disk);
     this.done = done;
   }
 

@@ -60,17 +60,17 @@ export interface ScannedLog {
   readonly chain: number;
   /** The last batch held nothing but its commit frame. */
   readonly lastBatchEmpty: boolean;
-  readonly sealed: SealedSegment[];
+  readonly sealedSegments: SealedSegment[];
   /** The segment and offset for the next batch. In an empty segment, `offset` is the end of the header. */
-  readonly active: Segment;
+  readonly activeSegment: Segment;
   readonly offset: number;
   /** Preallocated, unused segments after the active one. */
-  readonly ready: Segment[];
+  readonly readySegments: Segment[];
   readonly tornTail: TornTail | undefined;
 }
 
 /** A range of a segment to be zeroed. */
-interface Garbage {
+interface RangeToZero {
   readonly segment: Segment;
   readonly from: number;
   readonly to: number;
@@ -104,10 +104,10 @@ class Recovery {
   private readonly disk: Disk;
   /** Open files; all but the active and the ready ones are closed at the end. */
   private readonly files = new Set<DiskFile>();
-  private readonly sealed: SealedSegment[] = [];
-  private readonly garbage: Garbage[] = [];
-  private readonly ready: Segment[] = [];
-  private active: Segment | undefined;
+  private readonly sealedSegments: SealedSegment[] = [];
+  private readonly rangesToZero: RangeToZero[] = [];
+  private readonly readySegments: Segment[] = [];
+  private activeSegment: Segment | undefined;
   private offset = segmentHeaderBytes;
   /** Undefined until the first batch of the oldest segment has been read. */
   private index: WalIndex | undefined;
@@ -131,10 +131,10 @@ class Recovery {
       if (segmentNumber !== expected) throw corruptLog(segmentPath(directory, expected), 0, 'the file is missing');
     });
     for (const segmentNumber of numbers) this.readSegment(segmentNumber);
-    if (this.active === undefined) {
+    if (this.activeSegment === undefined) {
       throw corruptLog(segmentPath(directory, first + numbers.length), 0, 'the file is missing');
     }
-    return this.checkAndRepair(this.active);
+    return this.checkAndRepair(this.activeSegment);
   }
 
   closeFiles(): void {
@@ -156,9 +156,9 @@ class Recovery {
   /** Opens a segment and replays its batches or, past the end of the log, checks that it has none. */
   private readSegment(segmentNumber: number): void {
     const segment = this.openSegment(segmentNumber);
-    if (this.active !== undefined) {
+    if (this.activeSegment !== undefined) {
       this.readTail(segment, segmentHeaderBytes);
-      this.ready.push(segment);
+      this.readySegments.push(segment);
       return;
     }
     const batches = new SegmentBatches(segment.file, segment.seed, segmentHeaderBytes, this.lastBatch?.batch);
@@ -168,14 +168,14 @@ class Recovery {
       const lastIndex = batch.commit.lastIndex;
       const { path, seed } = segment;
       const bytes = segment.file.sizeSync();
-      this.sealed.push({ number: segmentNumber, path, bytes, fileBytes: bytes, seed, lastIndex });
+      this.sealedSegments.push({ number: segmentNumber, path, bytes, fileBytes: bytes, seed, lastIndex });
       this.closeAllBut(segment.file);
       return;
     }
     if (this.lastBatch === undefined) {
       throw corruptLog(segment.path, batches.offset, 'the first batch of the oldest segment is not valid');
     }
-    this.active = segment;
+    this.activeSegment = segment;
     this.offset = batches.offset;
     this.readTail(segment, batches.offset);
   }
@@ -214,9 +214,9 @@ class Recovery {
     const { laterCommit, end } = readTail(segment, from, lastSequence + 1);
     if (laterCommit !== undefined) {
       const problem = `this batch is invalid, and it cannot be an interrupted last write, because a later batch follows at offset ${laterCommit} of ${segment.path}`;
-      throw corruptLog(this.active?.path ?? segment.path, this.offset, problem);
+      throw corruptLog(this.activeSegment?.path ?? segment.path, this.offset, problem);
     }
-    if (end > from) this.garbage.push({ segment, from, to: end });
+    if (end > from) this.rangesToZero.push({ segment, from, to: end });
   }
 
   private replayBatch(segment: Segment, batch: Batch): void {
@@ -293,23 +293,23 @@ class Recovery {
   }
 
   /** Runs the final checks, and only then repairs the log. */
-  private checkAndRepair(active: Segment): ScannedLog {
+  private checkAndRepair(activeSegment: Segment): ScannedLog {
     const index = this.index;
     const last = this.lastBatch;
-    if (index === undefined || last === undefined) throw corruptLog(active.path, 0, 'there is no batch');
+    if (index === undefined || last === undefined) throw corruptLog(activeSegment.path, 0, 'there is no batch');
     const { appliedIndexFloor } = this.options;
     const problem = index.dropBelowBase();
-    if (problem !== undefined) throw corruptLog(active.path, this.offset, problem);
+    if (problem !== undefined) throw corruptLog(activeSegment.path, this.offset, problem);
     if (index.lastIndex < appliedIndexFloor) {
       throw corruptLog(
-        active.path,
+        activeSegment.path,
         this.offset,
         `the log ends here with entry ${index.lastIndex}, but the store has applied ${appliedIndexFloor}`,
       );
     }
     if (index.baseIndex > appliedIndexFloor) {
       const gap = `the log begins after entry ${index.baseIndex}, but the store has applied only ${appliedIndexFloor}`;
-      const { message, details } = corruptLog(active.path, this.offset, gap);
+      const { message, details } = corruptLog(activeSegment.path, this.offset, gap);
       throw new KvorumError('CORRUPT', message, { details: { ...details, gap } });
     }
     this.repair();
@@ -318,9 +318,9 @@ class Recovery {
     removeSpares(this.disk, this.options.directory);
     this.disk.syncDirectorySync(this.options.directory);
     this.disk.syncDirectorySync('.');
-    const kept = new Set([active.file, ...this.ready.map((segment) => segment.file)]);
+    const kept = new Set([activeSegment.file, ...this.readySegments.map((segment) => segment.file)]);
     for (const file of this.files) if (!kept.has(file)) file.closeSync();
-    const torn = this.garbage.find((range) => range.segment === active);
+    const torn = this.rangesToZero.find((range) => range.segment === activeSegment);
     return {
       index,
       hardState: { ...this.hardState, commitIndex: this.commitIndex },
@@ -328,16 +328,16 @@ class Recovery {
       sequence: last.batch.commit.sequence,
       chain: last.batch.commit.chain,
       lastBatchEmpty: last.batch.frames.length === 0,
-      sealed: this.sealed,
-      active,
+      sealedSegments: this.sealedSegments,
+      activeSegment,
       offset: this.offset,
-      ready: this.ready,
-      tornTail: torn && { file: active.path, fromOffset: torn.from, bytes: torn.to - torn.from },
+      readySegments: this.readySegments,
+      tornTail: torn && { file: activeSegment.path, fromOffset: torn.from, bytes: torn.to - torn.from },
     };
   }
 
   private repair(): void {
-    for (const { segment, from, to } of this.garbage) {
+    for (const { segment, from, to } of this.rangesToZero) {
       zeroFill(segment.file, from, to);
       segment.file.syncSync();
       this.options.report({

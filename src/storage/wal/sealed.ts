@@ -30,9 +30,9 @@ export class SealedSegments {
   /** The durable base index. Segments with no entry above it are removed. Never decreases. */
   private baseIndex: LogIndex = 0;
   /** A removal is under way. */
-  private dropping = false;
+  private isRemoving = false;
   private stopped = false;
-  private stopDone: (() => void) | undefined;
+  private onStopped: (() => void) | undefined;
   private readonly pool: SparePool;
   private readonly onFailure: (error: Error) => void;
 
@@ -71,21 +71,21 @@ export class SealedSegments {
   dropUpTo(baseIndex: LogIndex): void {
     this.baseIndex = Math.max(this.baseIndex, baseIndex);
     const oldest = this.segments[0];
-    if (this.dropping || this.stopped || this.segments.length < 2) return;
+    if (this.isRemoving || this.stopped || this.segments.length < 2) return;
     if (oldest === undefined || oldest.lastIndex > this.baseIndex) return;
-    this.dropping = true;
+    this.isRemoving = true;
     this.segments.shift();
     this.sumBytes -= oldest.bytes;
     const spare = this.pool.wantsSpare(oldest.fileBytes) ? sparePath(oldest.path) : undefined;
     const removed: Done = (error) => {
-      this.dropping = false;
+      this.isRemoving = false;
       if (error !== undefined) {
         this.stopped = true;
         this.onFailure(diskFailure('removal of', oldest.path, 0, error));
       } else if (spare !== undefined) {
         this.pool.addSpare(spare);
       }
-      this.stopDone?.();
+      this.onStopped?.();
       this.dropUpTo(this.baseIndex);
     };
     try {
@@ -116,7 +116,7 @@ export class SealedSegments {
   /** Stops removing segments. Calls `done`, possibly synchronously, once no removal is in progress. */
   stop(done: () => void): void {
     this.stopped = true;
-    if (this.dropping) this.stopDone = done;
+    if (this.isRemoving) this.onStopped = done;
     else done();
   }
 }

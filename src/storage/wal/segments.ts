@@ -37,7 +37,7 @@ export interface SegmentOptions {
 }
 
 /** Segments kept ready ahead of the one in use. */
-const readySegments = 2;
+const readySegmentsTarget = 2;
 const retryMs = 1_000;
 const firstSegmentBytes = 4 * 1024 * 1024;
 /** The temporary name of a segment being created. It is removed when the log opens. */
@@ -107,7 +107,7 @@ export interface PoolOptions extends SegmentOptions {
 export class SegmentPool {
   private readonly options: PoolOptions;
   /** Ascending by number, without gaps. */
-  private readonly ready: Segment[];
+  private readonly readySegments: Segment[];
   /** The number of the next segment to create: one above the last ready or active one. */
   private nextNumber: number;
   /** A segment is being created. */
@@ -123,7 +123,7 @@ export class SegmentPool {
 
   constructor(options: PoolOptions, ready: readonly Segment[], nextNumber: number) {
     this.options = options;
-    this.ready = [...ready];
+    this.readySegments = [...ready];
     this.nextNumber = nextNumber;
     const onFailure = (path: string, error: Error): void => {
       this.stopped = true;
@@ -138,7 +138,7 @@ export class SegmentPool {
   }
 
   get hasReady(): boolean {
-    return this.ready.length > 0;
+    return this.readySegments.length > 0;
   }
 
   get spareBytes(): number {
@@ -167,7 +167,7 @@ export class SegmentPool {
 
   /** The next segment, if one is ready. Otherwise `onChange` is called when it is. */
   take(): Segment | undefined {
-    const segment = this.ready.shift();
+    const segment = this.readySegments.shift();
     this.fill();
     return segment;
   }
@@ -175,7 +175,7 @@ export class SegmentPool {
   /** Creates segments until enough are ready. */
   fill(): void {
     if (this.stopped || this.creating || this.retryTimer !== undefined) return;
-    if (this.ready.length >= readySegments) return;
+    if (this.readySegments.length >= readySegmentsTarget) return;
     this.creating = true;
     this.createSegment((error, segment) => {
       this.creating = false;
@@ -201,19 +201,22 @@ export class SegmentPool {
    * disk no new file can be created.
    */
   private get sparesWanted(): number {
-    return Math.max(this.isSpaceLow ? 0 : this.options.spareSegmentsMax, readySegments - this.ready.length);
+    return Math.max(
+      this.isSpaceLow ? 0 : this.options.spareSegmentsMax,
+      readySegmentsTarget - this.readySegments.length,
+    );
   }
 
   private closeReady(): void {
-    for (const segment of this.ready) segment.file.closeSync();
-    this.ready.length = 0;
+    for (const segment of this.readySegments) segment.file.closeSync();
+    this.readySegments.length = 0;
     const done = this.closeDone;
     this.closeDone = undefined;
     if (done !== undefined) this.spares.close(done);
   }
 
   private onCreated(segment: Segment): void {
-    this.ready.push(segment);
+    this.readySegments.push(segment);
     this.nextNumber++;
     if (this.diskFull) this.options.report({ kind: 'logRoomAgain', path: segment.path });
     this.diskFull = false;
@@ -237,7 +240,7 @@ export class SegmentPool {
       return;
     }
     if (!this.diskFull) {
-      this.options.report({ kind: 'logRoomLow', errno, readySegments: this.ready.length });
+      this.options.report({ kind: 'logRoomLow', errno, readySegments: this.readySegments.length });
     }
     this.diskFull = true;
     this.retryTimer = this.options.timers.set(retryMs, () => {

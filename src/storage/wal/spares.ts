@@ -31,9 +31,9 @@ export interface SparesOptions {
 export class Spares {
   private readonly options: SparesOptions;
   /** Bounded by the pool, which decides which segments to keep. */
-  private readonly kept: string[] = [];
+  private readonly keptPaths: string[] = [];
   /** Spares waiting for removal. They are removed one at a time, because freeing a file's space is slow. */
-  private readonly surplus: string[] = [];
+  private readonly surplusPaths: string[] = [];
   private removing = false;
   /** When a spare was last added or taken. */
   private usedAtMs: Millis = 0;
@@ -45,12 +45,12 @@ export class Spares {
 
   /** The number of spares available. */
   get count(): number {
-    return this.kept.length;
+    return this.keptPaths.length;
   }
 
   /** The number of spares that occupy disk space. */
   get fileCount(): number {
-    return this.kept.length + this.surplus.length;
+    return this.keptPaths.length + this.surplusPaths.length;
   }
 
   /**
@@ -58,13 +58,13 @@ export class Spares {
    * name for a zeroed file.
    */
   add(path: string): void {
-    this.kept.push(path);
+    this.keptPaths.push(path);
     this.usedAtMs = this.options.clock.nowMs();
   }
 
   /** Hands a spare's path to the caller, or returns `undefined` if there is none. */
   take(): string | undefined {
-    const path = this.kept.pop();
+    const path = this.keptPaths.pop();
     this.usedAtMs = this.options.clock.nowMs();
     return path;
   }
@@ -72,7 +72,7 @@ export class Spares {
   /** Removes all but `count` spares in the background, keeping at most one if they are idle. */
   keepOnly(count: number): void {
     const isUnused = this.options.clock.nowMs() - this.usedAtMs >= unusedMs;
-    this.surplus.push(...this.kept.splice(isUnused ? Math.min(count, 1) : count));
+    this.surplusPaths.push(...this.keptPaths.splice(isUnused ? Math.min(count, 1) : count));
     this.removeNext();
   }
 
@@ -84,7 +84,7 @@ export class Spares {
 
   private removeNext(): void {
     if (this.removing) return;
-    const path = this.surplus[0];
+    const path = this.surplusPaths[0];
     if (path === undefined) {
       const done = this.closeDone;
       this.closeDone = undefined;
@@ -94,7 +94,7 @@ export class Spares {
     const { disk, directory, onFailure } = this.options;
     const removed: Done = (error) => {
       this.removing = false;
-      this.surplus.shift();
+      this.surplusPaths.shift();
       if (error !== undefined) onFailure(path, error);
       this.removeNext();
     };

@@ -95,7 +95,7 @@ export function openWal(options: WalOptions): OpenedWal {
   const scanned = recoverLog(options);
   const { index, hardState, tornTail } = scanned;
   const segments = new Map<number, ReadableSegment>();
-  for (const segment of [...scanned.sealed, scanned.active]) segments.set(segment.number, segment);
+  for (const segment of [...scanned.sealedSegments, scanned.activeSegment]) segments.set(segment.number, segment);
   const request = {
     firstIndex: index.firstIndexWithin(options.recentEntriesBytesMax),
     lastIndex: index.lastIndex,
@@ -125,7 +125,7 @@ export class Wal {
    * The writes that were appended but are not being written yet. The Raft core's limits on uncommitted and
    * in-flight bytes bound this queue.
    */
-  private readonly waiting: QueuedWrite[] = [];
+  private readonly queuedWrites: QueuedWrite[] = [];
   /** The newest commit index known; may be above what is written. */
   private knownCommitIndex: LogIndex;
   /** Last entry appended, written or not. */
@@ -157,7 +157,7 @@ export class Wal {
     };
     const onFailure = (error: Error): void => this.fail(error);
     this.writer = new WalWriter({ ...options, onChange, onSealed, onFailure }, scanned);
-    this.writer.sealed.dropUpTo(scanned.index.baseIndex);
+    this.writer.sealedSegments.dropUpTo(scanned.index.baseIndex);
     this.armIdleTimer(idleMs);
   }
 
@@ -226,7 +226,7 @@ export class Wal {
     const term = this.index.termAt(index);
     const isDurable = index <= this.readableIndex && term !== undefined;
     assert(isDurable && index <= this.knownCommitIndex, () => `entry ${index} is not durable and committed`);
-    this.enqueue({ entries: [] }, { index, term }, () => this.writer.sealed.dropUpTo(index));
+    this.enqueue({ entries: [] }, { index, term }, () => this.writer.sealedSegments.dropUpTo(index));
   }
 
   /**
@@ -235,7 +235,7 @@ export class Wal {
    * log may be truncated that far.
    */
   sealedThrough(bytesToKeep: number): LogIndex | undefined {
-    const index = this.writer.sealed.baseIndexToFree(this.logBytes - bytesToKeep);
+    const index = this.writer.sealedSegments.baseIndexToFree(this.logBytes - bytesToKeep);
     return index !== undefined && index > this.index.baseIndex ? index : undefined;
   }
 
@@ -280,7 +280,7 @@ export class Wal {
       );
     }
     const bytes = walWriteBytes(write, base !== undefined);
-    this.waiting.push({ write, base, commitIndex: this.knownCommitIndex, bytes, done, onDelayed });
+    this.queuedWrites.push({ write, base, commitIndex: this.knownCommitIndex, bytes, done, onDelayed });
     this.lastAppendMs = this.options.clock.nowMs();
     if (!this.writer.isBusy) this.deferFlush();
   }
@@ -299,11 +299,11 @@ export class Wal {
   private flush(): void {
     if (this.writer.isBusy) return;
     const isEmptyBatchDue = (this.isEmptyBatchDue || this.closing) && this.writer.needsFollowingBatch;
-    if (this.failure !== undefined || (this.waiting.length === 0 && !isEmptyBatchDue)) {
+    if (this.failure !== undefined || (this.queuedWrites.length === 0 && !isEmptyBatchDue)) {
       this.finishClose();
       return;
     }
-    const started = this.writer.start(this.waiting, this.knownCommitIndex, (batch) => this.onSynced(batch));
+    const started = this.writer.start(this.queuedWrites, this.knownCommitIndex, (batch) => this.onSynced(batch));
     if (started || !this.closing || !this.writer.isShortOfSpace) return;
     this.failure = new KvorumError('NO_SPACE', 'the log was closed while it waited for disk space');
     this.finishClose();
@@ -312,7 +312,8 @@ export class Wal {
   /** A batch is durable. */
   private onSynced(batch: readonly QueuedWrite[]): void {
     let readable = this.index.lastIndex;
-    for (const { write } of this.waiting) readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
+    for (const { write } of this.queuedWrites)
+      readable = Math.min(readable, (write.truncateSuffix ?? readable + 1) - 1);
     this.readableIndex = readable;
     this.isEmptyBatchDue = false;
     if (this.idleTimer === undefined) this.armIdleTimer(idleMs);
@@ -322,7 +323,7 @@ export class Wal {
   }
 
   private notifyDelayed(): void {
-    this.waiting.find(({ base }) => base === undefined)?.onDelayed?.();
+    this.queuedWrites.find(({ base }) => base === undefined)?.onDelayed?.();
   }
 
   private armIdleTimer(delayMs: number): void {
@@ -330,7 +331,7 @@ export class Wal {
     this.idleTimer = this.options.timers.set(delayMs, () => {
       this.idleTimer = undefined;
       const leftMs = this.lastAppendMs + idleMs - this.options.clock.nowMs();
-      if (this.writer.isBusy || this.waiting.length > 0) {
+      if (this.writer.isBusy || this.queuedWrites.length > 0) {
         this.armIdleTimer(idleMs);
       } else if (leftMs > 0) {
         this.armIdleTimer(leftMs);
@@ -345,7 +346,7 @@ export class Wal {
   private fail(error: Error): void {
     if (this.failure !== undefined) return;
     this.failure = KvorumError.is(error) ? error : diskFailure('use of', this.options.directory, 0, error);
-    this.waiting.length = 0;
+    this.queuedWrites.length = 0;
     if (this.idleTimer !== undefined) this.options.timers.clear(this.idleTimer);
     this.options.onFailure(this.failure);
   }

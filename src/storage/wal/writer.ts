@@ -57,12 +57,12 @@ const batchBytesMax = 4 * 1024 * 1024;
 export class WalWriter {
   readonly stats = { syncs: 0, bytesWritten: 0, entriesWritten: 0, syncTimes: new DurationHistogram() };
   readonly index: WalIndex;
-  readonly sealed: SealedSegments;
+  readonly sealedSegments: SealedSegments;
   readonly pool: SegmentPool;
   private readonly options: WriterOptions;
   private readonly encoder = new BatchEncoder();
   /** Undefined between the end of one segment and the first batch of the next. */
-  private active: Segment | undefined;
+  private activeSegment: Segment | undefined;
   /** The offset of the next batch in the active segment. */
   private offset: number;
   /** The sequence number and checksum chain of the last batch. */
@@ -82,7 +82,7 @@ export class WalWriter {
   constructor(options: WriterOptions, scanned: ScannedLog) {
     this.options = options;
     this.index = scanned.index;
-    this.active = scanned.active;
+    this.activeSegment = scanned.activeSegment;
     this.offset = scanned.offset;
     this.sequence = scanned.sequence;
     this.chain = scanned.chain;
@@ -90,9 +90,9 @@ export class WalWriter {
     this.commitIndex = scanned.hardState.commitIndex;
     this.lastBatchHasWrites = !scanned.lastBatchEmpty;
     const fail = (error: Error): void => this.fail(error);
-    const nextNumber = (scanned.ready.at(-1) ?? scanned.active).number + 1;
-    this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.ready, nextNumber);
-    this.sealed = new SealedSegments(options.disk, options.directory, scanned.sealed, this.pool, fail);
+    const nextNumber = (scanned.readySegments.at(-1) ?? scanned.activeSegment).number + 1;
+    this.pool = new SegmentPool({ ...options, onFailure: fail }, scanned.readySegments, nextNumber);
+    this.sealedSegments = new SealedSegments(options.disk, options.directory, scanned.sealedSegments, this.pool, fail);
     this.pool.fill();
   }
 
@@ -115,11 +115,11 @@ export class WalWriter {
 
   /** The size of the log on disk, excluding preallocated space. */
   get logBytes(): number {
-    return this.sealed.bytes + (this.active === undefined ? 0 : this.offset);
+    return this.sealedSegments.bytes + (this.activeSegment === undefined ? 0 : this.offset);
   }
 
   findSegment(segmentNumber: number): ReadableSegment | undefined {
-    return this.active?.number === segmentNumber ? this.active : this.sealed.find(segmentNumber);
+    return this.activeSegment?.number === segmentNumber ? this.activeSegment : this.sealedSegments.find(segmentNumber);
   }
 
   /**
@@ -131,8 +131,8 @@ export class WalWriter {
   start(waiting: QueuedWrite[], commitIndex: LogIndex, synced: (batch: readonly QueuedWrite[]) => void): boolean {
     assert(!this.busy, 'a batch is being written already');
     if (this.stopped) return false;
-    this.active ??= this.takeSegment();
-    const active = this.active;
+    this.activeSegment ??= this.takeSegment();
+    const active = this.activeSegment;
     if (active === undefined) return false;
     const isFresh = this.offset === segmentHeaderBytes;
     const startBytes = isFresh ? startFrameBytes + hardStateBytes(this.hardState) : 0;
@@ -153,10 +153,10 @@ export class WalWriter {
 
   /** Stops background work and closes the files. Must not be called while busy. */
   close(done: () => void): void {
-    this.sealed.stop(() => {
+    this.sealedSegments.stop(() => {
       this.pool.close(() => {
-        this.active?.file.closeSync();
-        this.active = undefined;
+        this.activeSegment?.file.closeSync();
+        this.activeSegment = undefined;
         done();
       });
     });
@@ -225,7 +225,7 @@ export class WalWriter {
     this.write(active, this.commitIndex, true, () => {
       const { number, path, seed } = active;
       const fileBytes = Math.max(active.capacityBytes, this.offset);
-      this.sealed.push({
+      this.sealedSegments.push({
         number,
         path,
         bytes: this.offset,
@@ -233,7 +233,7 @@ export class WalWriter {
         seed,
         lastIndex: this.index.lastIndex,
       });
-      this.active = undefined;
+      this.activeSegment = undefined;
       active.file.closeSync();
       this.options.onSealed();
     });

@@ -20,7 +20,7 @@ const kindCodes: Readonly<Record<Consistency['kind'], number>> = {
 
 const linearizable: Consistency = { kind: 'linearizable' };
 /** Indexed by wire number. `bounded` is missing because it has a parameter. */
-const levels: readonly (Consistency | undefined)[] = [
+const levelsByCode: readonly (Consistency | undefined)[] = [
   linearizable,
   { kind: 'leaderLease' },
   undefined,
@@ -38,7 +38,7 @@ export const consistency: Field<Consistency> = {
   },
   read: (frame, position, name) => {
     const given = frame[position];
-    const level = typeof given === 'number' ? levels[given] : undefined;
+    const level = typeof given === 'number' ? levelsByCode[given] : undefined;
     if (level !== undefined) return level;
     if (Array.isArray(given) && given.length === 2 && given[0] === kindCodes.bounded) {
       return { kind: 'bounded', maxStalenessMs: uintAt(given, 1, `${name}, maxStalenessMs`) };
@@ -55,7 +55,7 @@ export function writeConsistency(into: MessageWriter, level: Consistency): void 
 
 /** `bounded` is rare and falls back to the generic decoder. */
 export function readConsistency(from: MessageReader): Consistency {
-  const level = levels[from.uint()];
+  const level = levelsByCode[from.uint()];
   if (level === undefined) from.fallBack();
   return level ?? linearizable;
 }

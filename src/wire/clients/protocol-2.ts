@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { packMessages, unpackArray } from '../codec.js';
 import type { WireArray, WireFrame } from '../values.js';
-import { protocolMismatch, ownVersions } from '../versions.js';
+import { protocolMismatch, localVersions } from '../versions.js';
 
 const version = 2;
 const requestFrames = { hello: 1, get: 3, cancel: 7, ping: 8 } as const;
@@ -23,7 +23,7 @@ const requestsMax = 4_096;
 const placeholderId = 'incompatible';
 
 export const protocol2Rejection: string = protocolMismatch(
-  ownVersions,
+  localVersions,
   { protocolMin: version, protocolMax: version },
   'this node',
   'the client',

@@ -14,7 +14,7 @@ export interface OutgoingWrite extends Omit<WriteRequest, 'command'>, CommandPar
 /** A frame as the client library submits it. */
 export type OutgoingFrame = Exclude<ClientFrame, WriteRequest> | OutgoingWrite;
 
-const outgoing: FrameEncoder<OutgoingFrame> = {
+const outgoingEncoder: FrameEncoder<OutgoingFrame> = {
   encode: (frame) => codec.encode(frame.kind === 'write' ? withBytes(frame) : frame),
   writeFast: (into, frame) => {
     if (frame.kind !== 'write') return codec.writeFast(into, frame);
@@ -41,7 +41,7 @@ function withBytes({ requestId, timeoutMs, session, operation, guard }: Outgoing
  * directly into the message; otherwise everything goes through msgpackr.
  */
 export function encodeOutgoingFrames(frames: readonly OutgoingFrame[]): Uint8Array {
-  return encodeMessage(frames, outgoing);
+  return encodeMessage(frames, outgoingEncoder);
 }
 
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */

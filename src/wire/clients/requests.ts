@@ -19,8 +19,8 @@ import {
   enumField,
   type ValuesOf,
 } from '../fields.js';
-import { withFastPath, extended, frame, hello, type FrameOf } from '../frame.js';
-import { commandBytesMax, fieldLimits, subMax, timeoutMsMax, wireLimits } from '../limits.js';
+import { withFastPath, extendFrame, frame, hello, type FrameOf } from '../frame.js';
+import { commandBytesMax, fieldLimits, subRevisionMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { accessName } from './access.js';
 import { consistency, readConsistency, writeConsistency } from './consistency.js';
 
@@ -112,7 +112,7 @@ const countRequest = frame(5, 'count', { ...read, ...bounds });
 export type CountRequest = FrameOf<typeof countRequest>;
 
 /** Requests the node's local status, which needs no quorum. */
-const status = extended(frame(6, 'status', timedRequestFields), {
+const status = extendFrame(frame(6, 'status', timedRequestFields), {
   /** Requests this member's status instead. Only for a node whose hello has `relays`. */
   nodeId,
 });
@@ -125,7 +125,7 @@ export type StatusRequest = FrameOf<typeof status>;
 const cancel = frame(7, 'cancel', { requestId });
 
 /** The node replies with `pong` at once. Detects half-open connections. */
-const ping = extended(frame(8, 'ping', { requestId }), {
+const ping = extendFrame(frame(8, 'ping', { requestId }), {
   /** The node first gets the cluster time from the leader. Only for a node whose hello has `relays`. */
   wantsClusterTime: boolean,
 });
@@ -186,7 +186,7 @@ const changes = frame(15, 'changes', {
   ...bounds,
   /** Start after this history position: a revision, and a position among its writes. */
   afterRevision: count,
-  afterSub: uint(subMax),
+  afterSub: uint(subRevisionMax),
   limit: positive,
 });
 export type ChangesRequest = FrameOf<typeof changes>;

@@ -24,7 +24,7 @@ import {
   type ValuesOf,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
-import { withFastPath, frame, extended, extendedTwice, hello, type FrameOf } from '../frame.js';
+import { withFastPath, frame, extendFrame, extendFrameTwice, hello, type FrameOf } from '../frame.js';
 import { memberRole } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import {
@@ -131,8 +131,8 @@ const renewalFields = {
 export type Renewal = ValuesOf<typeof renewalFields>;
 
 /** The response to a write with the code OK or CONFLICT. Other codes are sent in an `error` frame. */
-const written = withFastPath(
-  extendedTwice(
+const writeResponse = withFastPath(
+  extendFrameTwice(
     frame(4, 'written', {
       requestId,
       code: writeCode,
@@ -165,7 +165,7 @@ const written = withFastPath(
   }),
   ({ sessionSlot, leases }) => sessionSlot === undefined && leases === undefined,
 );
-export type WriteResponse = FrameOf<typeof written>;
+export type WriteResponse = FrameOf<typeof writeResponse>;
 
 const getResponse = withFastPath(
   frame(5, 'getResponse', {
@@ -200,13 +200,13 @@ export type RangeResponse = FrameOf<typeof rangeResponse>;
 const countResponse = frame(7, 'counted', { requestId, revision: count, count });
 export type CountResponse = FrameOf<typeof countResponse>;
 
-const status = extended(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
+const status = extendFrame(frame(8, 'status', { requestId, status: nested(nodeStatus) }), {
   /** Sent only to clients that support the format level `healthLevel`. */
   health: nested(nodeHealth),
 });
 export type StatusResponse = FrameOf<typeof status>;
 
-const pong = extended(frame(9, 'pong', { requestId }), {
+const pong = extendFrame(frame(9, 'pong', { requestId }), {
   /** The leader's cluster time, if the ping requested it and the leader could be reached. */
   clusterTimeMs: count,
 });
@@ -256,7 +256,7 @@ const stepResult = {
 
 /** The response to a transaction, whether it writes or only reads. */
 const transactionResponse = withFastPath(
-  extended(
+  extendFrame(
     frame(13, 'transacted', {
       requestId,
       revision: count,
@@ -352,13 +352,13 @@ const members = frame(18, 'members', {
 const memberChanged = frame(19, 'memberChanged', { requestId });
 
 /** The joining node has been added as a member. */
-const joined = frame(20, 'joined', {
+const joinResponse = frame(20, 'joined', {
   requestId,
   publicKey: bytes(32, 32),
   /** Encrypted with a key that only the joining node and the leader can derive. */
   sealed: bytes(4 * entryLimits.bootstrapBytesMax, 28),
 });
-export type JoinResponse = FrameOf<typeof joined>;
+export type JoinResponse = FrameOf<typeof joinResponse>;
 
 /** One page of the access table. Only the requested section has items. */
 const accessPage = frame(21, 'accessPage', {
@@ -400,13 +400,13 @@ const identity = frame(23, 'identity', {
 });
 export type IdentityResponse = FrameOf<typeof identity>;
 
-const loggedIn = frame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
+const loginResponse = frame(24, 'loggedIn', { requestId, token: ascii(255), expiresMs: count });
 
 export const serverFrames = {
   hello: serverHello,
   leader,
   error,
-  written,
+  written: writeResponse,
   getResponse,
   page: rangeResponse,
   counted: countResponse,
@@ -422,11 +422,11 @@ export const serverFrames = {
   leaseKeys,
   members,
   memberChanged,
-  joined,
+  joined: joinResponse,
   accessPage,
   accessExplained,
   identity,
-  loggedIn,
+  loggedIn: loginResponse,
 } as const;
 
 export type ServerFrame = FrameOf<(typeof serverFrames)[keyof typeof serverFrames]>;

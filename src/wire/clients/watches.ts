@@ -25,7 +25,7 @@ import { withFastPath, frame, frameCodec, type FrameOf, type FrameTable } from '
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
 import { decodeMessage, encodeMessage } from '../messages.js';
-import { subMax, wireLimits } from '../limits.js';
+import { subRevisionMax, wireLimits } from '../limits.js';
 import { keyRecord, readRecord, writeRecord } from './key-record.js';
 
 export const watchTopic = 'watch';
@@ -40,7 +40,7 @@ const watchRequest = frame(1, 'watch', {
    */
   from: enumField({ now: 0, place: 1, current: 2 }),
   revision: count,
-  sub: uint(subMax),
+  sub: uint(subRevisionMax),
   /** Which changes to deliver. */
   only: enumField({ all: 0, puts: 1, deletes: 2 }),
   /** Send empty values. */
@@ -63,7 +63,7 @@ export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
 }
 
 /** The watch has started, and all changes after this revision follow. */
-const begun = frame(1, 'begun', { revision: count });
+const begunFrame = frame(1, 'begun', { revision: count });
 
 const watchedChange = {
   key,
@@ -74,7 +74,7 @@ const watchedChange = {
   version: count,
   leaseId: count,
   /** The position among the revision's writes, from 0. */
-  sub: uint(subMax),
+  sub: uint(subRevisionMax),
   /** The key's previous record, if it was requested and the key existed. */
   previous: optional(nested<KeyRecord>(keyRecord)),
 };
@@ -124,7 +124,7 @@ function readChanges(from: MessageReader): WatchedChange[] {
       createRevision: from.uint(),
       version: from.uint(),
       leaseId: from.uint(),
-      sub: from.uint(subMax),
+      sub: from.uint(subRevisionMax),
       previous: readRecord(from),
     });
   }
@@ -161,14 +161,14 @@ const entries = frame(5, 'entries', {
 });
 
 export type WatchFrame =
-  | FrameOf<typeof begun>
+  | FrameOf<typeof begunFrame>
   | FrameOf<typeof changes>
   | FrameOf<typeof progress>
   | FrameOf<typeof resync>
   | FrameOf<typeof entries>;
 
 export const watchFrames = {
-  begun,
+  begun: begunFrame,
   changes,
   mark: progress,
   resync,

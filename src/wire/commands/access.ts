@@ -9,18 +9,18 @@ import { accessLimits } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { malformed, type Codec } from './layout.js';
 
-const hasVersion = 1;
+const versionFlag = 1;
 
 export const changeAccessCodec: Codec<ChangeAccessOperation> = {
   number: 20,
-  flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : hasVersion),
+  flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : versionFlag),
   size: (operation) => changeAccessFields(operation).length,
   write: (into, at, operation) => void writeByteString(into, at, changeAccessFields(operation)),
   check: (bytes, at, end, flags) => {
-    if (flags > hasVersion) malformed(`a changeAccess has invalid flags ${flags}`);
+    if (flags > versionFlag) malformed(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
     readChangeAccess(from, flags);
-    return from.at;
+    return from.offset;
   },
   read: (bytes, at, flags) => readChangeAccess(new AccessReader(bytes, at, bytes.length), flags),
 };
@@ -33,7 +33,7 @@ function changeAccessFields({ changes, ifVersion }: ChangeAccessOperation): Byte
 
 function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperation {
   const changes = Array.from({ length: from.uint(2, accessLimits.changesMax) }, () => from.change());
-  return { kind: 'changeAccess', changes, ...(flags === hasVersion ? { ifVersion: from.uint(8) } : {}) };
+  return { kind: 'changeAccess', changes, ...(flags === versionFlag ? { ifVersion: from.uint(8) } : {}) };
 }
 
 /** The bytes after the command number. */

@@ -23,7 +23,7 @@ import type { CommandFeature, LevelGatedKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
 import { loginFields, readLogin } from './access.js';
 import {
-  byNumber,
+  kindsByNumber,
   checkAvailable,
   checkUint,
   uint32LeAt,
@@ -52,10 +52,10 @@ interface LeaderCommandCodec<C extends LeaderCommand> {
 }
 
 /** The first byte of an unguarded client command that names its session by id. */
-const clientNumber = 1;
+const clientCommandCode = 1;
 // Field offsets in a client command.
 const sessionIdOffset = 1;
-const createdOffset = 17;
+const sessionCreatedOffset = 17;
 const sequenceOffset = 25;
 const acknowledgedOffset = 33;
 const operationFieldOffset = 41;
@@ -63,14 +63,14 @@ const operationFieldOffset = 41;
  * The first byte of a guarded command, which is applied only while a given lock key exists. The guard
  * precedes the operation and takes `guardBytes` plus its key.
  */
-const guardedNumber = 5;
+const guardedCommandCode = 5;
 const guardBytes = uintBytes + 2;
 /**
  * The first byte of a command that names its session by its slot in the session table. The slot replaces the
  * session's id and creation time.
  */
-const slotNumber = 7;
-const guardedSlotNumber = 8;
+const slotCommandCode = 7;
+const guardedSlotCommandCode = 8;
 const slotOffset = 1;
 const epochPositionOffset = 5;
 const epochIndexOffset = 9;
@@ -119,15 +119,15 @@ const leaderCodecs: {
     check: (bytes, at, end) => {
       const from = new AccessReader(bytes, at, end);
       readLogin(from);
-      if (from.at !== end) malformed(`the login has ${end - from.at} unexpected trailing bytes`);
+      if (from.offset !== end) malformed(`the login has ${end - from.offset} unexpected trailing bytes`);
     },
     read: (bytes, at) => readLogin(new AccessReader(bytes, at, bytes.length)),
   },
 };
 
 const readSessionId = repeatedTextReader();
-const operationKinds = byNumber(operationCodecs);
-const leaderKinds = byNumber(leaderCodecs);
+const operationKinds = kindsByNumber(operationCodecs);
+const leaderKinds = kindsByNumber(leaderCodecs);
 
 /** Encodes a command without checking limits. Every decoder rejects one that exceeds them. */
 export function encodeCommand(command: Command): Uint8Array {
@@ -227,18 +227,18 @@ export function checkCommand(
   checkAvailable(at, 1, end);
   if (!isClientCommand(bytes, at)) return checkLeaderCommand(bytes, at, end, bytes[at] as number);
   found.isGuarded = hasGuard(bytes, at);
-  found.isBySlot = hasSlot(bytes, at);
+  found.usesSessionSlot = hasSlot(bytes, at);
   const operation = found.isGuarded ? checkGuard(bytes, at + operationFieldOffset, end) : at + operationFieldOffset;
   const fields = operation + operationHeaderBytes;
   checkAvailable(at, fields - at, end);
   const kind = operationKinds[bytes[operation] as number];
   if (kind === undefined) malformed(`unknown operation code ${bytes[operation]}`);
-  if (found.isBySlot) {
+  if (found.usesSessionSlot) {
     // The state machine checks whether the slot exists when it applies the command.
     checkUint(bytes, at + epochIndexOffset, "the session's epoch index");
     checkUint(bytes, at + sequenceOffset, "the command's sequence number", 2);
   } else {
-    checkUint(bytes, at + createdOffset, 'createdClusterTimeMs');
+    checkUint(bytes, at + sessionCreatedOffset, 'createdClusterTimeMs');
     checkUint(bytes, at + sequenceOffset, 'sequence', 1);
   }
   checkUint(bytes, at + acknowledgedOffset, 'acknowledgedThrough');
@@ -249,15 +249,15 @@ export function checkCommand(
 
 /** Whether the validated command at `at` is a client command. */
 export function isClientCommand(bytes: Buffer, at: number): boolean {
-  return bytes[at] === clientNumber || bytes[at] === guardedNumber || hasSlot(bytes, at);
+  return bytes[at] === clientCommandCode || bytes[at] === guardedCommandCode || hasSlot(bytes, at);
 }
 
 function hasGuard(bytes: Buffer, at: number): boolean {
-  return bytes[at] === guardedNumber || bytes[at] === guardedSlotNumber;
+  return bytes[at] === guardedCommandCode || bytes[at] === guardedSlotCommandCode;
 }
 
 function hasSlot(bytes: Buffer, at: number): boolean {
-  return bytes[at] === slotNumber || bytes[at] === guardedSlotNumber;
+  return bytes[at] === slotCommandCode || bytes[at] === guardedSlotCommandCode;
 }
 
 /** The target level of the validated `raiseFormat` command at `at`. */
@@ -301,16 +301,16 @@ function readGuard(bytes: Buffer, at: number): Guard {
 /** Writes the command number and the session header, which precede the guard or operation. */
 function writeSession(into: Buffer, at: number, session: SessionHeader, isGuarded: boolean): void {
   if (usesSlot(session)) {
-    into[at] = isGuarded ? guardedSlotNumber : slotNumber;
+    into[at] = isGuarded ? guardedSlotCommandCode : slotCommandCode;
     writeUint32(into, at + slotOffset, session.slot);
     writeUint32(into, at + epochPositionOffset, session.epochPosition);
     writeUint(into, at + epochIndexOffset, session.epochIndex);
     putUint32(into, session.firstIdWord, at + firstIdWordOffset);
     putUint32(into, session.secondIdWord, at + secondIdWordOffset);
   } else {
-    into[at] = isGuarded ? guardedNumber : clientNumber;
+    into[at] = isGuarded ? guardedCommandCode : clientCommandCode;
     writeByteString(into, at + sessionIdOffset, session.sessionId);
-    writeUint(into, at + createdOffset, session.createdClusterTimeMs);
+    writeUint(into, at + sessionCreatedOffset, session.createdClusterTimeMs);
   }
   writeUint(into, at + sequenceOffset, session.sequence);
   writeUint(into, at + acknowledgedOffset, session.acknowledgedThrough);
@@ -330,8 +330,8 @@ function readSlotHeader(bytes: Buffer, at: number): SlotSessionHeader {
 
 function readIdHeader(bytes: Buffer, at: number): IdSessionHeader {
   return {
-    sessionId: readSessionId(bytes, at + sessionIdOffset, at + createdOffset),
-    createdClusterTimeMs: readUint(bytes, at + createdOffset),
+    sessionId: readSessionId(bytes, at + sessionIdOffset, at + sessionCreatedOffset),
+    createdClusterTimeMs: readUint(bytes, at + sessionCreatedOffset),
     sequence: readUint(bytes, at + sequenceOffset),
     acknowledgedThrough: readUint(bytes, at + acknowledgedOffset),
   };

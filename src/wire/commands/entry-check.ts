@@ -4,7 +4,7 @@
 
 import { asBuffer } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { checkKnownLevel, type Software } from '../../kv/format-level.js';
+import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
 import { commandBytesMax, commandHeaderBytes, entryHeaderBytes, entryLimits } from '../limits.js';
 import { checkCommand, readTargetLevel } from './command-codec.js';
 import { isTime } from './entry-codec.js';
@@ -15,7 +15,7 @@ import { checkPrincipalTag } from './principal.js';
  * Throws `FORMAT` if the entry or one of its commands has a format level that this software does not support.
  * Throws `PROTOCOL`, with the offset, if the payload is malformed or has a command above the entry's level.
  */
-export function checkEntryPayload(payload: Uint8Array, software: Software): void {
+export function checkEntryPayload(payload: Uint8Array, software: FormatSupport): void {
   const buffer = asBuffer(payload);
   const { length } = buffer;
   if (length < entryHeaderBytes) malformed(`it has ${length} bytes, less than the header size`, 0);
@@ -41,7 +41,13 @@ export function checkEntryPayload(payload: Uint8Array, software: Software): void
   if (offset !== length) malformed(`it has ${length - offset} unexpected trailing bytes`, offset);
 }
 
-function checkCommandLevel(payload: Buffer, start: number, end: number, entryLevel: number, software: Software): void {
+function checkCommandLevel(
+  payload: Buffer,
+  start: number,
+  end: number,
+  entryLevel: number,
+  software: FormatSupport,
+): void {
   const found = newCommandFeatures();
   const kind = kindAt(payload, start, end, found);
   const { commandLevels } = software;
@@ -49,7 +55,7 @@ function checkCommandLevel(payload: Buffer, start: number, end: number, entryLev
   if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
   if (found.usesEtcdOption) level = Math.max(level, commandLevels.etcdOption);
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
-  if (found.isBySlot) level = Math.max(level, commandLevels.sessionSlot);
+  if (found.usesSessionSlot) level = Math.max(level, commandLevels.sessionSlot);
   checkKnownLevel(level, software, 'a command in the entry has');
   if (level > entryLevel) {
     malformed(`${kind} needs format level ${level}, but its entry has level ${entryLevel}`, start);
@@ -69,7 +75,13 @@ function kindAt(payload: Buffer, start: number, end: number, found: CommandFeatu
   }
 }
 
-function checkPrincipalTagAt(payload: Buffer, at: number, end: number, entryLevel: number, software: Software): void {
+function checkPrincipalTagAt(
+  payload: Buffer,
+  at: number,
+  end: number,
+  entryLevel: number,
+  software: FormatSupport,
+): void {
   try {
     checkPrincipalTag(payload, at, end, entryLevel, software);
   } catch (error) {

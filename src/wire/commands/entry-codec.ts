@@ -12,7 +12,7 @@ import { asBuffer } from '../../base/bytes.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Authorization, Command, EntryTimes, PrincipalName } from '../../kv/commands.js';
-import { checkKnownLevel, type Software } from '../../kv/format-level.js';
+import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
 import { arrayAt, asciiAt, checkArity, hexAt, listAt, nodeIdAt, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
 import {
@@ -126,7 +126,7 @@ function totalTagBytes(
  */
 export function decodeEntryPayload(
   payload: Uint8Array,
-  software: Pick<Software, 'formatLevelMax' | 'commandLevels'>,
+  software: Pick<FormatSupport, 'formatLevelMax' | 'commandLevels'>,
 ): EntryContent {
   const times = decodeEntryTimes(payload);
   const level = payload[0] as number;
@@ -229,7 +229,7 @@ function readLoggedCommand(
   offset: number,
   start: number,
   end: number,
-  software: Pick<Software, 'commandLevels'>,
+  software: Pick<FormatSupport, 'commandLevels'>,
   tags: PrincipalTagReader,
 ): Command {
   if (end - start > commandBytesMax) throw tooLarge('command', end - start, commandBytesMax);

@@ -26,17 +26,17 @@ import {
 type KeyOperation = PutOperation | DeleteOperation | DeleteRangeOperation;
 
 /** Flag: a condition follows, which is the key's expected revision. */
-export const hasCondition = 1;
+export const conditionFlag = 1;
 /** Flag of a put: a lease id follows the condition. */
-export const hasLease = 2;
+export const leaseFlag = 2;
 /** Flags of a put: the key keeps its value, or its lease. */
-const keepsValue = 4;
-const keepsLease = 8;
-const keepFlags = keepsValue | keepsLease;
+const keepValueFlag = 4;
+const keepLeaseFlag = 8;
+const keepFlags = keepValueFlag | keepLeaseFlag;
 /** Flag of a range: it has an end key. */
-export const hasEnd = 1;
+export const endKeyFlag = 1;
 /** Flag of a range delete: the bulk limits apply. */
-const isBulk = 2;
+const bulkFlag = 2;
 
 export const keyCodecs: {
   readonly [K in KeyOperation['kind']]: Codec<Extract<KeyOperation, { readonly kind: K }>>;
@@ -45,10 +45,10 @@ export const keyCodecs: {
   put: {
     number: 1,
     flags: ({ condition, leaseId, keepValue, keepLease }) =>
-      (condition === undefined ? 0 : hasCondition) |
-      (leaseId === undefined ? 0 : hasLease) |
-      (keepValue === true ? keepsValue : 0) |
-      (keepLease === true ? keepsLease : 0),
+      (condition === undefined ? 0 : conditionFlag) |
+      (leaseId === undefined ? 0 : leaseFlag) |
+      (keepValue === true ? keepValueFlag : 0) |
+      (keepLease === true ? keepLeaseFlag : 0),
     size: ({ key, value, condition, leaseId }) =>
       6 + key.length + value.length + conditionBytes(condition) + leaseBytes(leaseId),
     write: (into, at, { key, value, condition, leaseId }) => {
@@ -68,7 +68,7 @@ export const keyCodecs: {
       checkValue('value', valueBytes, found);
       if ((flags & keepFlags) !== 0) checkKeepFlags(flags, valueBytes, found);
       checkAvailable(at, 6 + keyBytes + valueBytes, end);
-      const next = checkCondition(bytes, at + 6 + keyBytes + valueBytes, end, flags & ~(hasLease | keepFlags));
+      const next = checkCondition(bytes, at + 6 + keyBytes + valueBytes, end, flags & ~(leaseFlag | keepFlags));
       return checkLease(bytes, next, end, flags, found);
     },
     read: readPut,
@@ -76,7 +76,7 @@ export const keyCodecs: {
   // u16 length of the key, key
   delete: {
     number: 2,
-    flags: ({ condition }) => (condition === undefined ? 0 : hasCondition),
+    flags: ({ condition }) => (condition === undefined ? 0 : conditionFlag),
     size: ({ key, condition }) => 2 + key.length + conditionBytes(condition),
     write: (into, at, { key, condition }) => {
       into.writeUInt16LE(key.length, at);
@@ -98,7 +98,7 @@ export const keyCodecs: {
   // u16 length of the start, u16 length of the end, start, end
   deleteRange: {
     number: 3,
-    flags: ({ end, bulk }) => (end === undefined ? 0 : hasEnd) | (bulk === true ? isBulk : 0),
+    flags: ({ end, bulk }) => (end === undefined ? 0 : endKeyFlag) | (bulk === true ? bulkFlag : 0),
     size: ({ start, end }) => 4 + start.length + (end?.length ?? 0),
     write: (into, at, { start, end = '' }) => {
       into.writeUInt16LE(start.length, at);
@@ -106,22 +106,23 @@ export const keyCodecs: {
       writeByteString(into, writeByteString(into, at + 4, start), end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (hasEnd | isBulk)) malformed(`a deleteRange has invalid flags ${flags}`);
-      if ((flags & isBulk) !== 0) found.usesEtcdOption = true;
+      if (flags > (endKeyFlag | bulkFlag)) malformed(`a deleteRange has invalid flags ${flags}`);
+      if ((flags & bulkFlag) !== 0) found.usesEtcdOption = true;
       checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
       checkLength('start of the range', startBytes, fieldLimits.rangeBoundBytesMax);
       checkLength('end of the range', endBytes, fieldLimits.rangeBoundBytesMax);
-      if ((flags & hasEnd) === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
+      if ((flags & endKeyFlag) === 0 && endBytes > 0) malformed('a range has an end key but no end flag');
       checkAvailable(at, 4 + startBytes + endBytes, end);
       return at + 4 + startBytes + endBytes;
     },
     read: (bytes, at, flags) => {
       const startEnd = at + 4 + bytes.readUInt16LE(at);
-      const end = (flags & hasEnd) === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
+      const end =
+        (flags & endKeyFlag) === 0 ? undefined : readText(bytes, startEnd, startEnd + bytes.readUInt16LE(at + 2));
       const start = readText(bytes, at + 4, startEnd);
-      return (flags & isBulk) === 0
+      return (flags & bulkFlag) === 0
         ? { kind: 'deleteRange', start, end }
         : { kind: 'deleteRange', start, end, bulk: true };
     },
@@ -132,8 +133,8 @@ function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
   if ((flags & keepFlags) !== 0) {
     return {
       ...readPut(bytes, at, flags & ~keepFlags),
-      ...((flags & keepsValue) === 0 ? {} : { keepValue: true }),
-      ...((flags & keepsLease) === 0 ? {} : { keepLease: true }),
+      ...((flags & keepValueFlag) === 0 ? {} : { keepValue: true }),
+      ...((flags & keepLeaseFlag) === 0 ? {} : { keepLease: true }),
     };
   }
   const valueAt = at + 6 + bytes.readUInt16LE(at);
@@ -142,14 +143,14 @@ function readPut(bytes: Buffer, at: number, flags: number): PutOperation {
   const value = bytes.subarray(valueAt, valueEnd);
   if (flags === 0) return { kind: 'put', key, value };
   const condition = readCondition(bytes, valueEnd);
-  if (flags === hasCondition) return { kind: 'put', key, value, condition };
-  if (flags === hasLease) return { kind: 'put', key, value, leaseId: readUint(bytes, valueEnd) };
+  if (flags === conditionFlag) return { kind: 'put', key, value, condition };
+  if (flags === leaseFlag) return { kind: 'put', key, value, leaseId: readUint(bytes, valueEnd) };
   return { kind: 'put', key, value, condition, leaseId: readUint(bytes, valueEnd + uintBytes) };
 }
 
 function checkKeepFlags(flags: number, valueBytes: number, found: CommandFeatures): void {
-  if ((flags & keepsValue) !== 0 && valueBytes > 0) malformed('a put keeps the value and also has one');
-  if ((flags & keepsLease) !== 0 && (flags & hasLease) !== 0) malformed('a put keeps the lease and also has one');
+  if ((flags & keepValueFlag) !== 0 && valueBytes > 0) malformed('a put keeps the value and also has one');
+  if ((flags & keepLeaseFlag) !== 0 && (flags & leaseFlag) !== 0) malformed('a put keeps the lease and also has one');
   found.usesEtcdOption = true;
 }
 
@@ -170,7 +171,7 @@ export function leaseBytes(leaseId: LeaseId | undefined): number {
 
 /** Validates the optional lease id at `at`. Returns the offset after it. */
 export function checkLease(bytes: Buffer, at: number, end: number, flags: number, found: CommandFeatures): number {
-  if ((flags & hasLease) === 0) return at;
+  if ((flags & leaseFlag) === 0) return at;
   checkAvailable(at, uintBytes, end);
   checkUint(bytes, at, 'leaseId', 1);
   found.putsWithLease = true;
@@ -184,7 +185,7 @@ function writeCondition(into: Buffer, at: number, condition: Condition | undefin
 /** Validates the optional condition at `at`. Returns the offset after it. */
 function checkCondition(bytes: Buffer, at: number, end: number, flags: number): number {
   if (flags === 0) return at;
-  if (flags !== hasCondition) {
+  if (flags !== conditionFlag) {
     throw new KvorumError('INVALID_ARGUMENT', 'the condition is not supported by this version');
   }
   checkAvailable(at, uintBytes, end);

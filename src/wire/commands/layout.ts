@@ -14,33 +14,33 @@
 //   operation:       u8 number, u8 flags, then its fields; optional fields come last, in flag order
 
 import { assert } from '../../base/assert.js';
-import { hasByteString, joinUint32s, type ByteString } from '../../base/bytes.js';
+import { matchesByteStringAt, joinUint32s, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 
 /** Counts and features collected while a command is validated. */
 export interface CommandFeatures {
   /** Compares and steps, including those of nested transactions. */
-  operations: number;
-  transactions: number;
-  ranges: number;
+  operationCount: number;
+  transactionCount: number;
+  rangeCount: number;
   /** The command attaches a key to a lease. */
   putsWithLease: boolean;
   /** The command uses a flag or step that was added for the etcd API, or a value above the native limit. */
   usesEtcdOption: boolean;
   isGuarded: boolean;
-  isBySlot: boolean;
+  usesSessionSlot: boolean;
 }
 
 export function newCommandFeatures(): CommandFeatures {
   return {
-    operations: 0,
-    transactions: 0,
-    ranges: 0,
+    operationCount: 0,
+    transactionCount: 0,
+    rangeCount: 0,
     putsWithLease: false,
     usesEtcdOption: false,
     isGuarded: false,
-    isBySlot: false,
+    usesSessionSlot: false,
   };
 }
 
@@ -117,7 +117,7 @@ export function readText(bytes: Buffer, at: number, end: number): ByteString {
 export function repeatedTextReader(): typeof readText {
   let last: ByteString = '';
   return (bytes, at, end) => {
-    if (last.length !== end - at || !hasByteString(bytes, last, at)) last = readText(bytes, at, end);
+    if (last.length !== end - at || !matchesByteStringAt(bytes, last, at)) last = readText(bytes, at, end);
     return last;
   };
 }
@@ -127,7 +127,9 @@ export function malformed(what: string): never {
 }
 
 /** The codecs' kinds, indexed by their numbers. */
-export function byNumber<K extends string>(codecs: Readonly<Record<K, { readonly number: number }>>): readonly K[] {
+export function kindsByNumber<K extends string>(
+  codecs: Readonly<Record<K, { readonly number: number }>>,
+): readonly K[] {
   const kinds: K[] = [];
   for (const kind in codecs) kinds[codecs[kind].number] = kind;
   return kinds;

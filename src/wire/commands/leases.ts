@@ -15,33 +15,33 @@ import { checkAvailable, checkUint, malformed, readUint, uintBytes, writeUint, t
 
 type LeaseOperation = GrantLeaseOperation | KeepLeasesOperation | RevokeLeaseOperation;
 
-const isShared = 1;
+const sharedFlag = 1;
 
 export const leaseCodecs: {
   readonly [K in LeaseOperation['kind']]: Codec<Extract<LeaseOperation, { readonly kind: K }>>;
 } = {
   grantLease: {
     number: 11,
-    flags: ({ shared }) => (shared === true ? isShared : 0),
+    flags: ({ shared }) => (shared === true ? sharedFlag : 0),
     size: () => 2 * uintBytes,
     write: (into, at, { leaseId, ttlMs }) => {
       writeUint(into, at, leaseId);
       writeUint(into, at + uintBytes, ttlMs);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > isShared) malformed(`a grantLease has invalid flags ${flags}`);
-      if (flags === isShared) found.usesEtcdOption = true;
+      if (flags > sharedFlag) malformed(`a grantLease has invalid flags ${flags}`);
+      if (flags === sharedFlag) found.usesEtcdOption = true;
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
-      checkTtl(readUint(bytes, at + uintBytes), flags === isShared);
+      checkTtl(readUint(bytes, at + uintBytes), flags === sharedFlag);
       return at + 2 * uintBytes;
     },
     read: (bytes, at, flags) => ({
       kind: 'grantLease',
       leaseId: readUint(bytes, at),
       ttlMs: readUint(bytes, at + uintBytes),
-      ...(flags === isShared ? { shared: true } : {}),
+      ...(flags === sharedFlag ? { shared: true } : {}),
     }),
   },
   keepLeases: {

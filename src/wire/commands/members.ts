@@ -50,7 +50,7 @@ export type UsedToken = ValuesOf<typeof usedTokenFields>;
 const usedTokens = rowList(row('token', usedTokenFields), fieldLimits.usedTokensMax);
 
 /** The most recently removed ids. An id is never reused. */
-const removed = arrayField(nodeId, fieldLimits.removedMembersMax);
+const removedIdsField = arrayField(nodeId, fieldLimits.removedMembersMax);
 
 export interface ClusterMembers {
   readonly members: readonly ClusterMember[];
@@ -64,7 +64,7 @@ export function encodeMembers(given: ClusterMembers): Uint8Array {
     membersFormatVersion,
     members.write(given.members),
     usedTokens.write(given.usedTokens),
-    removed.write(given.removed),
+    removedIdsField.write(given.removed),
   ]);
 }
 
@@ -84,7 +84,7 @@ export function decodeMembers(payload: Uint8Array): ClusterMembers {
     const found = {
       members: members.read(positions, 1, 'members'),
       usedTokens: usedTokens.read(positions, 2, 'usedTokens'),
-      removed: removed.read(positions, 3, 'removed'),
+      removed: removedIdsField.read(positions, 3, 'removed'),
     };
     checkMembers(found);
     return found;

@@ -7,7 +7,7 @@
 
 import { writeByteString } from '../../base/bytes.js';
 import type { Authorization, PrincipalName } from '../../kv/commands.js';
-import type { Software } from '../../kv/format-level.js';
+import type { FormatSupport } from '../../kv/format-level.js';
 import { authorizationBytes, principalTagBytesMax } from '../limits.js';
 import { isClientCommand } from './command-codec.js';
 import { checkUint, malformed, readUint, repeatedTextReader, writeUint } from './layout.js';
@@ -84,7 +84,7 @@ export function checkPrincipalTag(
   at: number,
   end: number,
   level: number,
-  { commandLevels }: Pick<Software, 'commandLevels'>,
+  { commandLevels }: Pick<FormatSupport, 'commandLevels'>,
 ): void {
   const needed = commandLevels.principal;
   if (level < needed) malformed(`it has a principal tag, which needs format level ${needed}`);

@@ -28,14 +28,14 @@ import {
   checkLease,
   checkLength,
   checkValue,
-  hasCondition,
-  hasEnd,
-  hasLease,
+  conditionFlag,
+  endKeyFlag,
+  leaseFlag,
   keyCodecs,
   leaseBytes,
 } from './keys.js';
 import {
-  byNumber,
+  kindsByNumber,
   checkAvailable,
   checkUint,
   malformed,
@@ -116,22 +116,22 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   range: {
     number: 7,
     flags: ({ end, reverse, keysOnly }) =>
-      (end === undefined ? 0 : hasEnd) | (reverse ? reverseFlag : 0) | (keysOnly ? keysOnlyFlag : 0),
+      (end === undefined ? 0 : endKeyFlag) | (reverse ? reverseFlag : 0) | (keysOnly ? keysOnlyFlag : 0),
     size: ({ start, end = '' }) => 4 + uintBytes + start.length + end.length,
     write: (into, at, { start, end = '', limit }) => {
       writeUint(into, at, limit);
       writeSpan(into, at + uintBytes, start, end);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > (hasEnd | reverseFlag | keysOnlyFlag)) malformed(`a range has invalid flags ${flags}`);
+      if (flags > (endKeyFlag | reverseFlag | keysOnlyFlag)) malformed(`a range has invalid flags ${flags}`);
       countRange(found);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'limit', 1);
-      return checkSpan(bytes, at + uintBytes, end, (flags & hasEnd) !== 0);
+      return checkSpan(bytes, at + uintBytes, end, (flags & endKeyFlag) !== 0);
     },
     read: (bytes, at, flags) => ({
       kind: 'range',
-      ...readSpan(bytes, at + uintBytes, (flags & hasEnd) !== 0),
+      ...readSpan(bytes, at + uintBytes, (flags & endKeyFlag) !== 0),
       limit: readUint(bytes, at),
       reverse: (flags & reverseFlag) !== 0,
       keysOnly: (flags & keysOnlyFlag) !== 0,
@@ -153,14 +153,14 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   },
   putStamped: {
     number: 10,
-    flags: ({ leaseId }) => (leaseId === undefined ? 0 : hasLease),
+    flags: ({ leaseId }) => (leaseId === undefined ? 0 : leaseFlag),
     size: ({ prefix, value, leaseId }) => keyValueBytes(prefix, value) + leaseBytes(leaseId),
     write: (into, at, { prefix, value, leaseId }) => {
       writeKeyValue(into, at, prefix, value);
       if (leaseId !== undefined) writeUint(into, at + keyValueBytes(prefix, value), leaseId);
     },
     check: (bytes, at, end, flags, found) => {
-      if ((flags & ~hasLease) !== 0) malformed(`a putStamped has invalid flags ${flags}`);
+      if ((flags & ~leaseFlag) !== 0) malformed(`a putStamped has invalid flags ${flags}`);
       const next = checkKeyValue(bytes, at, end, 0, kvLimits.keyBytesMax - kvLimits.stampBytes);
       return checkLease(bytes, next, end, flags, found);
     },
@@ -198,7 +198,7 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     read: (bytes, at) => readTransaction(bytes, at).transaction,
   },
 };
-const stepKinds = byNumber(stepCodecs);
+const stepKinds = kindsByNumber(stepCodecs);
 
 export const transactionCodec: Codec<TransactionOperation> = {
   ...stepCodecs.transaction,
@@ -268,13 +268,13 @@ function checkTransaction(
 ): number {
   const { transactionOperationsMax, transactionsMax, transactionDepthMax } = kvLimits;
   if (flags !== 0) malformed(`a transaction has invalid flags ${flags}`);
-  checkCount('transactions', ++found.transactions, transactionsMax);
+  checkCount('transactions', ++found.transactionCount, transactionsMax);
   checkCount('levels of nesting', depth, transactionDepthMax);
   checkAvailable(at, countsBytes, end);
   const compares = bytes.readUInt16LE(at);
   const steps = bytes.readUInt16LE(at + 2) + bytes.readUInt16LE(at + 4);
-  found.operations += compares + steps;
-  checkCount('compares and steps', found.operations, transactionOperationsMax);
+  found.operationCount += compares + steps;
+  checkCount('compares and steps', found.operationCount, transactionOperationsMax);
   let next = at + countsBytes;
   for (let i = 0; i < compares; i++) next = checkCompare(bytes, next, end, found);
   for (let i = 0; i < steps; i++) {
@@ -444,14 +444,14 @@ function readSpan(bytes: Buffer, at: number, withEnd: boolean): KeySpan {
 
 function withoutCondition<S extends TransactionStep>(codec: Codec<S>): StepCodec<S>['check'] {
   return (bytes, at, end, flags, found) => {
-    if ((flags & hasCondition) === 0) return codec.check(bytes, at, end, flags, found);
+    if ((flags & conditionFlag) === 0) return codec.check(bytes, at, end, flags, found);
     const message = "a transaction step cannot have its own condition; add the condition to the transaction's compares";
     throw new KvorumError('INVALID_ARGUMENT', message);
   };
 }
 
 function countRange(found: CommandFeatures): void {
-  checkCount('ranges', ++found.ranges, kvLimits.transactionRangesMax);
+  checkCount('ranges', ++found.rangeCount, kvLimits.transactionRangesMax);
 }
 
 function checkCount(what: string, count: number, max: number): void {

@@ -7,11 +7,11 @@ import { frameCodec } from '../frame.js';
 import { entryLimits } from '../limits.js';
 import type { WireArray, WireFrame } from '../values.js';
 import { handshakeFrames, peerFrames } from './frames.js';
-import type { HandshakeFrame, PeerFrame, PeerRaft } from './frames.js';
+import type { HandshakeFrame, PeerFrame, PeerRaftFrame } from './frames.js';
 import { raftFrames } from './raft-frames.js';
 
 const raftCodec = frameCodec<Message>(raftFrames);
-const otherCodec = frameCodec<Exclude<PeerFrame, PeerRaft>>(peerFrames);
+const nonRaftCodec = frameCodec<Exclude<PeerFrame, PeerRaftFrame>>(peerFrames);
 
 const handshakeCodec = frameCodec<HandshakeFrame>(handshakeFrames);
 
@@ -51,10 +51,10 @@ export function decodeHandshake(bytes: Uint8Array): HandshakeFrame[] {
 }
 
 function toWire(frame: PeerFrame): WireFrame {
-  return frame.kind === 'raft' ? raftCodec.encode(frame.message) : otherCodec.encode(frame);
+  return frame.kind === 'raft' ? raftCodec.encode(frame.message) : nonRaftCodec.encode(frame);
 }
 
 function fromWire(positions: WireArray): PeerFrame | undefined {
   const message = raftCodec.decode(positions);
-  return message === undefined ? otherCodec.decode(positions) : { kind: 'raft', message };
+  return message === undefined ? nonRaftCodec.decode(positions) : { kind: 'raft', message };
 }

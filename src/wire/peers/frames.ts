@@ -5,7 +5,7 @@ import { termMax } from '../../base/term-limit.js';
 import { formatLevels } from '../../kv/format-level.js';
 import type { Message } from '../../raft/messages.js';
 import { arrayField, boolean, bytes, count, hex, message, nodeId, optional, uint, enumField } from '../fields.js';
-import { frame, extended, hello, type FrameOf, type FrameTable } from '../frame.js';
+import { frame, extendFrame, hello, type FrameOf, type FrameTable } from '../frame.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
 import { relayFrames, type RelayFrame } from './relay-frames.js';
@@ -74,7 +74,7 @@ const baseProof = frame(3, 'proof', {
  * After a membership change, the proof also carries the current members, so that peers stop looking for
  * former ones.
  */
-const peerProof = extended(baseProof, {
+const peerProof = extendFrame(baseProof, {
   /** The payload of the membership entry in effect on the sender (commands/members.ts). */
   members: bytes(entryLimits.bootstrapBytesMax),
   /** The log index of that entry. */
@@ -101,7 +101,7 @@ const baseBootstrap = frame(4, 'bootstrap', {
   echoes: arrayField(proofField, 16),
 });
 /** For a member that joined later, the frame also carries the current members, as a proof does. */
-const peerBootstrap = extended(baseBootstrap, {
+const peerBootstrap = extendFrame(baseBootstrap, {
   members: bytes(entryLimits.bootstrapBytesMax),
   membersIndex: count,
 });
@@ -119,7 +119,7 @@ const stateHash = frame(40, 'stateHash', {
 export type StateHashFrame = FrameOf<typeof stateHash>;
 
 /** A Raft message. On the wire it is a top-level frame, without this wrapper. */
-export interface PeerRaft {
+export interface PeerRaftFrame {
   readonly kind: 'raft';
   readonly message: Message;
 }
@@ -127,7 +127,7 @@ export interface PeerRaft {
 /** The handshake frames, which authenticate two nodes before any other frame is accepted. */
 export type HandshakeFrame = PeerHello | PeerRejection | PeerProof | PeerBootstrap;
 
-export type PeerFrame = HandshakeFrame | PeerRaft | StateHashFrame | SnapshotFrame | RelayFrame;
+export type PeerFrame = HandshakeFrame | PeerRaftFrame | StateHashFrame | SnapshotFrame | RelayFrame;
 
 export const handshakeFrames = {
   hello: peerHello,
@@ -141,4 +141,4 @@ export const peerFrames = {
   stateHash,
   ...snapshotFrames,
   ...relayFrames,
-} as const satisfies FrameTable<Exclude<PeerFrame, PeerRaft>>;
+} as const satisfies FrameTable<Exclude<PeerFrame, PeerRaftFrame>>;

@@ -6,7 +6,7 @@ import type { AppendEntriesResult, ReadIndexRequest, ReadIndexResult, VoteReject
 import type { EntryKind, LogEntry } from '../../raft/types.js';
 import { booleanAt, bytesAt, listAt, nodeIdAt, uintAt } from '../checks.js';
 import { boolean, count, nodeId, optional, uint, enumField, type Field } from '../fields.js';
-import { withCustomCodec, frame, extended, type Frame, type FrameTable } from '../frame.js';
+import { withCustomCodec, frame, extendFrame, type Frame, type FrameTable } from '../frame.js';
 import { entryLimits } from '../limits.js';
 import type { WireValue } from '../values.js';
 
@@ -130,7 +130,7 @@ const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>
  * The extra field is sent only if leader leases are enabled. Versions that cannot decode the field do not
  * support leader leases either.
  */
-const heartbeatResult: Frame<HeartbeatResult> = extended(baseHeartbeatResult, { promisedMs: count });
+const heartbeatResult: Frame<HeartbeatResult> = extendFrame(baseHeartbeatResult, { promisedMs: count });
 
 const readIndex: Frame<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
   frame(18, 'readIndex', { ...envelope, requestId: count }),

@@ -3,8 +3,8 @@
 import type { StoreRecord } from '../../kv/store.js';
 import { byteString, bytes, count, hex, rowList, message, positive, row, uint, enumField } from '../fields.js';
 import type { Row } from '../fields.js';
-import { frame, extended, type FrameOf, type FrameTable } from '../frame.js';
-import { fieldLimits, subMax, wireLimits } from '../limits.js';
+import { frame, extendFrame, type FrameOf, type FrameTable } from '../frame.js';
+import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 
 /**
  * Identifies a transfer, and is unique within the sender's process. Frames with another id are stale and are
@@ -13,7 +13,7 @@ import { fieldLimits, subMax, wireLimits } from '../limits.js';
 const sendingId = count;
 
 /** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
-const snapshotOffer = extended(
+const snapshotOffer = extendFrame(
   frame(30, 'snapshotOffer', {
     sendingId,
     /**
@@ -37,7 +37,7 @@ const snapshotOffer = extended(
 export type SnapshotOffer = FrameOf<typeof snapshotOffer>;
 
 /** The receiver durably holds history through this position (0, 0 if none). The sender resumes after it. */
-const snapshotCursor = frame(31, 'snapshotCursor', { sendingId, revision: count, sub: uint(subMax) });
+const snapshotCursor = frame(31, 'snapshotCursor', { sendingId, revision: count, sub: uint(subRevisionMax) });
 export type SnapshotCursor = FrameOf<typeof snapshotCursor>;
 
 /**

@@ -13,7 +13,7 @@ import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/bi
 import { fromJson, toJson } from '../../../src/gateway/etcd/proto/json.js';
 import { grpcPath, methodNames, methods } from '../../../src/gateway/etcd/proto/methods.js';
 import {
-  schemaOf,
+  getSchema,
   type FieldType,
   type MessageInit,
   type MessageName,
@@ -38,7 +38,7 @@ function expectSameMessage(theirs: protobuf.Type, seen: Set<string>): void {
   if (seen.has(theirs.name)) return;
   seen.add(theirs.name);
   for (const { name, id, type, resolvedType, repeated, partOf } of theirs.fieldsArray) {
-    const ours = schemaOf(theirs.name as MessageName).byNumber[id];
+    const ours = getSchema(theirs.name as MessageName).fieldsByNumber[id];
     const expected =
       resolvedType instanceof protobuf.Enum
         ? Object.entries(resolvedType.values)

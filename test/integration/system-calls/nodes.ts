@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kvorum } from '../../../src/client/index.js';
 import { openDatabase } from '../../../src/storage/leveldb/database.js';
-import { renewGateMarker } from '../../../src/storage/leveldb/gate-marker.js';
+import { markStoreSnapshotSafe } from '../../../src/storage/leveldb/gate-marker.js';
 import { onCleanup, startCommand, temporaryDirectory, type RunningCommand } from '../../e2e/processes.js';
 import { freePorts } from '../../ports.js';
 import { until, waitTimeoutMs } from '../../waiting.js';
@@ -126,5 +126,5 @@ async function splitIntoTables(store: string): Promise<void> {
     await database.compactRange(Buffer.of(0), Buffer.of(255));
     await database.close();
   }
-  await renewGateMarker(store);
+  await markStoreSnapshotSafe(store);
 }

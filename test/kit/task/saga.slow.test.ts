@@ -166,7 +166,7 @@ describe('a saga', () => {
     // The state after the last confirm, which would take long to reach step by step.
     for (const part of [entries.slice(0, steps), entries.slice(steps)]) await f.kv.batch(part);
     await f.kv.batch([
-      { put: layout.records + id, value: '{"hash":"","createdMs":0,"decision":"confirm"}\n"x"' },
+      { put: layout.recordPrefix + id, value: '{"hash":"","createdMs":0,"decision":"confirm"}\n"x"' },
       toReady(layout, { id, isResumed: true }),
     ]);
     const jobs = task(f.kv, layout.prefix, { input: z.string() });

@@ -25,7 +25,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
   const [{ isEnabled, users }, members] = await withClient(flags, (client) =>
     Promise.all([client.access.table(), client.members.list()]),
   );
-  const results = await Promise.all(members.map(({ id, address }) => askNode(flags, id, address)));
+  const results = await Promise.all(members.map(({ id, address }) => queryNode(flags, id, address)));
   const callers = mergeCallers(results, flags.since);
   const unreachable = results.flatMap(({ id, error }) => (error === undefined ? [] : [{ id, error }]));
   const rootUsers = users.filter(({ roles }) => roles.includes('root')).map(({ name }) => name);
@@ -49,7 +49,7 @@ export async function runCheck(flags: CheckFlags): Promise<void> {
   if (!flags.json) await writeLine('every recent caller has a user');
 }
 
-async function askNode(flags: CheckFlags, id: string, address: string): Promise<NodeResult> {
+async function queryNode(flags: CheckFlags, id: string, address: string): Promise<NodeResult> {
   const scheme = flags.endpoints.some((endpoint) => endpoint.startsWith('wss://')) ? 'wss://' : '';
   const alone = { ...flags, endpoints: [`${scheme}${address}`] };
   try {

@@ -72,7 +72,7 @@ export function addTaskCommands(program: Command): void {
       .option('--after <id>', 'start after this ID', parseNonEmpty)
       .option('--limit <n>', 'examine at most this many dead letters', integerParser(1))
       .option('--dry-run', 'list the selected dead letters, and change nothing')
-      .action((prefix: string, flags: BulkFlags) => changeDead(name, prefix, flags));
+      .action((prefix: string, flags: BulkFlags) => changeDeadLetters(name, prefix, flags));
     if (name === 'retry') bulk.addOption(stepsOption());
   }
 }
@@ -145,7 +145,7 @@ async function changeTask(
   });
 }
 
-async function changeDead(action: 'retry' | 'discard', prefix: string, flags: BulkFlags): Promise<void> {
+async function changeDeadLetters(action: 'retry' | 'discard', prefix: string, flags: BulkFlags): Promise<void> {
   const { after, limit, steps } = flags;
   const where = matchingFailure(flags);
   await withClient(flags, async (client) => {

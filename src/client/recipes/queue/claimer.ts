@@ -23,7 +23,7 @@ export interface Claim {
 }
 
 /** A round is one attempt to claim items for the pending `take` calls. */
-export interface Round {
+export interface ClaimAttempt {
   readonly lease: LeaseState;
   /** Ends when no call wants an item any more, or the lease is lost. */
   readonly waitScope: WaitScope;
@@ -53,7 +53,7 @@ export class Claimer {
    * The number of items in the last view that were claimed, or reserved for clients that wait ahead of this
    * one. It determines the size of the first page of the next read.
    */
-  #skipped = 0;
+  #skippedItemCount = 0;
   /**
    * True if the last round met a competing client or had to wait. The next round then starts by writing a
    * waiting key.
@@ -78,12 +78,12 @@ export class Claimer {
    * until the queue ends.
    */
   async readView(count: number, view = new QueueView(this.#keys), ownKey?: string): Promise<QueueView> {
-    for (let limit = this.#firstPageKeys(count); view.hasMore && view.freeCount < view.reserved + count;) {
+    for (let limit = this.#firstPageKeys(count); view.hasMore && view.freeCount < view.reservedCount + count;) {
       const { results, revision } = await this.#kv.txn({ success: view.nextPage(limit) });
       view.addPage(results, revision, ownKey);
       limit = Math.min(4 * limit, this.#pageKeysMax);
     }
-    this.#skipped = view.claimedCount + view.reserved;
+    this.#skippedItemCount = view.claimedCount + view.reservedCount;
     return view;
   }
 
@@ -91,7 +91,7 @@ export class Claimer {
    * Claims up to the wanted number of items, waiting for them if necessary. A round may end without any
    * claim.
    */
-  async take(round: Round): Promise<void> {
+  async take(round: ClaimAttempt): Promise<void> {
     if (!this.#isContended) {
       const view = await round.waitScope.race(this.readView(round.wantedCount()));
       if (view.freeCount > 0 && view.waitersAhead.size === 0) {
@@ -108,7 +108,7 @@ export class Claimer {
    */
   async claim(
     ids: readonly string[],
-    { lease, onClaim }: Pick<Round, 'lease' | 'onClaim'>,
+    { lease, onClaim }: Pick<ClaimAttempt, 'lease' | 'onClaim'>,
     waitingKeys: readonly string[] = [],
   ): Promise<boolean> {
     const outcomes = await Promise.allSettled(
@@ -123,7 +123,7 @@ export class Claimer {
     return outcomes.every((outcome) => outcome.status === 'fulfilled' && outcome.value);
   }
 
-  async #takeInOrder(round: Round): Promise<void> {
+  async #takeInOrder(round: ClaimAttempt): Promise<void> {
     const { lease, waitScope: scope } = round;
     const count = round.wantedCount();
     if (count === 0) return;
@@ -143,12 +143,12 @@ export class Claimer {
         // Each poll restarts the timer in `#waitForItems`, so that timer might never fire. A free item that
         // the clients ahead have not claimed is therefore treated as overdue at once.
         end =
-          view.freeCount > 0 && view.freeCount <= view.reserved
+          view.freeCount > 0 && view.freeCount <= view.reservedCount
             ? 'overdue'
             : await this.#waitForItems(view, key, round);
       }
       if (end === 'overtaken') return;
-      const from = end === 'overdue' ? 0 : view.reserved;
+      const from = end === 'overdue' ? 0 : view.reservedCount;
       const ids = view.unclaimedIds.slice(from, from + Math.min(count, round.wantedCount()));
       const dead = end === 'overdue' ? [...view.waitersAhead.keys()] : [];
       if (!(await this.claim(ids, round, [key, ...dead]))) this.#isContended = true;
@@ -168,9 +168,9 @@ export class Claimer {
   async #waitForItems(
     view: QueueView,
     key: string,
-    round: Round,
+    round: ClaimAttempt,
   ): Promise<'ready' | 'overdue' | 'overtaken' | 'stale'> {
-    if (view.freeCount > view.reserved) return 'ready';
+    if (view.freeCount > view.reservedCount) return 'ready';
     round.onWaiting();
     const engine = this.#engine;
     // Watch on the leader. A follower reports a new item later, and the clients queued after this one would
@@ -178,7 +178,7 @@ export class Claimer {
     const { prefix } = this.#keys;
     const watch = this.#kv.watch({ prefix, startAfter: view.revision, keysOnly: true, readFrom: 'leader' });
     let isOverdue = false;
-    const alarm = engine.alarm(() => {
+    const alarm = engine.createTimer(() => {
       isOverdue = true;
       watch.close();
     });
@@ -194,7 +194,7 @@ export class Claimer {
         if (batch === 'stalled' || batch.kind === 'resync') return 'stale';
         for (const event of batch.events) view.apply(event);
         if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key)) return 'overtaken';
-        if (!batch.more && view.freeCount > view.reserved) return 'ready';
+        if (!batch.more && view.freeCount > view.reservedCount) return 'ready';
         if (view.waitersAhead.size < ahead) alarm.clear();
       }
     } finally {
@@ -213,7 +213,7 @@ export class Claimer {
    * the lease lives.
    */
   async #claimOne(id: string, lease: LeaseState, deletes: readonly Step[]): Promise<Claim | undefined> {
-    const [itemKey, key] = [`${this.#keys.items}${id}`, `${this.#keys.claims}${id}`];
+    const [itemKey, key] = [`${this.#keys.itemsPrefix}${id}`, `${this.#keys.claimsPrefix}${id}`];
     const value = `${++this.#claimCount}`;
     const read = [{ get: itemKey }, { get: key }];
     const claiming: Transaction = {
@@ -232,6 +232,6 @@ export class Claimer {
   }
 
   #firstPageKeys(count: number): number {
-    return Math.min(2 * (this.#skipped + count) + pageKeysMin, this.#pageKeysMax);
+    return Math.min(2 * (this.#skippedItemCount + count) + pageKeysMin, this.#pageKeysMax);
   }
 }

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { ClientEngine } from '../../engine/engine.js';
-import type { Alarm } from '../../engine/timer-queue.js';
+import type { Timer } from '../../engine/timer-queue.js';
 import type { Kvorum } from '../../api.js';
 import type { OpenLease } from '../../leases/open-lease.js';
 import { isTransient } from '../../leases/ttl-keys.js';
@@ -41,52 +41,52 @@ const batchMax = 100;
 export class JobDispatcher {
   readonly #options: JobDispatcherOptions;
   readonly #claimer: Claimer;
-  readonly #waiting = new Set<Consumer>();
+  readonly #waitingConsumers = new Set<Consumer>();
   /** Calls with `waitMs: 0`. */
   readonly #nonBlockingCalls = new Set<Consumer>();
-  /** The running `#serve` loop for `#waiting` and for `#nonBlockingCalls`, if any. */
-  readonly #loops = new Map<Set<Consumer>, Promise<void>>();
+  /** The running `#serve` loop for `#waitingConsumers` and for `#nonBlockingCalls`, if any. */
+  readonly #serveLoops = new Map<Set<Consumer>, Promise<void>>();
   /** Open jobs, with the queue object that took each. */
-  readonly #jobs = new Map<OpenJob, object>();
-  readonly #housekeeping: Alarm;
+  readonly #ownersByJob = new Map<OpenJob, object>();
+  readonly #housekeepingTimer: Timer;
   #lease: OpenLease | undefined;
-  #granting: Promise<OpenLease> | undefined;
-  /** The cancellation scope of the current claim round for the calls in `#waiting`. */
-  #round: WaitScope | undefined;
+  #pendingGrant: Promise<OpenLease> | undefined;
+  /** The cancellation scope of the current claim round for the calls in `#waitingConsumers`. */
+  #claimScope: WaitScope | undefined;
   /** The current round has found no item and waits. */
   #isWaiting = false;
 
   constructor(options: JobDispatcherOptions) {
     this.#options = options;
     this.#claimer = new Claimer(options.kv, options.engine, options.keys);
-    this.#housekeeping = options.engine.alarm(() => void this.#runHousekeeping());
+    this.#housekeepingTimer = options.engine.createTimer(() => void this.#runHousekeeping());
   }
 
   /** Resolves with `undefined` only if `once` is set and no item is free. */
   take(owner: object, once: boolean, scope: WaitScope): Promise<OpenJob | undefined> {
-    const consumers = once ? this.#nonBlockingCalls : this.#waiting;
+    const consumers = once ? this.#nonBlockingCalls : this.#waitingConsumers;
     return new Promise((resolve, reject) => {
       const consumer: Consumer = { owner, hasWaited: !once && this.#isWaiting, resolve, reject };
       consumers.add(consumer);
       // A call leaves `consumers` in the same synchronous step in which it is settled, so no job goes to a
       // call that has given up.
       scope.onEnd((error) => this.#rejectConsumers(consumers, [consumer], error));
-      if (!this.#loops.has(consumers)) this.#loops.set(consumers, this.#serve(consumers));
+      if (!this.#serveLoops.has(consumers)) this.#serveLoops.set(consumers, this.#serve(consumers));
     });
   }
 
   /** Fails the calls of one queue object and gives back its jobs. */
   async dispose(owner: object, error: KvorumError): Promise<void> {
-    for (const consumers of [this.#waiting, this.#nonBlockingCalls]) {
+    for (const consumers of [this.#waitingConsumers, this.#nonBlockingCalls]) {
       this.#rejectConsumers(
         consumers,
         [...consumers].filter((consumer) => consumer.owner === owner),
         error,
       );
     }
-    const jobs = [...this.#jobs].flatMap(([job, consumer]) => (consumer === owner ? [job] : []));
+    const jobs = [...this.#ownersByJob].flatMap(([job, consumer]) => (consumer === owner ? [job] : []));
     for (const job of jobs) job.abort(error);
-    if (this.#waiting.size + this.#nonBlockingCalls.size > 0 || jobs.length < this.#jobs.size) {
+    if (this.#waitingConsumers.size + this.#nonBlockingCalls.size > 0 || jobs.length < this.#ownersByJob.size) {
       await Promise.all(jobs.map((job) => job[Symbol.asyncDispose]()));
     } else {
       // Revoking the lease also removes any claim or waiting key whose write is still in flight.
@@ -102,9 +102,9 @@ export class JobDispatcher {
       let lease: OpenLease | undefined;
       try {
         if (consumers === this.#nonBlockingCalls) {
-          await this.#tryOnce(served.slice(0, batchMax), async () => (lease = await this.#leased()));
+          await this.#tryOnce(served.slice(0, batchMax), async () => (lease = await this.#ensureLease()));
         } else {
-          lease = await this.#leased();
+          lease = await this.#ensureLease();
           await this.#waitForJobs(lease);
         }
       } catch (error) {
@@ -118,15 +118,15 @@ export class JobDispatcher {
           );
       }
     }
-    this.#loops.delete(consumers);
+    this.#serveLoops.delete(consumers);
     this.#scheduleHousekeeping();
   }
 
   async #waitForJobs(lease: OpenLease): Promise<void> {
-    const consumers = this.#waiting;
+    const consumers = this.#waitingConsumers;
     if (consumers.size === 0) return;
     const scope = new WaitScope();
-    this.#round = scope;
+    this.#claimScope = scope;
     try {
       scope.endWith(lease.signal, (cause) => cause as KvorumError);
       await this.#claimer.take({
@@ -149,13 +149,13 @@ export class JobDispatcher {
     for (let hasLost = false; ; hasLost = true) {
       const left = consumers.filter((consumer) => this.#nonBlockingCalls.has(consumer));
       if (left.length === 0) return;
-      const { unclaimedIds, reserved } = await this.#claimer.readView(hasLost ? batchMax : left.length);
+      const { unclaimedIds, reservedCount } = await this.#claimer.readView(hasLost ? batchMax : left.length);
       for (const consumer of left.slice(unclaimedIds.length))
         if (this.#nonBlockingCalls.delete(consumer)) consumer.resolve(undefined);
       if (unclaimedIds.length === 0) return;
       // After losing a race, start at a random position, to avoid the items that the other clients choose.
       const spare = Math.max(0, unclaimedIds.length - left.length);
-      const from = hasLost ? this.#options.engine.randomId() % (spare + 1) : Math.min(reserved, spare);
+      const from = hasLost ? this.#options.engine.randomId() % (spare + 1) : Math.min(reservedCount, spare);
       const lease = await leased();
       const onClaim = (claim: Claim): void => this.#deliver(this.#nonBlockingCalls, claim, lease);
       await this.#claimer.claim(unclaimedIds.slice(from, from + left.length), { lease, onClaim });
@@ -166,11 +166,11 @@ export class JobDispatcher {
     // If the lease has ended, the claim is deleted with it, and another worker may already have the item.
     if (!lease.isAlive) return;
     const job = new OpenJob(this.#options.kv, claim, lease, (ended) => {
-      this.#jobs.delete(ended);
+      this.#ownersByJob.delete(ended);
       this.#scheduleHousekeeping();
     });
     const [consumer] = consumers;
-    this.#jobs.set(job, consumer?.owner ?? this);
+    this.#ownersByJob.set(job, consumer?.owner ?? this);
     this.#scheduleHousekeeping();
     if (consumer === undefined) return void job[Symbol.asyncDispose]();
     consumers.delete(consumer);
@@ -179,13 +179,13 @@ export class JobDispatcher {
 
   #rejectConsumers(consumers: Set<Consumer>, dismissed: readonly Consumer[], error: unknown): void {
     for (const consumer of dismissed) if (consumers.delete(consumer)) consumer.reject(error);
-    if (this.#waiting.size === 0) this.#round?.stop(noConsumersError);
+    if (this.#waitingConsumers.size === 0) this.#claimScope?.stop(noConsumersError);
   }
 
-  async #leased(): Promise<OpenLease> {
+  async #ensureLease(): Promise<OpenLease> {
     if (this.#lease?.isAlive === true) return this.#lease;
-    this.#granting ??= this.#grant().finally(() => (this.#granting = undefined));
-    return this.#granting;
+    this.#pendingGrant ??= this.#grant().finally(() => (this.#pendingGrant = undefined));
+    return this.#pendingGrant;
   }
 
   async #grant(): Promise<OpenLease> {
@@ -193,8 +193,8 @@ export class JobDispatcher {
     this.#lease = lease;
     const { signal } = lease;
     signal.addEventListener('abort', () => {
-      const jobs = [...this.#jobs.keys()];
-      this.#jobs.clear();
+      const jobs = [...this.#ownersByJob.keys()];
+      this.#ownersByJob.clear();
       for (const job of jobs) job.abort(signal.reason);
       this.#scheduleHousekeeping();
     });
@@ -202,18 +202,18 @@ export class JobDispatcher {
   }
 
   get #isIdle(): boolean {
-    return this.#loops.size + this.#jobs.size === 0;
+    return this.#serveLoops.size + this.#ownersByJob.size === 0;
   }
 
   #scheduleHousekeeping(): void {
     const nowMs = this.#options.engine.nowMs();
-    if (this.#isIdle) this.#housekeeping.set(nowMs + lingerMs);
-    else if (!this.#housekeeping.isSet) this.#housekeeping.set(nowMs + (this.#lease?.ttlMs ?? lingerMs));
+    if (this.#isIdle) this.#housekeepingTimer.set(nowMs + lingerMs);
+    else if (!this.#housekeepingTimer.isSet) this.#housekeepingTimer.set(nowMs + (this.#lease?.ttlMs ?? lingerMs));
   }
 
   async #runHousekeeping(): Promise<void> {
     if (this.#isIdle) return this.#retire();
-    const jobs = [...this.#jobs.keys()];
+    const jobs = [...this.#ownersByJob.keys()];
     if (jobs.length === 0) return;
     // Find jobs whose claim key is gone. An application may finish a job in its own transaction, without
     // calling `done`.
@@ -222,7 +222,7 @@ export class JobDispatcher {
       () => undefined,
     );
     for (const job of jobs) {
-      if (claims?.has(job.key) !== false || !this.#jobs.delete(job)) continue;
+      if (claims?.has(job.key) !== false || !this.#ownersByJob.delete(job)) continue;
       job.abort(new KvorumError('GUARD_FAILED', `the claim ${job.key} was deleted`));
     }
     this.#scheduleHousekeeping();
@@ -230,9 +230,9 @@ export class JobDispatcher {
 
   async #retire(): Promise<void> {
     this.#options.onRetired();
-    this.#housekeeping.clear();
+    this.#housekeepingTimer.clear();
     // A lease that is still being granted has no keys, so the caller need not wait for it.
-    void this.#granting?.then(
+    void this.#pendingGrant?.then(
       (lease) => lease[Symbol.asyncDispose](),
       () => undefined,
     );

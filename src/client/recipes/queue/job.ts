@@ -56,7 +56,7 @@ export class OpenJob implements Job {
 
   async giveBack(options: WriteOptions = {}): Promise<void> {
     if (this.#isOver) return;
-    await commit(this.#kv, this.#unclaiming, options);
+    await commit(this.#kv, this.#unclaimTransaction, options);
     this.#end();
   }
 
@@ -72,11 +72,11 @@ export class OpenJob implements Job {
   }
 
   async #giveBackEventually(): Promise<void> {
-    if (this.lease.isAlive) await retryTxn(this.#kv, this.#unclaiming, this.lease).catch(() => undefined);
+    if (this.lease.isAlive) await retryTxn(this.#kv, this.#unclaimTransaction, this.lease).catch(() => undefined);
     this.#end();
   }
 
-  get #unclaiming(): Transaction {
+  get #unclaimTransaction(): Transaction {
     return { compare: [{ key: this.key, createRevision: this.token }], success: [{ delete: this.key }] };
   }
 

@@ -28,7 +28,7 @@ export class OpenQueue implements Queue {
   readonly name: string;
   readonly #calls: QueueCalls;
   #dispatcher: JobDispatcher | undefined;
-  #disposed: Promise<void> | undefined;
+  #disposePromise: Promise<void> | undefined;
 
   constructor(calls: QueueCalls, name: string) {
     this.#calls = calls;
@@ -37,14 +37,14 @@ export class OpenQueue implements Queue {
 
   async push(value: BytesLike, options: WriteOptions = {}): Promise<{ readonly revision: Revision }> {
     const { kv, keys } = this.#calls;
-    const { revision } = await commit(kv, { success: [{ putStamped: keys.items, value }] }, options);
+    const { revision } = await commit(kv, { success: [{ putStamped: keys.itemsPrefix, value }] }, options);
     return { revision };
   }
 
   async take(options: TakeOptions = {}): Promise<Job> {
     const scope = this.#calls.scope(options);
     try {
-      if (this.#disposed !== undefined) throw this.#closedError();
+      if (this.#disposePromise !== undefined) throw this.#closedError();
       if (scope.end !== undefined) throw scope.end;
       this.#dispatcher = this.#calls.dispatcher();
       const job = await this.#dispatcher.take(this, options.waitMs === 0, scope);
@@ -56,8 +56,8 @@ export class OpenQueue implements Queue {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#disposed ??= this.#dispatcher?.dispose(this, this.#closedError()) ?? Promise.resolve();
-    await this.#disposed;
+    this.#disposePromise ??= this.#dispatcher?.dispose(this, this.#closedError()) ?? Promise.resolve();
+    await this.#disposePromise;
   }
 
   #closedError(): KvorumError {

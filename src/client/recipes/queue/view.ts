@@ -19,10 +19,10 @@ export class QueueView {
   /** The waiting keys ahead of this client, with the number of items that each asks for. */
   readonly waitersAhead = new Map<string, number>();
   readonly #keys: QueueKeys;
-  readonly #unclaimed = new Set<string>();
-  readonly #claimed = new Set<string>();
+  readonly #unclaimedItemIds = new Set<string>();
+  readonly #claimedItemIds = new Set<string>();
   /** The id of the last item that was read. */
-  #last: string | undefined;
+  #lastItemId: string | undefined;
 
   constructor(keys: QueueKeys) {
     this.#keys = keys;
@@ -30,19 +30,19 @@ export class QueueView {
 
   /** The ids of the unclaimed items, oldest first. */
   get unclaimedIds(): readonly string[] {
-    return [...this.#unclaimed].sort();
+    return [...this.#unclaimedItemIds].sort();
   }
 
   get freeCount(): number {
-    return this.#unclaimed.size;
+    return this.#unclaimedItemIds.size;
   }
 
   get claimedCount(): number {
-    return this.#claimed.size;
+    return this.#claimedItemIds.size;
   }
 
   /** How many of the free items the clients ahead will take. */
-  get reserved(): number {
+  get reservedCount(): number {
     let sum = 0;
     for (const count of this.waitersAhead.values()) sum += count;
     return sum;
@@ -53,11 +53,12 @@ export class QueueView {
    * the read limit of a transaction.
    */
   nextPage(limit: number): readonly Step[] {
-    const { items, claims, waiting } = this.#keys;
-    const from = this.#last === undefined ? '' : `${this.#last}\0`;
+    const { itemsPrefix, claimsPrefix, waitingPrefix } = this.#keys;
+    const from = this.#lastItemId === undefined ? '' : `${this.#lastItemId}\0`;
     // Every claim belongs to an item, so a page of claims with the same start and limit includes all claims
     // on this page of items.
-    const prefixes = this.#last === undefined ? [items, claims, waiting] : [items, claims];
+    const prefixes =
+      this.#lastItemId === undefined ? [itemsPrefix, claimsPrefix, waitingPrefix] : [itemsPrefix, claimsPrefix];
     return prefixes.map((prefix) => ({
       range: { start: prefix + from, end: `${prefix.slice(0, -1)}0`, limit, keysOnly: true },
     }));
@@ -70,11 +71,11 @@ export class QueueView {
   addPage([items, claims, waiting]: readonly StepResult[], revision: Revision, ownKey?: string): void {
     const idsOf = (prefix: string, entries: readonly Entry[] = []): string[] =>
       entries.map(({ keyText }) => keyText.slice(prefix.length));
-    if (this.#last === undefined) this.revision = revision;
-    const claimed = new Set(idsOf(this.#keys.claims, claims?.entries));
-    for (const id of idsOf(this.#keys.items, items?.entries)) {
-      (claimed.has(id) ? this.#claimed : this.#unclaimed).add(id);
-      this.#last = id;
+    if (this.#lastItemId === undefined) this.revision = revision;
+    const claimed = new Set(idsOf(this.#keys.claimsPrefix, claims?.entries));
+    for (const id of idsOf(this.#keys.itemsPrefix, items?.entries)) {
+      (claimed.has(id) ? this.#claimedItemIds : this.#unclaimedItemIds).add(id);
+      this.#lastItemId = id;
     }
     this.hasMore = items?.more === true;
     const others = waiting?.entries ?? [];
@@ -87,14 +88,17 @@ export class QueueView {
 
   /** Applies a watch event. The view must have been read to the end of the queue. */
   apply({ kind, keyText }: WatchEvent): void {
-    const { items, claims } = this.#keys;
-    if (keyText.startsWith(items)) {
-      const id = keyText.slice(items.length);
-      if (kind === 'delete') for (const ids of [this.#unclaimed, this.#claimed]) ids.delete(id);
-      else if (!this.#claimed.has(id)) this.#unclaimed.add(id);
-    } else if (keyText.startsWith(claims)) {
-      const id = keyText.slice(claims.length);
-      const [from, to] = kind === 'put' ? [this.#unclaimed, this.#claimed] : [this.#claimed, this.#unclaimed];
+    const { itemsPrefix, claimsPrefix } = this.#keys;
+    if (keyText.startsWith(itemsPrefix)) {
+      const id = keyText.slice(itemsPrefix.length);
+      if (kind === 'delete') for (const ids of [this.#unclaimedItemIds, this.#claimedItemIds]) ids.delete(id);
+      else if (!this.#claimedItemIds.has(id)) this.#unclaimedItemIds.add(id);
+    } else if (keyText.startsWith(claimsPrefix)) {
+      const id = keyText.slice(claimsPrefix.length);
+      const [from, to] =
+        kind === 'put'
+          ? [this.#unclaimedItemIds, this.#claimedItemIds]
+          : [this.#claimedItemIds, this.#unclaimedItemIds];
       if (from.delete(id)) to.add(id);
     } else if (kind === 'delete') {
       this.waitersAhead.delete(keyText);

@@ -5,18 +5,18 @@ import type { Backend, Principal } from '../../backend.js';
 
 export class ConnectionSlots {
   /** The function that frees each slot, by principal name. */
-  private readonly held = new Map<string, () => void>();
+  private readonly releaseByPrincipal = new Map<string, () => void>();
   private isClosed = false;
 
   /** Throws `OVERLOADED` if the connection is new to this user, and the user is at its limit. */
   take(backend: Pick<Backend, 'countConnection'>, principal: Principal): void {
-    if (!this.isClosed && !this.held.has(principal.name))
-      this.held.set(principal.name, backend.countConnection(principal));
+    if (!this.isClosed && !this.releaseByPrincipal.has(principal.name))
+      this.releaseByPrincipal.set(principal.name, backend.countConnection(principal));
   }
 
   close(): void {
     this.isClosed = true;
-    for (const free of this.held.values()) free();
-    this.held.clear();
+    for (const free of this.releaseByPrincipal.values()) free();
+    this.releaseByPrincipal.clear();
   }
 }

@@ -32,7 +32,7 @@ export function authService(context: EtcdContext): Handlers {
     'Auth.Authenticate': async ({ name, password }, call) => {
       // On "authentication is not enabled", a client with credentials continues without a token. So catch up
       // with the leader before returning that error.
-      if (backend.isAccessEnabled() !== true) await backend.readIndex(context.step(call));
+      if (backend.isAccessEnabled() !== true) await backend.readIndex(context.backendCall(call));
       if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
       const { token } = await backend.login(name, password, call.address).catch((error: unknown) => {
         throw KvorumError.is(error, 'DENIED') ? etcdErrors.authFailed : error;

@@ -33,7 +33,7 @@ export async function readTable(context: EtcdContext, call: EtcdCall): Promise<T
       for (let after: string | undefined, more = true; more;) {
         const page = await context.backend.query(
           { kind: 'listAccess', section, after, user: undefined },
-          context.step(call),
+          context.backendCall(call),
         );
         pages.push(page);
         [after, more] = [page[section].at(-1)?.name, page.more];
@@ -63,7 +63,7 @@ export async function changeTable(
     if (changes.length === 0) return { header: context.header() };
     changes.forEach(checkAccessChange);
     const operation = { kind: 'changeAccess', changes, ifVersion: table.version } as const;
-    const step = { ...context.step(call), principal };
+    const step = { ...context.backendCall(call), principal };
     const { code, revision } = await context.backend.execute({ kind: 'write', operation }, step);
     if (code === 'CONFLICT') continue;
     // Wait until this node has applied the change, so that the client's next call here sees the new rules.

@@ -60,7 +60,7 @@ export function userHandlers(context: EtcdContext): Handlers {
     'Auth.UserGet': async ({ name }, call) => {
       // As in etcd, every user may read its own roles.
       const isSelf = name === userNameOf(call.principal.name);
-      const self = isSelf ? await context.backend.query({ kind: 'whoami' }, context.step(call)) : undefined;
+      const self = isSelf ? await context.backend.query({ kind: 'whoami' }, context.backendCall(call)) : undefined;
       const { roles } = self?.exists === true ? self : requireUser(await readTable(context, call), name);
       return { header: context.header(), roles };
     },
@@ -93,8 +93,8 @@ export function withoutRole(user: User, role: string): AccessChange {
 /** Hashes one password at a time, because the log's syncs use the same thread pool. */
 class PasswordHasher {
   private readonly context: EtcdContext;
-  private last: Promise<unknown> = Promise.resolve();
-  private waiting = 0;
+  private lastHashJob: Promise<unknown> = Promise.resolve();
+  private waitingCount = 0;
 
   constructor(context: EtcdContext) {
     this.context = context;
@@ -106,10 +106,12 @@ class PasswordHasher {
     if (request.hashedPassword !== '') throw hashedPasswordRefused;
     if (password.length > accessLimits.passwordBytesMax) throw passwordTooLong;
     if (password.length === 0) return undefined;
-    if (this.waiting >= hashesWaitingMax) throw etcdErrors.tooManyRequests;
-    this.waiting++;
-    const hashing = this.last.then(() => hashPassword(password, this.context.backend.env.entropy.bytes(saltBytes)));
-    this.last = hashing.catch(() => undefined).then(() => this.waiting--);
+    if (this.waitingCount >= hashesWaitingMax) throw etcdErrors.tooManyRequests;
+    this.waitingCount++;
+    const hashing = this.lastHashJob.then(() =>
+      hashPassword(password, this.context.backend.env.entropy.bytes(saltBytes)),
+    );
+    this.lastHashJob = hashing.catch(() => undefined).then(() => this.waitingCount--);
     return hashing;
   }
 }

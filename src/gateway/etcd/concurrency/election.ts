@@ -18,7 +18,7 @@ import { nextChange } from './next-change.js';
 import { acquire, singleKeySpan, queueSpan, readHolder, readKey } from './queue.js';
 
 /** An election at one revision. */
-interface Observed {
+interface ElectionState {
   readonly leader: KeyRecord | undefined;
   readonly revision: Revision;
 }
@@ -72,11 +72,14 @@ async function applyIfLeader(
   if (!canExist) return { isLeader: false, revision: context.cluster().revision };
   const compare = [{ kind: 'createRevision', of: key, relation: '=', number: rev }] as const;
   const operation = { kind: 'transaction', compare, success: [step], failure: [] } as const;
-  const { path, revision } = await context.backend.execute({ kind: 'transaction', operation }, context.step(call));
+  const { path, revision } = await context.backend.execute(
+    { kind: 'transaction', operation },
+    context.backendCall(call),
+  );
   return { isLeader: path === '\x01', revision };
 }
 
-function readElection(context: EtcdContext, call: EtcdCall, span: KeySpan): Promise<Observed> {
+function readElection(context: EtcdContext, call: EtcdCall, span: KeySpan): Promise<ElectionState> {
   return readLatest(context, call, false, async (view) => ({
     leader: await readHolder(view, span),
     revision: view.revision,
@@ -100,7 +103,9 @@ async function observe(
     const ranges = [leader === undefined ? span : singleKeySpan(leader.key)];
     const changedAt = await nextChange(context, call, { ranges, only: 'all' }, revision);
     const next =
-      changedAt === undefined ? undefined : await readChanged(new ReadView(context, call, changedAt), span, leader);
+      changedAt === undefined
+        ? undefined
+        : await readElectionAtView(new ReadView(context, call, changedAt), span, leader);
     ({ leader, revision } = next ?? (await readElection(context, call, span)));
   }
 }
@@ -115,11 +120,11 @@ function shareLeader({ backend }: EtcdContext, leader: KeyRecord): ResponseOf<'E
 }
 
 /** The election at the view's revision, or `undefined` if that has been compacted. */
-async function readChanged(
+async function readElectionAtView(
   view: ReadView,
   span: KeySpan,
   before: KeyRecord | undefined,
-): Promise<Observed | undefined> {
+): Promise<ElectionState | undefined> {
   try {
     // A key that was changed but not deleted still leads, so the queue need not be read.
     const same = before === undefined ? undefined : await readKey(view, before.key, false);

@@ -2,7 +2,7 @@
 // lock or observe a leader.
 
 import type { KeySpan, Revision } from '../../../kv/commands.js';
-import { subMax } from '../../../wire/limits.js';
+import { subRevisionMax } from '../../../wire/limits.js';
 import type { WatchRequest } from '../../backend.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
@@ -25,7 +25,7 @@ export function nextChange(
     ...watched,
     from: 'place',
     revision,
-    sub: subMax,
+    sub: subRevisionMax,
     keysOnly: true,
     previous: false,
     resync: false,

@@ -55,7 +55,7 @@ export async function acquire(
   if (key.length > kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
   // The put and the delete below ignore the call's deadline, or a key could stay in the queue without a
   // waiter.
-  const detached = { ...context.step(call), timeoutMs: stepTimeoutMs };
+  const detached = { ...context.backendCall(call), timeoutMs: stepTimeoutMs };
   // Write the key even if it exists. It keeps its position in the queue, but gets a new `modRevision`. If an
   // earlier attempt on another node is then cancelled, its conditional delete fails and leaves the key alone.
   const put = { kind: 'put', key, value, leaseId } as const;

@@ -10,8 +10,8 @@ import { concatBytes } from '../../../base/bytes.js';
 const prefaceBytes = 24;
 const frameHeaderBytes = 9;
 const frameBytesMax = 16_384;
-const headersType = 1;
-const paddedOrPriority = 0x28;
+const headersFrameType = 1;
+const paddedOrPriorityFlags = 0x28;
 /** The index of `:authority` in HPACK's static table. */
 const authorityIndex = 1;
 /** How many of HPACK's Huffman codes have each length in bits. The code is canonical, so this defines its shape. */
@@ -23,19 +23,20 @@ const noBytes = Buffer.alloc(0);
 /** Filters the input of one connection, from its first byte. */
 export class AuthorityFilter {
   /** Bytes that still belong to the preface or to a frame that needs no change. */
-  private passBytes = prefaceBytes;
+  private passThroughBytes = prefaceBytes;
   /** The beginning of a frame header, or of a HEADERS frame. */
-  private pending = noBytes;
+  private partialFrame = noBytes;
 
   filter(piece: Buffer): Uint8Array {
-    const input = this.pending.length === 0 ? piece : Buffer.concat([this.pending, piece]);
+    const input = this.partialFrame.length === 0 ? piece : Buffer.concat([this.partialFrame, piece]);
     const output: Buffer[] = [];
     let copied = 0;
-    let at = this.passBytes;
+    let at = this.passThroughBytes;
     while (at + frameHeaderBytes <= input.length) {
       const length = input.readUIntBE(at, 3);
       const end = at + frameHeaderBytes + length;
-      const isPlainHeaders = input[at + 3] === headersType && (input.readUInt8(at + 4) & paddedOrPriority) === 0;
+      const isPlainHeaders =
+        input[at + 3] === headersFrameType && (input.readUInt8(at + 4) & paddedOrPriorityFlags) === 0;
       if (isPlainHeaders && length <= frameBytesMax) {
         if (end > input.length) break;
         const replaced = withBlankAuthority(input.subarray(at, end));
@@ -46,8 +47,8 @@ export class AuthorityFilter {
       }
       at = end;
     }
-    this.passBytes = Math.max(0, at - input.length);
-    this.pending = at >= input.length ? noBytes : Buffer.from(input.subarray(at));
+    this.passThroughBytes = Math.max(0, at - input.length);
+    this.partialFrame = at >= input.length ? noBytes : Buffer.from(input.subarray(at));
     output.push(input.subarray(copied, at));
     return concatBytes(output);
   }
@@ -56,18 +57,18 @@ export class AuthorityFilter {
 /** Returns the changed frame, or `undefined` if it has no literal `:authority`. */
 function withBlankAuthority(frame: Buffer): Buffer | undefined {
   const reader = new FieldReader(frame);
-  while (reader.at < frame.length) {
-    const first = frame.readUInt8(reader.at);
+  while (reader.offset < frame.length) {
+    const first = frame.readUInt8(reader.offset);
     const isLiteral = first < 0x20 || (first & 0xc0) === 0x40;
     const index = reader.integer(first >= 0x80 ? 7 : first >= 0x40 ? 6 : first >= 0x20 ? 5 : 4);
     if (!isLiteral) continue;
     if (index === 0) reader.string();
-    const start = reader.at;
+    const start = reader.offset;
     const value = reader.string();
-    if (index !== authorityIndex || reader.at > frame.length) continue;
+    if (index !== authorityIndex || reader.offset > frame.length) continue;
     const length = frame.readUInt8(start) >= 0x80 ? huffmanSymbolCount(value) : value.length;
     const blank = [Buffer.from(encodeLength(length)), Buffer.alloc(length, 'x')];
-    const changed = Buffer.concat([frame.subarray(0, start), ...blank, frame.subarray(reader.at)]);
+    const changed = Buffer.concat([frame.subarray(0, start), ...blank, frame.subarray(reader.offset)]);
     changed.writeUIntBE(changed.length - frameHeaderBytes, 0, 3);
     return changed.length - frameHeaderBytes <= frameBytesMax ? changed : undefined;
   }
@@ -76,7 +77,7 @@ function withBlankAuthority(frame: Buffer): Buffer | undefined {
 
 /** Reads HPACK's integers and strings. After truncated or absurd input, `at` is beyond the frame. */
 class FieldReader {
-  at = frameHeaderBytes;
+  offset = frameHeaderBytes;
   private readonly frame: Buffer;
 
   constructor(frame: Buffer) {
@@ -85,20 +86,20 @@ class FieldReader {
 
   integer(prefixBits: number): number {
     const prefixMax = (1 << prefixBits) - 1;
-    let value = (this.frame[this.at++] ?? 0) & prefixMax;
+    let value = (this.frame[this.offset++] ?? 0) & prefixMax;
     if (value < prefixMax) return value;
     for (let shift = 0; shift <= 14; shift += 7) {
-      const byte = this.frame[this.at++] ?? 0;
+      const byte = this.frame[this.offset++] ?? 0;
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    this.at = this.frame.length + 1;
+    this.offset = this.frame.length + 1;
     return value;
   }
 
   string(): Buffer {
     const length = this.integer(7);
-    return this.frame.subarray(this.at, (this.at += length));
+    return this.frame.subarray(this.offset, (this.offset += length));
   }
 }
 

@@ -226,7 +226,7 @@ export class GrpcExchange implements ResponseStream<Response> {
       write: (chunk, _isLast, done) => void stream.write(chunk, done),
       sliceBytes: () =>
         Math.max(sliceBytesMin, Math.min(sliceBytesMax, Math.floor(connectionSliceBytes / this.calls.count()))),
-      emptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
+      onEmptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
     });
   }
 

@@ -32,7 +32,7 @@ export function encodeFrame<Name extends MessageName>(name: Name, message: Messa
 export class FrameReader {
   private readonly messageBytesMax: number;
   private buffer: Buffer = noBytes;
-  private used = 0;
+  private usedBytes = 0;
 
   constructor(messageBytesMax: number) {
     this.messageBytesMax = messageBytesMax;
@@ -48,7 +48,7 @@ export class FrameReader {
    * for a compressed or oversized message, as soon as its prefix has arrived.
    */
   read(chunk: Buffer): Buffer[] {
-    const input = this.used === 0 ? chunk : this.append(chunk);
+    const input = this.usedBytes === 0 ? chunk : this.append(chunk);
     const messages: Buffer[] = [];
     let at = 0;
     while (input.length - at >= prefixBytes) {
@@ -58,29 +58,29 @@ export class FrameReader {
       if (input.length - at < prefixBytes + length) break;
       messages.push(input.subarray(at + prefixBytes, (at += prefixBytes + length)));
     }
-    if (at > 0 || this.used === 0) {
+    if (at > 0 || this.usedBytes === 0) {
       this.buffer = at === input.length ? noBytes : Buffer.from(input.subarray(at));
-      this.used = this.buffer.length;
+      this.usedBytes = this.buffer.length;
     }
     return messages;
   }
 
   /** Copies into one buffer, because a list of one-byte chunks would take far more memory than it counts. */
   private append(chunk: Buffer): Buffer {
-    const used = this.used + chunk.length;
+    const used = this.usedBytes + chunk.length;
     if (used > this.buffer.length) {
-      const frameBytes = this.used < prefixBytes ? 0 : prefixBytes + this.buffer.readUInt32BE(1);
+      const frameBytes = this.usedBytes < prefixBytes ? 0 : prefixBytes + this.buffer.readUInt32BE(1);
       const larger = Buffer.allocUnsafe(Math.max(used, Math.min(2 * used, frameBytes)));
-      this.buffer.copy(larger, 0, 0, this.used);
+      this.buffer.copy(larger, 0, 0, this.usedBytes);
       this.buffer = larger;
     }
-    chunk.copy(this.buffer, this.used);
-    this.used = used;
+    chunk.copy(this.buffer, this.usedBytes);
+    this.usedBytes = used;
     return this.buffer.subarray(0, used);
   }
 }
 
-const unitsMs: Readonly<Record<string, Millis>> = {
+const msByTimeoutUnit: Readonly<Record<string, Millis>> = {
   H: 3_600_000,
   M: 60_000,
   S: 1_000,
@@ -92,7 +92,7 @@ const unitsMs: Readonly<Record<string, Millis>> = {
 /** Parses `grpc-timeout`. Without the header there is no limit. Throws an `EtcdError` if it is malformed. */
 export function parseTimeout(header: string | undefined): Millis {
   if (header === undefined) return Infinity;
-  const unitMs = unitsMs[header.slice(-1)];
+  const unitMs = msByTimeoutUnit[header.slice(-1)];
   if (unitMs !== undefined && /^\d{1,8}.$/.test(header)) return Number(header.slice(0, -1)) * unitMs;
   throw new EtcdError(
     grpcCodes.INTERNAL,

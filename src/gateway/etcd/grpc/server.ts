@@ -66,7 +66,7 @@ export class GrpcServer {
   private readonly limits: typeof grpcLimits;
   private readonly http2: Http2Server;
   private readonly sessions = new Set<ServerHttp2Session>();
-  private readonly withDeadline = new Set<GrpcExchange>();
+  private readonly exchangesWithDeadline = new Set<GrpcExchange>();
   private readonly deadlineTimer: NodeJS.Timeout;
   private callCount = 0;
 
@@ -175,19 +175,19 @@ export class GrpcServer {
       count: () => exchanges.size,
       onDone: (done) => {
         if (exchanges.delete(done)) this.callCount--;
-        this.withDeadline.delete(done);
+        this.exchangesWithDeadline.delete(done);
       },
     });
     this.callCount++;
     exchanges.add(exchange);
-    if (call.deadlineMs < Infinity) this.withDeadline.add(exchange);
+    if (call.deadlineMs < Infinity) this.exchangesWithDeadline.add(exchange);
   }
 
   private expireCalls(): void {
     const nowMs = this.options.clock.nowMs();
-    for (const exchange of this.withDeadline) {
+    for (const exchange of this.exchangesWithDeadline) {
       if (exchange.call.deadlineMs > nowMs) continue;
-      this.withDeadline.delete(exchange);
+      this.exchangesWithDeadline.delete(exchange);
       exchange.end(etcdErrors.deadlineExceeded);
     }
   }

@@ -15,11 +15,11 @@ interface CountedSegment extends Segment {
  * The most counts that are remembered. About this many paged listings can be in progress at once without
  * recounting.
  */
-const rememberedMax = 256;
+const cachedSegmentsMax = 256;
 
 export class CountCache {
   /** Oldest first. */
-  private readonly remembered: CountedSegment[] = [];
+  private readonly cachedSegments: CountedSegment[] = [];
 
   /** The number of keys that the view has in the span. */
   async count(view: ReadView, span: KeySpan): Promise<number> {
@@ -35,18 +35,18 @@ export class CountCache {
     // at any revision, so its count cannot be reused.
     const isWhole = segment?.start === span.start && segment.end === span.end;
     if (!isWhole) return;
-    const at = this.remembered.findLastIndex((known) => isUnchanged(view, known, segment));
+    const at = this.cachedSegments.findLastIndex((known) => isUnchanged(view, known, segment));
     // The first page's count stays, for other clients that list at the same revision.
-    const isLaterPage = at >= 0 && this.remembered.some((known) => findGap(view, known, segment) !== undefined);
-    if (isLaterPage) this.remembered.splice(at, 1);
+    const isLaterPage = at >= 0 && this.cachedSegments.some((known) => findGap(view, known, segment) !== undefined);
+    if (isLaterPage) this.cachedSegments.splice(at, 1);
     this.remember(view, { ...rest, revision: segment.revision }, count);
   }
 
   private async countSegment(view: ReadView, segment: Segment): Promise<number> {
-    const same = this.remembered.findLast((known) => isUnchanged(view, known, segment));
+    const same = this.cachedSegments.findLast((known) => isUnchanged(view, known, segment));
     if (same !== undefined) return same.count;
     let nearest: { readonly count: number; readonly gap: Segment } | undefined;
-    for (const known of this.remembered) {
+    for (const known of this.cachedSegments) {
       const gap = findGap(view, known, segment);
       if (gap !== undefined && known.count < (nearest?.count ?? Infinity)) nearest = { count: known.count, gap };
     }
@@ -56,8 +56,8 @@ export class CountCache {
   }
 
   private remember(view: ReadView, { start, end, revision }: Segment, count: number): void {
-    this.remembered.push({ start, end, revision, count, principal: view.call.principal.name });
-    if (this.remembered.length > rememberedMax) this.remembered.shift();
+    this.cachedSegments.push({ start, end, revision, count, principal: view.call.principal.name });
+    if (this.cachedSegments.length > cachedSegmentsMax) this.cachedSegments.shift();
   }
 }
 

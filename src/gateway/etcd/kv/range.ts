@@ -16,16 +16,16 @@ export type RangeRequest = Message<'RangeRequest'>;
 export type RangeResponse = MessageInit<'RangeResponse'>;
 
 export interface RangeResult {
-  /** The selected records, except those of `unread`. */
+  /** The selected records, except those of `remainder`. */
   readonly records: readonly KeyRecord[];
   readonly more: boolean;
   readonly count: number;
   /** The rest of a large result, which was measured and must be read again to be sent. */
-  readonly unread?: { readonly span: KeySpan; readonly length: number; readonly bytes: number } | undefined;
+  readonly remainder?: { readonly span: KeySpan; readonly length: number; readonly bytes: number } | undefined;
 }
 
 /** A result in key order is kept in memory up to this size, if the transport can send the rest in parts. */
-export const keptBytesMax = 4 * 1_048_576;
+export const bufferedResultBytesMax = 4 * 1_048_576;
 const partRecordsMax = 1_000;
 /**
  * The most records that are collected between two sorts. Sorting many more at once would block the event
@@ -79,7 +79,7 @@ async function readInKeyOrder(
 ): Promise<RangeResult> {
   const { keys_only: keysOnly } = request;
   const reverse = request.sort_order === 'DESCEND';
-  const limit = limitOf(request);
+  const limit = effectiveLimit(request);
   const records: KeyRecord[] = [];
   const unread = { span, length: 0, bytes: 0 };
   let keptBytes = 0;
@@ -98,7 +98,7 @@ async function readInKeyOrder(
       lastKey = record.key;
       if (!isSelected) continue;
       if (keptBytes < bytesMax) {
-        view.context.hold(view.call, memorySize(record));
+        view.context.reserveBytes(view.call, memorySize(record));
         keptBytes += memorySize(record);
         records.push(record);
         if (keptBytes >= bytesMax) unread.span = spanAfter(span, record.key, reverse);
@@ -111,12 +111,12 @@ async function readInKeyOrder(
   }
   const count = more ? await counts.count(view, span) : scanned;
   if (more) counts.cacheRemainder(view, span, spanAfter(span, lastKey, reverse), count - scanned);
-  return { records, more, count, unread: unread.length > 0 ? unread : undefined };
+  return { records, more, count, remainder: unread.length > 0 ? unread : undefined };
 }
 
 /** Scans the whole span and keeps the best records. The sort is stable, so ties stay in key order. */
 async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest): Promise<RangeResult> {
-  const limit = limitOf(request);
+  const limit = effectiveLimit(request);
   const compare = createComparator(request);
   const keysOnly = request.keys_only && request.sort_target !== 'VALUE';
   const records: KeyRecord[] = [];
@@ -125,13 +125,14 @@ async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest):
   let selectedAtLastSort = 0;
   const keepBest = (): void => {
     selectedAtLastSort = selected;
-    for (const dropped of records.sort(compare).splice(limit)) view.context.hold(view.call, -memorySize(dropped));
+    for (const dropped of records.sort(compare).splice(limit))
+      view.context.reserveBytes(view.call, -memorySize(dropped));
   };
   for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
     count += page.length;
     for (const record of page) {
       if (!passesFilters(request, record)) continue;
-      view.context.hold(view.call, memorySize(record));
+      view.context.reserveBytes(view.call, memorySize(record));
       selected++;
       // A copy, so that one kept value does not retain the memory of its whole page.
       records.push(limit === Infinity ? record : { ...record, value: Buffer.from(record.value) });
@@ -149,7 +150,7 @@ function createComparator({ sort_target, sort_order }: RangeRequest): (a: KeyRec
   return (a, b) => sign * (a[field] - b[field]);
 }
 
-function limitOf({ limit }: RangeRequest): number {
+function effectiveLimit({ limit }: RangeRequest): number {
   return limit > 0 ? limit : Infinity;
 }
 
@@ -176,16 +177,16 @@ export function buildRangeResponse(
   return { header, kvs: records.map((record) => toKeyValue(record, request.keys_only)), more, count };
 }
 
-/** A large response, which is encoded, and for its `unread` part also read, as the client receives it. */
+/** A large response, which is encoded, and for its `remainder` also read, as the client receives it. */
 export function buildChunkedResponse(
   header: Header,
   request: RangeRequest,
   result: RangeResult,
   view: ReadView,
 ): ChunkedResponse<RangeResponse> {
-  const { records, more, count, unread } = result;
+  const { records, more, count, remainder } = result;
   const { keys_only: keysOnly } = request;
-  let byteLength = encodeMessage('RangeResponse', { header, more, count }).length + (unread?.bytes ?? 0);
+  let byteLength = encodeMessage('RangeResponse', { header, more, count }).length + (remainder?.bytes ?? 0);
   for (const record of records) byteLength += encodedSize(record, keysOnly);
   const partOf = (some: readonly KeyRecord[]): RangeResponse => ({
     kvs: some.map((record) => toKeyValue(record, keysOnly)),
@@ -193,8 +194,8 @@ export function buildChunkedResponse(
   async function* parts(): AsyncGenerator<RangeResponse> {
     yield { header };
     for (let at = 0; at < records.length; at += partRecordsMax) yield partOf(records.slice(at, at + partRecordsMax));
-    if (unread !== undefined) {
-      let left = unread.length;
+    if (remainder !== undefined) {
+      let left = remainder.length;
       const options = {
         reverse: request.sort_order === 'DESCEND',
         keysOnly,
@@ -202,7 +203,7 @@ export function buildChunkedResponse(
       };
       // Use a new view, in which a compaction fails the call. The caller's view would restart the read, which
       // is impossible once bytes have been sent.
-      for await (const page of new ReadView(view.context, view.call, view.revision).scan(unread.span, options)) {
+      for await (const page of new ReadView(view.context, view.call, view.revision).scan(remainder.span, options)) {
         const selected = page.filter((record) => passesFilters(request, record)).slice(0, left);
         yield partOf(selected);
         left -= selected.length;

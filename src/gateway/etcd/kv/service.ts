@@ -9,7 +9,7 @@ import { CountCache } from './counts.js';
 import { isOneKey, parseSpan } from './keys.js';
 import {
   checkRange,
-  keptBytesMax,
+  bufferedResultBytesMax,
   buildChunkedResponse,
   passesFilters,
   buildRangeResponse,
@@ -58,10 +58,15 @@ export class KvService {
     const isLocal = request.serializable && request.revision <= context.cluster().revision;
     return readLatest(context, call, isLocal, async (latest) => {
       const view = viewFor(request, latest);
-      const result = await readRange(view, request, this.counts, call.acceptsChunks ? keptBytesMax : Infinity);
+      const result = await readRange(
+        view,
+        request,
+        this.counts,
+        call.acceptsChunks ? bufferedResultBytesMax : Infinity,
+      );
       // Kubernetes watches from this revision, so it must be the one that was read.
       const header = context.header(latest.revision);
-      const isChunked = call.acceptsChunks && call.heldBytes >= keptBytesMax;
+      const isChunked = call.acceptsChunks && call.heldBytes >= bufferedResultBytesMax;
       return isChunked
         ? buildChunkedResponse(header, request, result, view)
         : buildRangeResponse(header, request, result);
@@ -79,7 +84,7 @@ export class KvService {
           minRevision: context.reportedRevision,
         } as const)
       : ({ kind: 'get', key } as const);
-    const { revision, record } = await context.backend.query(query, context.step(call));
+    const { revision, record } = await context.backend.query(query, context.backendCall(call));
     const records = record !== undefined && passesFilters(request, record) ? [record] : [];
     return buildRangeResponse(context.header(revision), request, {
       records,
@@ -94,7 +99,7 @@ export class KvService {
     if (request.prev_kv) await checkMayRead(context, call, [parseSpan(request.key, '')]);
     if (request.prev_kv) checkNotLagging(context);
     const { revision } = await context.backend
-      .execute({ kind: 'write', operation }, context.step(call))
+      .execute({ kind: 'write', operation }, context.backendCall(call))
       .catch(rethrowPutError);
     const header = context.header(revision);
     if (!request.prev_kv) return { header };
@@ -108,11 +113,12 @@ export class KvService {
     const { context } = this;
     if (request.key === '') throw etcdErrors.emptyKey;
     const span = parseSpan(request.key, request.range_end);
-    if (span === undefined) return { header: context.header(await context.backend.readIndex(context.step(call))) };
+    if (span === undefined)
+      return { header: context.header(await context.backend.readIndex(context.backendCall(call))) };
     if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
     const command = { kind: 'write', operation: toDeleteOperation(span) } as const;
-    const { revision, count: deleted } = await context.backend.execute(command, context.step(call));
+    const { revision, count: deleted } = await context.backend.execute(command, context.backendCall(call));
     const header = context.header(revision);
     if (!request.prev_kv || deleted === 0) return { header, deleted };
     const before = new ReadView(context, call, revision - 1);
@@ -132,11 +138,11 @@ export class KvService {
     if (request.revision <= 0) throw etcdErrors.compacted;
     if (!Number.isSafeInteger(request.revision)) throw etcdErrors.futureRevision;
     const operation = { kind: 'compact', revision: request.revision, keepsChanges: true } as const;
-    const { revision, count } = await context.backend.execute({ kind: 'write', operation }, context.step(call));
+    const { revision, count } = await context.backend.execute({ kind: 'write', operation }, context.backendCall(call));
     if (count === 0) throw etcdErrors.compacted;
     // The client's next watch on this node must see the compaction. A compaction creates no revision to wait
     // for, so use a ReadIndex.
-    await readAfterWrite(context, call, 0, () => context.backend.readIndex(context.step(call)));
+    await readAfterWrite(context, call, 0, () => context.backend.readIndex(context.backendCall(call)));
     return { header: context.header(revision) };
   }
 }

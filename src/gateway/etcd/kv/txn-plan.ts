@@ -3,7 +3,7 @@
 // themselves are read from history afterwards.
 
 import { assertNever } from '../../../base/assert.js';
-import { transactionTooLarge } from '../../../client/internal.js';
+import { findTransactionLimitError } from '../../../client/internal.js';
 import type { KeySpan, PutOperation, TransactionOperation, TransactionStep } from '../../../kv/commands.js';
 import { findDuplicateWrite } from '../../../kv/operations/transactions/duplicate-writes.js';
 import type { EtcdContext } from '../context.js';
@@ -65,7 +65,7 @@ export function allLeaves({ success, failure }: TxnPlan): LeafStep[] {
 /** Throws if the transaction exceeds kvorum's limits, or writes a key twice on any path. */
 export function toCheckedOperation(plan: TxnPlan): TransactionOperation {
   const operation = toTransaction(plan);
-  const overLimit = transactionTooLarge(operation);
+  const overLimit = findTransactionLimitError(operation);
   if (overLimit !== undefined)
     throw 'bytes' in overLimit.details ? etcdErrors.requestTooLarge : etcdErrors.tooManyOperations;
   if (findDuplicateWrite(operation) !== undefined) throw etcdErrors.duplicateKey;

@@ -41,7 +41,7 @@ export async function runTxn(
     step.kind === 'range' && step.request.serializable && step.request.revision <= applied;
   return readLatest(context, call, leaves.length > 0 && leaves.every(isLocal), async (view) => {
     const branch = await takeBranch(plan, ({ compare }) => allHold(view, compare));
-    const response = await new Responder(view, counts, view.revision, new Map()).respond(branch);
+    const response = await new TxnResponseBuilder(view, counts, view.revision, new Map()).respond(branch);
     return { ...response, header: context.header(view.revision) };
   });
 }
@@ -58,7 +58,9 @@ async function write(
     await checkMayRead(context, call, leaves.filter(needsRead).map(spanOfStep));
     checkNotLagging(context);
   }
-  const { revision, path, results } = await context.backend.execute(command, context.step(call)).catch(rethrowPutError);
+  const { revision, path, results } = await context.backend
+    .execute(command, context.backendCall(call))
+    .catch(rethrowPutError);
   const header = context.header(revision);
   let reached = 0;
   const branch = await takeBranch(plan, () => path[reached++] === '\x01');
@@ -69,7 +71,7 @@ async function write(
   const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
   const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
   const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
-  const respond = (): Promise<TxnResponse> => new Responder(view, counts, revision, deleted).respond(branch);
+  const respond = (): Promise<TxnResponse> => new TxnResponseBuilder(view, counts, revision, deleted).respond(branch);
   const response = await (taken.some(needsRead) ? readAfterWrite(context, call, revision, respond) : respond());
   return { ...response, header };
 }
@@ -98,19 +100,19 @@ function leafSteps({ steps }: Branch): LeafStep[] {
 }
 
 /** Replays the steps of a transaction on a view of the state before it. */
-class Responder {
+class TxnResponseBuilder {
   private readonly view: ReadView;
   private readonly counts: CountCache;
-  private readonly written: Revision;
-  private readonly deleted: ReadonlyMap<LeafStep, number>;
+  private readonly writeRevision: Revision;
+  private readonly deletedCountByStep: ReadonlyMap<LeafStep, number>;
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
 
   constructor(view: ReadView, counts: CountCache, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
     this.view = view;
     this.counts = counts;
-    this.written = written;
-    this.deleted = deleted;
+    this.writeRevision = written;
+    this.deletedCountByStep = deleted;
     this.revision = view.revision;
   }
 
@@ -132,17 +134,17 @@ class Responder {
       case 'put': {
         const { key } = step.operation;
         const [previous] = step.wantsPrevious ? await readKeyValues(view, { start: key, end: `${key}\0` }) : [];
-        view.notePut(key, this.written);
-        this.revision = this.written;
+        view.notePut(key, this.writeRevision);
+        this.revision = this.writeRevision;
         return { response_put: { header: { revision: this.revision }, prev_kv: previous } };
       }
       case 'delete': {
-        const deleted = this.deleted.get(step) ?? 0;
+        const deleted = this.deletedCountByStep.get(step) ?? 0;
         if (step.span === undefined || deleted === 0)
           return { response_delete_range: { header: { revision: this.revision } } };
         const previous = step.wantsPrevious ? await readKeyValues(view, step.span) : [];
         view.noteDelete(step.span);
-        this.revision = this.written;
+        this.revision = this.writeRevision;
         return {
           response_delete_range: { header: { revision: this.revision }, deleted, prev_kvs: previous },
         };

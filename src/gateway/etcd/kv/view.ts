@@ -42,7 +42,7 @@ export class ReadView {
   readonly call: EtcdCall;
   readonly revision: Revision;
   private readonly isLatest: boolean;
-  private readonly written: WrittenSpan[] = [];
+  private readonly writtenSpans: WrittenSpan[] = [];
 
   /** This node must have applied `revision`. With `isLatest`, compaction raises `CompactedDuringRead`. */
   constructor(context: EtcdContext, call: EtcdCall, revision: Revision, isLatest = false) {
@@ -54,18 +54,18 @@ export class ReadView {
 
   /** From now on the key is read at the revision that put it. A transaction writes each key at most once. */
   notePut(key: ByteString, revision: Revision): void {
-    this.written.push({ start: key, end: `${key}\0`, revision });
+    this.writtenSpans.push({ start: key, end: `${key}\0`, revision });
   }
 
   noteDelete({ start, end }: KeySpan): void {
-    this.written.push({ start, end, revision: undefined });
+    this.writtenSpans.push({ start, end, revision: undefined });
   }
 
   /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
   splitAtWrites(span: KeySpan): Segment[] {
     const segments: Segment[] = [];
     let { start } = span;
-    for (const written of this.written.sort((a, b) => (a.start < b.start ? -1 : 1))) {
+    for (const written of this.writtenSpans.sort((a, b) => (a.start < b.start ? -1 : 1))) {
       if (span.end !== undefined && written.start >= span.end) break;
       if (written.end !== undefined && written.end <= start) continue;
       if (written.start > start) segments.push({ start, end: written.start, revision: this.revision });
@@ -94,7 +94,7 @@ export class ReadView {
 
   async count({ start, end, revision }: Segment): Promise<number> {
     const query = { kind: 'count', start, end, revision, consistency: serializable } as const;
-    const counting = this.context.backend.query(query, this.context.step(this.call, countTimeoutMs));
+    const counting = this.context.backend.query(query, this.context.backendCall(this.call, countTimeoutMs));
     return (await this.guard(counting)).count;
   }
 
@@ -104,7 +104,7 @@ export class ReadView {
   ): Promise<{ readonly records: readonly KeyRecord[]; readonly more: boolean }> {
     const { start, end, revision } = segment;
     const { backend } = this.context;
-    const step = this.context.step(this.call);
+    const step = this.context.backendCall(this.call);
     if (isOneKey(segment) && !keysOnly) {
       const { record } = await this.guard(
         backend.query({ kind: 'get', key: start, revision, consistency: serializable }, step),
@@ -142,16 +142,16 @@ export async function readLatest<T>(
   const { backend } = context;
   for (;;) {
     if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
-    const revision = isSerializable ? context.cluster().revision : await backend.readIndex(context.step(call));
+    const revision = isSerializable ? context.cluster().revision : await backend.readIndex(context.backendCall(call));
     try {
       return await read(new ReadView(context, call, revision, true));
     } catch (error) {
       if (!(error instanceof CompactedDuringRead)) throw error;
-      context.hold(call, -call.heldBytes);
+      context.reserveBytes(call, -call.heldBytes);
     }
   }
 }
 
 export async function awaitApplied(context: EtcdContext, call: EtcdCall, revision: Revision): Promise<void> {
-  if (context.cluster().revision < revision) await context.backend.waitForRevision(revision, context.step(call));
+  if (context.cluster().revision < revision) await context.backend.waitForRevision(revision, context.backendCall(call));
 }

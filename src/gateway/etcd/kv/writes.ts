@@ -76,7 +76,7 @@ export async function readKeyValues(view: ReadView, span: KeySpan): Promise<KeyV
   const found: KeyValue[] = [];
   for await (const page of view.scan(span, { reverse: false, keysOnly: false, limit: Infinity })) {
     for (const record of page) {
-      view.context.hold(view.call, memorySize(record));
+      view.context.reserveBytes(view.call, memorySize(record));
       found.push(toKeyValue(record));
     }
   }

@@ -16,23 +16,23 @@ type Response = ResponseOf<'Lease.LeaseKeepAlive'>;
 
 interface Batch {
   /** The position of each lease in the command. */
-  readonly positions: Map<LeaseId, number>;
+  readonly indexByLeaseId: Map<LeaseId, number>;
   readonly result: Promise<{ readonly revision: Revision; readonly leases?: readonly Renewal[] | undefined }>;
 }
 
 /** Requests of one stream that may await their responses. */
-const pendingMax = 2_000;
+const streamPendingRequestsMax = 2_000;
 /**
  * While this many keep-alives await their responses on the whole node, each stream reads only one request at
  * a time.
  */
-const nodePendingMax = 20_000;
+const nodePendingRequestsMax = 20_000;
 
 export class KeepAlives {
   private readonly context: EtcdContext;
   /** The batch that each principal is still filling. */
-  private readonly batches = new Map<string, Batch>();
-  private nodePending = 0;
+  private readonly batchesByPrincipal = new Map<string, Batch>();
+  private pendingRequestCount = 0;
 
   constructor(context: EtcdContext) {
     this.context = context;
@@ -55,7 +55,8 @@ export class KeepAlives {
             out.send(response);
           });
           responded.catch(reject);
-          if (pending >= pendingMax || this.nodePending >= nodePendingMax) await responded;
+          if (pending >= streamPendingRequestsMax || this.pendingRequestCount >= nodePendingRequestsMax)
+            await responded;
           if (!out.isWritable) await out.drained();
         }
         await responded;
@@ -68,11 +69,11 @@ export class KeepAlives {
     const { context } = this;
     if (!isLeaseId(ID)) return { header: context.header(), ID };
     while (!call.isCancelled) {
-      const { positions, result } = this.batchFor(call.principal);
-      const position = positions.get(Number(ID)) ?? positions.size;
-      positions.set(Number(ID), position);
-      this.nodePending++;
-      const { revision, leases } = await result.finally(() => this.nodePending--);
+      const { indexByLeaseId, result } = this.batchFor(call.principal);
+      const position = indexByLeaseId.get(Number(ID)) ?? indexByLeaseId.size;
+      indexByLeaseId.set(Number(ID), position);
+      this.pendingRequestCount++;
+      const { revision, leases } = await result.finally(() => this.pendingRequestCount--);
       const renewal = leases?.[position];
       if (renewal === undefined) throw etcdErrors.timedOut;
       if (renewal.state === 'denied') throw etcdErrors.permissionDenied;
@@ -87,14 +88,14 @@ export class KeepAlives {
 
   private batchFor(principal: Principal): Batch {
     const name = principalKey(principal);
-    const open = this.batches.get(name);
-    if (open !== undefined && open.positions.size < kvLimits.keptLeasesMax) return open;
+    const open = this.batchesByPrincipal.get(name);
+    if (open !== undefined && open.indexByLeaseId.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;
-    const positions = new Map<LeaseId, number>();
+    const indexByLeaseId = new Map<LeaseId, number>();
     const result = new Promise<void>((resolve) => backend.env.timers.defer(resolve))
       .then(() => {
-        if (this.batches.get(name)?.positions === positions) this.batches.delete(name);
-        const operation = { kind: 'keepLeases', leaseIds: [...positions.keys()] } as const;
+        if (this.batchesByPrincipal.get(name)?.indexByLeaseId === indexByLeaseId) this.batchesByPrincipal.delete(name);
+        const operation = { kind: 'keepLeases', leaseIds: [...indexByLeaseId.keys()] } as const;
         // Urgent, because callers share one write queue, and one caller's backlog of writes must not let
         // another's lease expire.
         return backend.execute({ kind: 'write', operation, isUrgent: true }, { principal, timeoutMs: stepTimeoutMs });
@@ -104,8 +105,8 @@ export class KeepAlives {
         const isFinal = status.code === grpcCodes.PERMISSION_DENIED || status.code === grpcCodes.UNAUTHENTICATED;
         throw isFinal ? status : etcdErrors.timedOut;
       });
-    const batch = { positions, result };
-    this.batches.set(name, batch);
+    const batch = { indexByLeaseId, result };
+    this.batchesByPrincipal.set(name, batch);
     return batch;
   }
 }

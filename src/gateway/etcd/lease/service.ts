@@ -45,7 +45,7 @@ export class LeaseService {
     if (ttlMs > kvLimits.sharedLeaseTtlMsMax) throw etcdErrors.leaseTtlTooLarge;
     const leaseId = ID === 0n ? randomLeaseId(context.backend.env.entropy) : Number(ID);
     const operation = { kind: 'grantLease', leaseId, ttlMs, shared: true } as const;
-    const { code, revision } = await context.backend.execute({ kind: 'write', operation }, context.step(call));
+    const { code, revision } = await context.backend.execute({ kind: 'write', operation }, context.backendCall(call));
     if (code === 'CONFLICT') throw etcdErrors.leaseExists;
     return { header: context.header(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
   }
@@ -54,7 +54,7 @@ export class LeaseService {
     const { context } = this;
     if (!isLeaseId(ID)) throw etcdErrors.leaseNotFound;
     const operation = { kind: 'revokeLease', leaseId: Number(ID) } as const;
-    const { revision } = await context.backend.execute({ kind: 'write', operation }, context.step(call));
+    const { revision } = await context.backend.execute({ kind: 'write', operation }, context.backendCall(call));
     return { header: context.header(revision) };
   }
 
@@ -80,9 +80,9 @@ export class LeaseService {
           limit: pageLimit,
           onLeader: true,
         } as const;
-        const page = await context.backend.query(query, context.step(call));
+        const page = await context.backend.query(query, context.backendCall(call));
         for (const { key } of page.keys) {
-          context.hold(call, key.length + listItemBytes);
+          context.reserveBytes(call, key.length + listItemBytes);
           keys.push(key);
         }
         if (page.more) continue;
@@ -100,8 +100,8 @@ export class LeaseService {
     const leases: { ID: bigint }[] = [];
     for (;;) {
       const after = Number(leases.at(-1)?.ID ?? 0);
-      const page = await context.backend.query({ kind: 'leases', after, limit: pageLimit }, context.step(call));
-      context.hold(call, listItemBytes * page.leases.length);
+      const page = await context.backend.query({ kind: 'leases', after, limit: pageLimit }, context.backendCall(call));
+      context.reserveBytes(call, listItemBytes * page.leases.length);
       for (const { leaseId } of page.leases) leases.push({ ID: BigInt(leaseId) });
       if (!page.more) return { header: context.header(), leases };
     }

@@ -8,7 +8,7 @@ import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import {
   decodeLimits,
   isOmitted,
-  schemaOf,
+  getSchema,
   setField,
   type AnyMessage,
   type Field,
@@ -34,7 +34,7 @@ export function encodeMessage<Name extends MessageName>(
   const writer = sharedWriter ?? new BinaryWriter();
   sharedWriter = undefined;
   if (prefix !== undefined) writer.raw(prefix);
-  writeFields(writer, schemaOf(name), message);
+  writeFields(writer, getSchema(name), message);
   const bytes = writer.finish();
   if (bytes.length <= retainedBytesMax) sharedWriter = writer;
   return bytes;
@@ -60,8 +60,8 @@ function writeField(writer: BinaryWriter, { number, type }: Field, value: unknow
       // The 64-bit writers go through BigInt, which is much slower.
       if ((value as number) >>> 0 === value) return writer.uint32(value);
       return type.kind === 'int64'
-        ? writer.int64(atMost(value as number, int64Max))
-        : writer.uint64(atMost(value as number, uint64Max));
+        ? writer.int64(clampToBigInt(value as number, int64Max))
+        : writer.uint64(clampToBigInt(value as number, uint64Max));
     case 'bigInt64':
       return writer.int64(value as bigint);
     case 'bigUint64':
@@ -75,7 +75,7 @@ function writeField(writer: BinaryWriter, { number, type }: Field, value: unknow
     case 'key':
       return writer.bytes(fromByteString(value as string));
     case 'message':
-      writeFields(writer.fork(), schemaOf(type.name), value as AnyMessage);
+      writeFields(writer.fork(), getSchema(type.name), value as AnyMessage);
       return writer.join();
     default:
       return assertNever(type);
@@ -83,7 +83,7 @@ function writeField(writer: BinaryWriter, { number, type }: Field, value: unknow
 }
 
 /** The largest 64-bit integers round up to a power of two when they are decoded as numbers. */
-function atMost(value: number, max: bigint): bigint {
+function clampToBigInt(value: number, max: bigint): bigint {
   const exact = BigInt(value);
   return exact > max ? max : exact;
 }
@@ -100,7 +100,7 @@ export function decodeMessage<Name extends MessageName>(
   fieldsMax: number = decodeLimits.fieldsMax,
 ): Message<Name> {
   try {
-    return new Decoder(bytes, fieldsMax).readMessage(schemaOf(name), bytes.length, 1) as Message<Name>;
+    return new Decoder(bytes, fieldsMax).readMessage(getSchema(name), bytes.length, 1) as Message<Name>;
   } catch (error) {
     if (error instanceof EtcdError) throw error;
     throw new EtcdError(grpcCodes.INTERNAL, `grpc: cannot decode ${name}: ${(error as Error).message}`);
@@ -120,11 +120,11 @@ class Decoder {
   readMessage(schema: Schema, end: number, depth: number, earlier?: AnyMessage): AnyMessage {
     if (depth > decodeLimits.depthMax) throw etcdErrors.tooManyOperations;
     const { reader } = this;
-    const message = earlier ?? { ...schema.empty };
+    const message = earlier ?? { ...schema.emptyMessage };
     while (reader.pos < end) {
       this.countField();
       const [number, wireType] = reader.tag();
-      const field = schema.byNumber[number];
+      const field = schema.fieldsByNumber[number];
       if (field === undefined) {
         // No proto3 message has groups, and their fields would not be counted.
         if (wireType === WireType.StartGroup) throw new Error(`field ${number} is a group`);
@@ -176,7 +176,7 @@ class Decoder {
       case 'key':
         return toByteString(reader.bytes());
       case 'message':
-        return this.readMessage(schemaOf(type.name), this.readEnd(end), depth + 1, current as AnyMessage);
+        return this.readMessage(getSchema(type.name), this.readEnd(end), depth + 1, current as AnyMessage);
       default:
         return assertNever(type);
     }

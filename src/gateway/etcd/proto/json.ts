@@ -8,7 +8,7 @@ import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import {
   decodeLimits,
   isOmitted,
-  schemaOf,
+  getSchema,
   setField,
   type AnyMessage,
   type Field,
@@ -21,7 +21,7 @@ import {
 /** Returns a value for `JSON.stringify`. */
 export function toJson<Name extends MessageName>(name: Name, message: MessageInit<Name>): AnyMessage {
   const json: AnyMessage = {};
-  for (const field of schemaOf(name).fields) {
+  for (const field of getSchema(name).fields) {
     const value = (message as Readonly<AnyMessage>)[field.name];
     if (isOmitted(field, value)) continue;
     json[field.name] = field.isRepeated
@@ -62,8 +62,8 @@ export function fromJson<Name extends MessageName>(name: Name, json: unknown): M
 function messageFromJson(name: MessageName, json: unknown, path: string, depth: number): AnyMessage {
   if (depth > decodeLimits.depthMax) throw etcdErrors.tooManyOperations;
   if (typeof json !== 'object' || json === null || Array.isArray(json)) throw invalid(path, 'an object');
-  const schema = schemaOf(name);
-  const message = { ...schema.empty };
+  const schema = getSchema(name);
+  const message = { ...schema.emptyMessage };
   for (const field of schema.fields) {
     const given = (json as AnyMessage)[field.name] ?? (json as AnyMessage)[camelCaseName(field)];
     if (given === undefined || given === null) continue;

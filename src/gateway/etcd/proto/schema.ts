@@ -68,20 +68,20 @@ export interface Field {
   readonly isRepeated: boolean;
   readonly isOneof: boolean;
   /** The default value, which is omitted on the wire. `undefined` for a field with explicit presence. */
-  readonly zero: unknown;
+  readonly defaultValue: unknown;
 }
 
 export interface Schema {
   readonly fields: readonly Field[];
-  readonly byNumber: readonly (Field | undefined)[];
+  readonly fieldsByNumber: readonly (Field | undefined)[];
   /** A message without any field set. Its lists are shared and frozen. */
-  readonly empty: Readonly<AnyMessage>;
+  readonly emptyMessage: Readonly<AnyMessage>;
 }
 
 /** A message as the codecs see it. */
 export type AnyMessage = Record<string, unknown>;
 
-const zeros: Scalars = {
+const scalarDefaults: Scalars = {
   bool: false,
   uint32: 0,
   int64: 0,
@@ -95,13 +95,17 @@ const zeros: Scalars = {
 const emptyList: readonly unknown[] = Object.freeze([]);
 const schemas = new Map<MessageName, Schema>();
 
-export function schemaOf(name: MessageName): Schema {
+export function getSchema(name: MessageName): Schema {
   let schema = schemas.get(name);
   if (schema === undefined) {
     const fields = Object.entries<string>(messages[name]).map(([field, text]) => parseField(field, text));
-    const byNumber: Field[] = [];
-    for (const field of fields) byNumber[field.number] = field;
-    schema = { fields, byNumber, empty: Object.fromEntries(fields.map((field) => [field.name, field.zero])) };
+    const fieldsByNumber: Field[] = [];
+    for (const field of fields) fieldsByNumber[field.number] = field;
+    schema = {
+      fields,
+      fieldsByNumber,
+      emptyMessage: Object.fromEntries(fields.map((field) => [field.name, field.defaultValue])),
+    };
     schemas.set(name, schema);
   }
   return schema;
@@ -109,7 +113,7 @@ export function schemaOf(name: MessageName): Schema {
 
 /** Whether encoders leave the value out. */
 export function isOmitted(field: Field, value: unknown): boolean {
-  if (value === undefined || value === field.zero) return true;
+  if (value === undefined || value === field.defaultValue) return true;
   if (field.isOneof) return false;
   return (field.isRepeated || field.type.kind === 'bytes') && (value as ArrayLike<unknown>).length === 0;
 }
@@ -132,12 +136,12 @@ function parseField(name: string, declaration: string): Field {
   const type = parseFieldType(typeName);
   const isRepeated = suffix === '[]';
   const isOneof = suffix === '?';
-  const zero = isRepeated ? emptyList : isOneof ? undefined : zeroValue(type);
-  return { name, number: Number(number), type, isRepeated, isOneof, zero };
+  const defaultValue = isRepeated ? emptyList : isOneof ? undefined : zeroValue(type);
+  return { name, number: Number(number), type, isRepeated, isOneof, defaultValue };
 }
 
 function parseFieldType(name: string): FieldType {
-  if (name in zeros) return { kind: name as keyof Scalars };
+  if (name in scalarDefaults) return { kind: name as keyof Scalars };
   if (name in enums) return { kind: 'enum', names: enums[name as EnumName] };
   assert(name in messages, `unknown field type ${name}`);
   return { kind: 'message', name: name as MessageName };
@@ -145,7 +149,7 @@ function parseFieldType(name: string): FieldType {
 
 function zeroValue(type: FieldType): unknown {
   if (type.kind === 'message') return undefined;
-  return type.kind === 'enum' ? type.names[0] : zeros[type.kind];
+  return type.kind === 'enum' ? type.names[0] : scalarDefaults[type.kind];
 }
 
 /** Bounds on the work of decoding one request, in either encoding. */

@@ -4,7 +4,7 @@
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { encodeMessage } from './binary.js';
 import { toJson } from './json.js';
-import { schemaOf, type AnyMessage, type MessageInit, type MessageName } from './schema.js';
+import { getSchema, type AnyMessage, type MessageInit, type MessageName } from './schema.js';
 
 /** A response that holds less memory is encoded at once, in a few milliseconds. */
 export const largeResponseBytes = 1_048_576;
@@ -24,7 +24,7 @@ export async function encodeInSlices<Name extends MessageName>(
   pause: YieldTick,
 ): Promise<Uint8Array[]> {
   const pieces: Uint8Array[] = [];
-  for (const { name: field, number, type } of schemaOf(name).fields) {
+  for (const { name: field, number, type } of getSchema(name).fields) {
     const value = (message as AnyMessage)[field];
     const only = (some: unknown): Uint8Array => encodeMessage(name, { [field]: some } as MessageInit<Name>);
     if (value === undefined) continue;
@@ -70,7 +70,7 @@ async function* listJsonPieces<Name extends MessageName>(
 ): AsyncGenerator<() => string> {
   let members = 0;
   yield () => '{';
-  for (const { name: field, type, isRepeated } of schemaOf(name).fields) {
+  for (const { name: field, type, isRepeated } of getSchema(name).fields) {
     const value = (message as AnyMessage)[field];
     const only = (some: unknown): unknown => toJson(name, { [field]: some } as MessageInit<Name>)[field];
     const items: readonly unknown[] = Array.isArray(value) ? value : value === undefined ? [] : [value];

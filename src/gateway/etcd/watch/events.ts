@@ -20,7 +20,7 @@ export interface EventRun {
   /** The last revision continues in the next run. */
   readonly more: boolean;
   /** The number of watches that hold the run until its revision is complete. */
-  holders: number;
+  refCount: number;
 }
 
 const runsByFrames = new WeakMap<readonly WatchEvent[], readonly EventRun[]>();
@@ -34,7 +34,7 @@ export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] 
     if (frame.kind !== 'changes') continue;
     const { revision, more } = frame;
     let run = runs.at(-1);
-    if (run?.more !== more) runs.push((run = { message: { events: [] }, bytes: 0, revision, more, holders: 0 }));
+    if (run?.more !== more) runs.push((run = { message: { events: [] }, bytes: 0, revision, more, refCount: 0 }));
     run.revision = revision;
     for (const change of frame.changes) {
       run.message.events.push(toEvent(change, revision));

@@ -3,7 +3,7 @@
 
 import type { TimerHandle } from '../../../base/env.js';
 import type { Revision } from '../../../kv/commands.js';
-import type { WatchOutlet } from '../../backend.js';
+import type { WatchTransport } from '../../backend.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
 import { parseSpan } from '../kv/keys.js';
@@ -32,14 +32,14 @@ export function watchService(context: EtcdContext): Handlers {
   };
 }
 
-class WatchStream implements WatcherOwner, WatchOutlet {
-  readonly outlet: WatchOutlet = this;
+class WatchStream implements WatcherOwner, WatchTransport {
+  readonly outlet: WatchTransport = this;
   readonly context: EtcdContext;
   readonly permit: AssemblyPermit;
   readonly call: EtcdCall;
   readonly out: ResponseStream<WatchResponse>;
   private readonly watchers = new Map<bigint, Watcher>();
-  private readonly blocked = new Set<Watcher>();
+  private readonly blockedWatchers = new Set<Watcher>();
   private nextId = 0n;
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
   private pendingProgressRevision: Revision | undefined;
@@ -91,10 +91,10 @@ class WatchStream implements WatcherOwner, WatchOutlet {
   }
 
   awaitWritable(watcher: Watcher): void {
-    if (this.blocked.add(watcher).size > 1) return;
+    if (this.blockedWatchers.add(watcher).size > 1) return;
     void this.out.drained().then(() => {
-      const blocked = [...this.blocked];
-      this.blocked.clear();
+      const blocked = [...this.blockedWatchers];
+      this.blockedWatchers.clear();
       for (const one of blocked) one.returnCredit();
     });
   }
@@ -150,7 +150,7 @@ class WatchStream implements WatcherOwner, WatchOutlet {
 
   private async readIndex(): Promise<void> {
     try {
-      await this.context.backend.readIndex(this.context.step(this.call));
+      await this.context.backend.readIndex(this.context.backendCall(this.call));
     } catch (error) {
       // The Go client gives up on "no leader", and resumes after any other UNAVAILABLE. It must resume if this
       // node is only overloaded or stopping, or if its token has expired.

@@ -4,8 +4,8 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
-import { subMax } from '../../../kv/records/schema.js';
-import type { WatchEvent, WatchHandle, WatchOutlet, WatchReader } from '../../backend.js';
+import { subRevisionMax } from '../../../kv/records/schema.js';
+import type { WatchEvent, WatchHandle, WatchTransport, WatchReader } from '../../backend.js';
 import { hasLostToken } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
@@ -21,7 +21,7 @@ export interface WatcherOwner {
   readonly context: EtcdContext;
   readonly call: EtcdCall;
   readonly out: ResponseStream<WatchResponse>;
-  readonly outlet: WatchOutlet;
+  readonly outlet: WatchTransport;
   readonly permit: AssemblyPermit;
   /** Calls the watcher's `returnCredit` when the stream is writable again. */
   awaitWritable(watcher: Watcher): void;
@@ -68,7 +68,7 @@ export class Watcher implements WatchReader, Assembler {
   /** Set until the create request has been answered. */
   private onCreateResponse: (() => void) | undefined;
   /** The events of a revision whose further parts have not arrived. */
-  private partial: EventRun[] = [];
+  private partialRuns: EventRun[] = [];
   private partialBytes = 0;
   /** The part of `partialBytes` that no other watch held before this one, and that its call accounts for. */
   private chargedBytes = 0;
@@ -91,7 +91,7 @@ export class Watcher implements WatchReader, Assembler {
     this.dropsAllEvents = this.options.dropsPuts && this.options.dropsDeletes;
   }
 
-  get outlet(): WatchOutlet {
+  get outlet(): WatchTransport {
     return this.owner.outlet;
   }
 
@@ -105,7 +105,7 @@ export class Watcher implements WatchReader, Assembler {
       ranges: [span],
       from: 'place',
       revision,
-      sub: subMax,
+      sub: subRevisionMax,
       only,
       keysOnly: false,
       previous,
@@ -123,7 +123,7 @@ export class Watcher implements WatchReader, Assembler {
    */
   syncedRevision(): Revision | undefined {
     const revision =
-      this.onCreateResponse === undefined && this.partial.length === 0 ? this.handle?.syncedRevision() : undefined;
+      this.onCreateResponse === undefined && this.partialRuns.length === 0 ? this.handle?.syncedRevision() : undefined;
     return revision !== undefined && revision >= Math.max(this.options.startRevision, this.reportedRevision)
       ? revision
       : undefined;
@@ -144,7 +144,7 @@ export class Watcher implements WatchReader, Assembler {
     for (const run of this.dropsAllEvents ? [] : toEventRuns(frames)) {
       this.collect(run);
       if (this.partialBytes > revisionBytesMax)
-        return this.cancel({ compact_revision: (this.partial[0] ?? run).revision + 1 });
+        return this.cancel({ compact_revision: (this.partialRuns[0] ?? run).revision + 1 });
       if (!run.more) this.sendEvents(this.takePartial(), run.revision);
     }
     this.returnCredit();
@@ -217,22 +217,22 @@ export class Watcher implements WatchReader, Assembler {
   }
 
   private collect(run: EventRun): void {
-    this.partial.push(run);
+    this.partialRuns.push(run);
     this.partialBytes += run.bytes;
-    if (run.holders++ > 0) return;
+    if (run.refCount++ > 0) return;
     this.chargedBytes += run.bytes;
     this.owner.call.heldBytes += run.bytes;
   }
 
   private takePartial(): EventRun[] {
-    const { partial } = this;
-    for (const run of partial) run.holders--;
+    const { partialRuns } = this;
+    for (const run of partialRuns) run.refCount--;
     this.owner.call.heldBytes -= this.chargedBytes;
-    this.partial = [];
+    this.partialRuns = [];
     this.partialBytes = 0;
     this.chargedBytes = 0;
     this.owner.permit.release(this);
-    return partial;
+    return partialRuns;
   }
 
   /** All fragments are sent at once, because the Go client drops events if anything comes between them. */

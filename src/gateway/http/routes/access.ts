@@ -11,10 +11,10 @@ import { callParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, type Json, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 import { bytesFields, arraySchema, mergeBase64 } from '../transaction-document.js';
 
-const bytesMax = 4 * 1_048_576;
+const bodyBytesMax = 4 * 1_048_576;
 
 const grantSchema = component(
   'AccessGrant',
@@ -41,13 +41,13 @@ const roleSchema = component(
   }),
 );
 
-const limits = Object.fromEntries(userLimitNames.map((name) => [name, allowAnyNotation(z.int()).optional()]));
+const userLimitSchemas = Object.fromEntries(userLimitNames.map((name) => [name, allowAnyNotation(z.int()).optional()]));
 const userSchema = component(
   'AccessUser',
   z.strictObject({
     name: z.string(),
     roles: z.array(z.string()).optional(),
-    limits: z.strictObject(limits).optional(),
+    limits: z.strictObject(userLimitSchemas).optional(),
     hasPassword: z.boolean().optional().describe('Ignored by PUT.'),
   }),
 );
@@ -55,7 +55,7 @@ const userSchema = component(
 const tableSchema = component(
   'AccessTable',
   z.strictObject({
-    version: allowAnyNotation(count).optional().describe('PUT fails with 412 unless the table has this version.'),
+    version: allowAnyNotation(countSchema).optional().describe('PUT fails with 412 unless the table has this version.'),
     isEnabled: z.boolean().optional().describe('Whether access control is on. PUT cannot change it.'),
     users: arraySchema('AccessUser', () => userSchema),
     roles: arraySchema('AccessRole', () => roleSchema),
@@ -84,9 +84,9 @@ export const accessRoutes: readonly Route[] = [
     description: 'Users that stay keep their passwords and tokens. If-Match takes the version of the table.',
     parameters: callParameters,
     headers: ['If-Match'],
-    body: { bytesMax, schema: tableSchema },
+    body: { bytesMax: bodyBytesMax, schema: tableSchema },
     responses: {
-      200: { description: 'The new version.', schema: component('AccessVersion', z.object({ version: count })) },
+      200: { description: 'The new version.', schema: component('AccessVersion', z.object({ version: countSchema })) },
       412: { description: 'The table has another version. Nothing was changed.' },
     },
     async handle({ backend, request, call: { principal, timeoutMs }, json }) {

@@ -3,12 +3,12 @@
 
 import { z } from 'zod';
 import type { ChangeRecord, KeySpan, Revision } from '../../../kv/commands.js';
-import { subMax, wireLimits } from '../../../wire/limits.js';
+import { subRevisionMax, wireLimits } from '../../../wire/limits.js';
 import { SharedReads } from '../../shared-reads.js';
-import { callParameters, integer, key, parseSpan, spanParameters, waitMsMax } from '../parameters.js';
+import { callParameters, integerSchema, keySchema, parseSpan, spanParameters, waitMsMax } from '../parameters.js';
 import { eventToJson, jsonReply } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, eventSchema, component } from '../schemas.js';
+import { countSchema, eventSchema, component } from '../schemas.js';
 import { awaitChanges, changesAfter, type WaitResult } from '../watch-queue.js';
 
 const limitMax = 1_000;
@@ -19,7 +19,7 @@ const changesPage = component(
   'ChangesPage',
   z.object({
     events: z.array(eventSchema),
-    position: count.describe('Pass this as after in the next request.'),
+    position: countSchema.describe('Pass this as after in the next request.'),
     more: z.boolean().describe('Whether further changes may be available at once.'),
   }),
 );
@@ -36,11 +36,13 @@ export const changesRoute = route({
   operationId: 'getChanges',
   summary: 'Read the changes after a revision, or wait for the next',
   parameters: {
-    key: key.optional(),
+    key: keySchema.optional(),
     ...spanParameters,
-    after: integer(0).optional().describe('The position of the previous response. Default: the current revision.'),
-    waitMs: integer(0, waitMsMax).optional().describe('How long to wait if there is no change. Default 0.'),
-    limit: integer(1, limitMax)
+    after: integerSchema(0)
+      .optional()
+      .describe('The position of the previous response. Default: the current revision.'),
+    waitMs: integerSchema(0, waitMsMax).optional().describe('How long to wait if there is no change. Default 0.'),
+    limit: integerSchema(1, limitMax)
       .optional()
       .describe(
         'The maximum number of events. A single revision is returned whole even if it has more. Default 1,000.',
@@ -83,7 +85,7 @@ async function readPage(context: Context, span: KeySpan, after: Revision, limit:
     kind: 'changes',
     ...span,
     afterRevision: after,
-    afterSub: subMax,
+    afterSub: subRevisionMax,
     limit: limit + 1,
   } as const;
   const first = await backend.query(query, call);

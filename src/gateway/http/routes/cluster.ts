@@ -6,7 +6,7 @@ import { displayName } from '../authenticate.js';
 import { callParameters } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 
 const nodeIds = z.array(z.string()).nullable();
 
@@ -18,8 +18,8 @@ const nodeReport = component(
     reachable: z.boolean(),
     reason: z.string().optional().describe('Why the node is not reachable.'),
     role: z.string().optional(),
-    term: count.optional(),
-    revision: count.optional(),
+    term: countSchema.optional(),
+    revision: countSchema.optional(),
     version: z.string().optional(),
   }),
 );
@@ -29,14 +29,14 @@ const statusSchema = component(
   z.object({
     clusterId: z.string().nullable(),
     leader: z.string().nullable(),
-    term: count,
+    term: countSchema,
     principal: z.string().optional(),
     voters: nodeIds,
     learners: nodeIds,
     unavailable: nodeIds,
     notJoined: nodeIds,
     hasQuorum: z.boolean().nullable(),
-    failuresTolerated: count.nullable(),
+    failuresTolerated: countSchema.nullable(),
     nodes: z.array(nodeReport),
   }),
 );

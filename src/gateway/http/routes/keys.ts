@@ -14,11 +14,11 @@ import { route, type Context, type Route } from '../route.js';
 import { writeResultSchema } from '../schemas.js';
 import { toClientOptions, idempotencyErrors } from './writes.js';
 
-const getParameters = { key: parameter.key, ...parameter.readParameters };
+const getParameters = { key: parameter.keySchema, ...parameter.readParameters };
 const putParameters = {
-  key: parameter.key,
-  lease: parameter.leaseId.optional().describe('Deletes the key when this lease ends.'),
-  ttlMs: parameter.ttlMs
+  key: parameter.keySchema,
+  lease: parameter.leaseIdSchema.optional().describe('Deletes the key when this lease ends.'),
+  ttlMs: parameter.ttlMsSchema
     .optional()
     .describe('Deletes the key after at least this time. Cannot be combined with lease.'),
   ...parameter.callParameters,
@@ -68,7 +68,7 @@ function keyRoutesAt(path: string, suffix: string, description: string): Route[]
       operationId: `deleteKey${suffix}`,
       summary: 'Delete a key',
       description,
-      parameters: { key: parameter.key, ...parameter.callParameters },
+      parameters: { key: parameter.keySchema, ...parameter.callParameters },
       headers: ['If-Match', 'Kvorum-Guard', 'Idempotency-Key'],
       responses: {
         200: { description: 'The key was deleted, or did not exist.', schema: writeResultSchema },
@@ -186,7 +186,7 @@ async function writeIdempotently(
   const lease = kind === 'put' ? operation.leaseId : undefined;
   const result = await writeOnce(context, {
     idempotencyKey,
-    identity: [kind, operation.key, condition?.revision, lease, ttlMs],
+    fingerprintParts: [kind, operation.key, condition?.revision, lease, ttlMs],
     transaction: {
       compare: condition === undefined ? [] : [{ key, modRevision: condition.revision }],
       success: [kind === 'put' ? { put: key, value: operation.value, lease, ttlMs } : { delete: key }],

@@ -9,18 +9,20 @@ import type { KvorumClient } from '../../../client/index.js';
 import { lazyImport } from '../../lazy-import.js';
 import { taskStates } from '../../../kit/task/layout.js';
 import type * as Kit from '../kit-admin.js';
-import { integer, key } from '../parameters.js';
+import { integerSchema, keySchema } from '../parameters.js';
 import { HttpError, invalid, toProblem } from '../problem.js';
 import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 
 const importKit = lazyImport(() => import('../kit-admin.js'));
 
-const bytesMax = 65_536;
-const prefix = key.describe('The key prefix that was passed to log(), task() or service().');
-const limit = integer(1, 1_000).optional().describe('The maximum number of tasks in the response. Default 100.');
-const state = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
+const bodyBytesMax = 65_536;
+const prefixSchema = keySchema.describe('The key prefix that was passed to log(), task() or service().');
+const limitSchema = integerSchema(1, 1_000)
+  .optional()
+  .describe('The maximum number of tasks in the response. Default 100.');
+const stateSchema = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
 const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
 const errorSchema = component(
@@ -41,7 +43,7 @@ const followerSchema = component(
     name: z.string(),
     kind: z.enum(['follow', 'on']),
     position: z.string(),
-    lag: count.describe('The number of events that the follower has not handled yet.'),
+    lag: countSchema.describe('The number of events that the follower has not handled yet.'),
     types: z.array(z.string()),
     isActive: z.boolean(),
     blocked: z
@@ -50,8 +52,8 @@ const followerSchema = component(
         type: z.string(),
         position: z.string(),
         error: errorSchema,
-        attempts: count,
-        sinceMs: count,
+        attempts: countSchema,
+        sinceMs: countSchema,
       })
       .optional(),
   }),
@@ -61,62 +63,65 @@ const taskSchema = component(
   'Task',
   z.object({
     id: z.string(),
-    state,
-    attempts: count,
-    createdMs: count,
+    state: stateSchema,
+    attempts: countSchema,
+    createdMs: countSchema,
     key: z.string().optional().describe('The ordering key.'),
-    dueMs: count.optional(),
-    endedMs: count.optional(),
+    dueMs: countSchema.optional(),
+    endedMs: countSchema.optional(),
     worker: z.string().optional(),
     decision: z.enum(['confirm', 'undo']).optional(),
     error: errorSchema.optional(),
     failedStep: z.string().optional().describe('The step in which the error occurred.'),
-    code: count.optional().describe('The version of the handler that runs it.'),
+    code: countSchema.optional().describe('The version of the handler that runs it.'),
   }),
 );
 
-const stepSchema = z.object({ kind: z.string(), step: count.optional(), name: z.string().optional() });
-const value = component(
+const stepSchema = z.object({ kind: z.string(), step: countSchema.optional(), name: z.string().optional() });
+const taskValueSchema = component(
   'TaskValue',
   z.object({
     format: z.enum(['json', 'msgpack', 'text', 'base64']).describe('msgpack is converted to JSON.'),
     text: z.string(),
     isTruncated: z.boolean(),
-    bytes: count.describe('The size of the stored value.'),
-    version: count.describe('The version of its schema.'),
+    bytes: countSchema.describe('The size of the stored value.'),
+    version: countSchema.describe('The version of its schema.'),
   }),
 );
 const stepReport = z.object({
   name: z.string(),
   id: z.string(),
   state: z.enum(['begun', 'done', 'confirmed', 'undone']),
-  result: value.optional(),
+  result: taskValueSchema.optional(),
 });
 const taskDetails = component(
   'TaskDetails',
   z.object({
     task: taskSchema,
-    input: value.optional(),
-    result: value.optional(),
+    input: taskValueSchema.optional(),
+    result: taskValueSchema.optional(),
     eventType: z.string().optional().describe('The type of the event, for a task of log.on.'),
     steps: z.array(stepSchema).describe("A saga's journal. It is empty for a dead letter."),
     stepReports: z.array(stepReport).describe('The state of each step, with the first 1,000 characters of its result.'),
   }),
 );
-const next = z.string().optional().describe('The value of after with which to continue. Absent at the end.');
-const deadLetterPage = component('DeadLetterPage', z.object({ tasks: z.array(taskSchema), next }));
+const nextCursorSchema = z
+  .string()
+  .optional()
+  .describe('The value of after with which to continue. Absent at the end.');
+const deadLetterPage = component('DeadLetterPage', z.object({ tasks: z.array(taskSchema), next: nextCursorSchema }));
 const deadLetterChanges = component(
   'DeadLetterChanges',
   z.object({
-    changed: count,
-    refused: count.describe('The number that stay dead, usually because the request needs steps.'),
+    changed: countSchema,
+    refused: countSchema.describe('The number that stay dead, usually because the request needs steps.'),
     refusals: z.array(z.object({ id: z.string(), message: z.string() })).describe('The first 100 of those.'),
-    next,
+    next: nextCursorSchema,
   }),
 );
 const taskList = component(
   'TaskList',
-  z.object({ counts: z.record(z.string(), count), tasks: z.array(taskSchema), more: z.boolean() }),
+  z.object({ counts: z.record(z.string(), countSchema), tasks: z.array(taskSchema), more: z.boolean() }),
 );
 const instanceSchema = component(
   'ServiceInstance',
@@ -125,35 +130,44 @@ const instanceSchema = component(
     id: z.string(),
     address: z.string(),
     meta: z.unknown().optional(),
-    ttlMs: count,
+    ttlMs: countSchema,
   }),
 );
 const instanceList = component('ServiceList', z.object({ instances: z.array(instanceSchema), more: z.boolean() }));
 const doneResponse = { description: 'The change was made.', schema: component('KitChange', z.object({})) };
 
-const name = z.string().min(1, 'must not be empty');
+const nameSchema = z.string().min(1, 'must not be empty');
 const skipRequest = component(
   'SkipRequest',
-  z.strictObject({ prefix: name, follower: name, skip: name.describe('The id of the blocking event.') }),
+  z.strictObject({
+    prefix: nameSchema,
+    follower: nameSchema,
+    skip: nameSchema.describe('The id of the blocking event.'),
+  }),
 );
-const steps = z
+const retryStepsSchema = z
   .enum(['keep', 'repeat'])
   .optional()
   .describe('For retry: what to do with a finished step that follows an undone one. Required only then.');
 const taskRequest = component(
   'TaskRequest',
-  z.strictObject({ prefix: name, id: name, action: z.enum(['retry', 'cancel', 'discard']), steps }),
+  z.strictObject({
+    prefix: nameSchema,
+    id: nameSchema,
+    action: z.enum(['retry', 'cancel', 'discard']),
+    steps: retryStepsSchema,
+  }),
 );
 const deadLetterRequest = component(
   'DeadLetterRequest',
   z.strictObject({
-    prefix: name,
+    prefix: nameSchema,
     action: z.enum(['retry', 'discard']),
-    after: name.optional().describe('Starts after this id.'),
+    after: nameSchema.optional().describe('Starts after this id.'),
     limit: z.int().min(1).max(1_000).optional().describe('How many dead letters to examine. Default 100.'),
-    failedStep: name.optional().describe('Changes only those that failed in this step.'),
-    errorContains: name.optional().describe('Changes only those whose error message contains this text.'),
-    steps,
+    failedStep: nameSchema.optional().describe('Changes only those that failed in this step.'),
+    errorContains: nameSchema.optional().describe('Changes only those whose error message contains this text.'),
+    steps: retryStepsSchema,
   }),
 );
 
@@ -163,14 +177,14 @@ export const kitRoutes: readonly Route[] = [
     path: '/v1/kit/followers',
     operationId: 'listFollowers',
     summary: 'List the followers of a log, with their lag and blocking events',
-    parameters: { prefix },
+    parameters: { prefix: prefixSchema },
     responses: {
       200: {
         description: 'The followers.',
         schema: component('FollowerList', z.object({ followers: z.array(followerSchema) })),
       },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.followers(kv, text(context.parameters.prefix))),
+    handle: (context) => withKit(context, (kit, kv) => kit.getFollowers(kv, decodeText(context.parameters.prefix))),
   }),
   route({
     method: 'POST',
@@ -178,12 +192,12 @@ export const kitRoutes: readonly Route[] = [
     operationId: 'skipEvent',
     summary: 'Skip the event that a follower keeps failing on',
     parameters: {},
-    body: { bytesMax, schema: skipRequest },
+    body: { bytesMax: bodyBytesMax, schema: skipRequest },
     responses: {
       200: doneResponse,
       409: { description: 'The log consumer is not blocked by the event with this id.' },
     },
-    handle: (context) => withKit(context, (kit, kv) => kit.skip(kv, context.json)),
+    handle: (context) => withKit(context, (kit, kv) => kit.skipBlockedEvent(kv, context.json)),
   }),
   route({
     method: 'GET',
@@ -192,11 +206,11 @@ export const kitRoutes: readonly Route[] = [
     summary: 'Count the tasks of a queue, and list those in one state',
     description:
       'Searches the first 10,000 tasks of each index that can hold the state. If there are others, more is true.',
-    parameters: { prefix, state, limit },
+    parameters: { prefix: prefixSchema, state: stateSchema, limit: limitSchema },
     responses: { 200: { description: 'The tasks.', schema: taskList } },
     handle(context) {
       const given = context.parameters;
-      return withKit(context, (kit, kv) => kit.tasks(kv, text(given.prefix), given.state, given.limit ?? 100));
+      return withKit(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given.state, given.limit ?? 100));
     },
   }),
   route({
@@ -205,9 +219,9 @@ export const kitRoutes: readonly Route[] = [
     operationId: 'getTask',
     summary: 'Read a task with its input, result, steps and error',
     parameters: {
-      prefix,
-      id: key.describe('The id of the task.'),
-      charactersMax: integer(0, 1_048_576)
+      prefix: prefixSchema,
+      id: keySchema.describe('The id of the task.'),
+      charactersMax: integerSchema(0, 1_048_576)
         .optional()
         .describe('The length at which the input and the result are cut. Default 16,384.'),
     },
@@ -218,7 +232,7 @@ export const kitRoutes: readonly Route[] = [
     handle(context) {
       const given = context.parameters;
       return withKit(context, (kit, kv) =>
-        kit.task(kv, text(given.prefix), text(given.id), { charactersMax: given.charactersMax }),
+        kit.getTask(kv, decodeText(given.prefix), decodeText(given.id), { charactersMax: given.charactersMax }),
       );
     },
   }),
@@ -228,7 +242,7 @@ export const kitRoutes: readonly Route[] = [
     operationId: 'changeTask',
     summary: 'Retry, cancel or discard a task',
     parameters: {},
-    body: { bytesMax, schema: taskRequest },
+    body: { bytesMax: bodyBytesMax, schema: taskRequest },
     responses: {
       200: doneResponse,
       409: {
@@ -242,12 +256,16 @@ export const kitRoutes: readonly Route[] = [
     path: '/v1/kit/dead-letters',
     operationId: 'listDeadLetters',
     summary: 'Read a page of the dead letters of a queue, ordered by id',
-    parameters: { prefix, after: key.optional().describe('Starts after this id.'), limit },
+    parameters: {
+      prefix: prefixSchema,
+      after: keySchema.optional().describe('Starts after this id.'),
+      limit: limitSchema,
+    },
     responses: { 200: { description: 'The page.', schema: deadLetterPage } },
     handle(context) {
       const given = context.parameters;
-      const page = { after: given.after === undefined ? undefined : text(given.after), limit: given.limit };
-      return withKit(context, (kit, kv) => kit.deadLetters(kv, text(given.prefix), page));
+      const page = { after: given.after === undefined ? undefined : decodeText(given.after), limit: given.limit };
+      return withKit(context, (kit, kv) => kit.getDeadLetters(kv, decodeText(given.prefix), page));
     },
   }),
   route({
@@ -257,7 +275,7 @@ export const kitRoutes: readonly Route[] = [
     summary: 'Retry or discard a page of dead letters',
     description: 'Each changes in its own transaction, so after an error some may have changed.',
     parameters: {},
-    body: { bytesMax, schema: deadLetterRequest },
+    body: { bytesMax: bodyBytesMax, schema: deadLetterRequest },
     responses: { 200: { description: 'What was changed.', schema: deadLetterChanges } },
     handle: (context) => withKit(context, (kit, kv) => kit.changeDeadLetters(kv, context.json)),
   }),
@@ -267,13 +285,13 @@ export const kitRoutes: readonly Route[] = [
     operationId: 'listServices',
     summary: 'List the instances of the services below a prefix',
     description: 'Reads at most 1,000 keys or 4 MiB below the prefix.',
-    parameters: { prefix },
+    parameters: { prefix: prefixSchema },
     responses: { 200: { description: 'The instances.', schema: instanceList } },
-    handle: (context) => withKit(context, (kit, kv) => kit.services(kv, text(context.parameters.prefix))),
+    handle: (context) => withKit(context, (kit, kv) => kit.getServices(kv, decodeText(context.parameters.prefix))),
   }),
 ];
 
-function text(bytes: ByteString): string {
+function decodeText(bytes: ByteString): string {
   const decoded = decodeUtf8(bytes);
   if (decoded === undefined) throw invalid('prefixes and ids must be UTF-8, as all names in the kit are');
   return decoded;

@@ -7,25 +7,25 @@ import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Command } from '../../backend.js';
 import { parseGuard } from '../headers.js';
 import { allowAnyNotation } from '../json-body.js';
-import { callParameters, integer, key, leaseId, ttlMs } from '../parameters.js';
+import { callParameters, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { count, keyFields, component, writeResultSchema } from '../schemas.js';
+import { countSchema, keyFields, component, writeResultSchema } from '../schemas.js';
 import { toClientOptions } from './writes.js';
 
 const pageSize = 1_000;
 const bytesMax = 1_048_576;
-const notFound = { description: 'The lease has expired, was revoked or was never granted.' };
-const limit = integer(1, pageSize).optional().describe('The size of the page. Default 1,000.');
-const idParameters = { id: leaseId, ...callParameters };
+const notFoundResponse = { description: 'The lease has expired, was revoked or was never granted.' };
+const limitSchema = integerSchema(1, pageSize).optional().describe('The size of the page. Default 1,000.');
+const idParameters = { id: leaseIdSchema, ...callParameters };
 
 const reportFields = {
-  id: leaseId,
-  ttlMs: count,
-  remainingMs: count,
-  keys: count.describe('The number of keys that are attached to the lease.'),
+  id: leaseIdSchema,
+  ttlMs: countSchema,
+  remainingMs: countSchema,
+  keys: countSchema.describe('The number of keys that are attached to the lease.'),
 };
-const leaseSchema = component('Lease', z.object({ id: leaseId, ttlMs: count.optional() }));
+const leaseSchema = component('Lease', z.object({ id: leaseIdSchema, ttlMs: countSchema.optional() }));
 const leaseList = component(
   'LeaseList',
   z.object({ leases: z.array(component('LeaseReport', z.object(reportFields))), more: z.boolean() }),
@@ -60,7 +60,7 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Grant a lease',
     parameters: callParameters,
     headers: ['Kvorum-Guard'],
-    body: { bytesMax, schema: component('GrantLease', z.strictObject({ ttlMs: allowAnyNotation(ttlMs) })) },
+    body: { bytesMax, schema: component('GrantLease', z.strictObject({ ttlMs: allowAnyNotation(ttlMsSchema) })) },
     responses: { 200: { description: 'The lease. Renew it about every third of its TTL.', schema: leaseSchema } },
     async handle(context) {
       const { backend, call, request, json } = context;
@@ -75,8 +75,8 @@ export const leaseRoutes: readonly Route[] = [
     operationId: 'listLeases',
     summary: "List the caller's leases, by id",
     parameters: {
-      after: integer(0).optional().describe('The last id of the previous page.'),
-      limit,
+      after: integerSchema(0).optional().describe('The last id of the previous page.'),
+      limit: limitSchema,
       ...callParameters,
     },
     responses: { 200: { description: 'One page of leases.', schema: leaseList } },
@@ -97,10 +97,10 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Read a lease and list its keys',
     parameters: {
       ...idParameters,
-      after: key.optional().describe('The last key of the previous page.'),
-      limit,
+      after: keySchema.optional().describe('The last key of the previous page.'),
+      limit: limitSchema,
     },
-    responses: { 200: { description: 'The lease.', schema: leaseDetails }, 404: notFound },
+    responses: { 200: { description: 'The lease.', schema: leaseDetails }, 404: notFoundResponse },
     async handle({ backend, call, parameters }) {
       const page = { after: parameters.after ?? '', limit: parameters.limit ?? pageSize };
       const found = await backend.query({ kind: 'leaseKeys', leaseId: parameters.id, ...page }, call);
@@ -115,7 +115,7 @@ export const leaseRoutes: readonly Route[] = [
     summary: 'Revoke a lease and delete its keys',
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
-    responses: { 200: { description: 'The lease was revoked.', schema: writeResultSchema }, 404: notFound },
+    responses: { 200: { description: 'The lease was revoked.', schema: writeResultSchema }, 404: notFoundResponse },
     async handle({ backend, call, request, parameters }) {
       const command = buildCommand({ kind: 'revokeLease', leaseId: parameters.id }, parseGuard(request.headers));
       const { count: deleted, revision } = await backend.execute(command, call);
@@ -130,7 +130,7 @@ export const leaseRoutes: readonly Route[] = [
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
     body: { bytesMax, schema: component('KeepLease', z.strictObject({})) },
-    responses: { 200: { description: 'The lease was renewed.', schema: leaseSchema }, 404: notFound },
+    responses: { 200: { description: 'The lease was renewed.', schema: leaseSchema }, 404: notFoundResponse },
     async handle(context) {
       const { backend, call, request, parameters } = context;
       const { id } = parameters;

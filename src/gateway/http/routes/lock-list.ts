@@ -4,13 +4,19 @@
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry } from '../../../client/index.js';
-import { conflicts, parseContenders, permitsOf, type Contender, type Mode } from '../../../client/internal.js';
+import {
+  conflicts,
+  parseContenders,
+  permitCount,
+  type Contender,
+  type ContenderMode,
+} from '../../../client/internal.js';
 import type { LeaseId } from '../../../kv/commands.js';
-import { callParameters, integer, key } from '../parameters.js';
+import { callParameters, integerSchema, keySchema } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 
 const leasesMax = 200;
 const keysPerLeaseMax = 1_000;
@@ -30,8 +36,8 @@ const contenderSchema = component(
   'LockContender',
   z.object({
     key: z.string(),
-    lease: count,
-    token: count.describe('The fencing token.'),
+    lease: countSchema,
+    token: countSchema.describe('The fencing token.'),
     mode: z.string().describe('exclusive, shared, or "places N" for a semaphore. An election is exclusive.'),
     isHolder: z.boolean(),
   }),
@@ -52,7 +58,9 @@ const lockList = component(
   'LockList',
   z.object({
     locks: z.array(lockQueue),
-    next: count.nullable().describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
+    next: countSchema
+      .nullable()
+      .describe('Pass this as the parameter `after` to get the next page. Null on the last page.'),
   }),
 );
 
@@ -64,8 +72,8 @@ export const lockListRoute = route({
   description:
     'Without name, lists the readable locks among the first 1,000 keys of each lease that the caller may see. A page covers up to 200 leases, and a lock may be on several pages. A request reads about 10,000 keys or 8 MiB below the names of its locks.',
   parameters: {
-    name: key.optional().describe('Only this lock.'),
-    after: integer(0).optional().describe('The field `next` of the previous page.'),
+    name: keySchema.optional().describe('Only this lock.'),
+    after: integerSchema(0).optional().describe('The field `next` of the previous page.'),
     ...callParameters,
   },
   responses: { 200: { description: 'The locks.', schema: lockList } },
@@ -118,13 +126,13 @@ async function readLock(context: Context, name: string, budget: ReadBudget): Pro
   const contenders = await readContenders(context, `${name}/`, budget);
   // Keys do not sort by arrival, so a part of the wait queue would not show who holds the lock.
   if (contenders === undefined) return [{ name, contenders: [], isTooLarge: true }];
-  const earlier = new Map<Mode, number>();
+  const earlier = new Map<ContenderMode, number>();
   const described = contenders.map((one) => {
     const mode = parseLockMode(one);
     let blockers = 0;
     for (const [other, times] of earlier) if (conflicts(mode, other)) blockers += times;
     earlier.set(mode, (earlier.get(mode) ?? 0) + 1);
-    const isHolder = blockers < permitsOf(mode);
+    const isHolder = blockers < permitCount(mode);
     return { key: one.key, lease: one.entry.leaseId, token: one.token, mode, isHolder };
   });
   return described.length === 0 ? [] : [{ name, contenders: described, isTooLarge: false }];
@@ -152,7 +160,7 @@ function readContenders(
 }
 
 /** The key of a candidate in an election, or of a lock of etcd's clients, can hold any value. */
-function parseLockMode({ entry }: Contender): Mode {
+function parseLockMode({ entry }: Contender): ContenderMode {
   const text = entry.value.length > 32 ? '' : Buffer.from(entry.value).toString();
-  return /^(shared|places \d+)$/.test(text) ? (text as Mode) : 'exclusive';
+  return /^(shared|places \d+)$/.test(text) ? (text as ContenderMode) : 'exclusive';
 }

@@ -15,17 +15,17 @@ import {
 } from '../../../client/internal.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { allowAnyNotation } from '../json-body.js';
-import { callParameters, integer, key as keyParameter, leaseId, waitMsMax } from '../parameters.js';
+import { callParameters, integerSchema, keySchema as keyParameter, leaseIdSchema, waitMsMax } from '../parameters.js';
 import { HttpError, invalid, toProblem } from '../problem.js';
 import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
-import { count, component, writeResultSchema } from '../schemas.js';
+import { countSchema, component, writeResultSchema } from '../schemas.js';
 import { awaitChanges, changesAfter } from '../watch-queue.js';
 import { deleteKey } from './keys.js';
 import { idempotencyErrors } from './writes.js';
 
 const defaultWaitMs = 30_000;
-const mode = 'exclusive';
+const lockMode = 'exclusive';
 /** How often a call without a wait tries again while other keys appear under the lock's name. */
 const attemptsMax = 8;
 
@@ -33,8 +33,8 @@ const lockRequest = component(
   'LockRequest',
   z.strictObject({
     name: z.string(),
-    lease: allowAnyNotation(leaseId).describe('The holder. The lock is released when this lease ends.'),
-    waitMs: allowAnyNotation(integer(0, waitMsMax))
+    lease: allowAnyNotation(leaseIdSchema).describe('The holder. The lock is released when this lease ends.'),
+    waitMs: allowAnyNotation(integerSchema(0, waitMsMax))
       .optional()
       .describe('Default 30,000. With 0, the caller never joins a queue.'),
   }),
@@ -54,7 +54,7 @@ export const lockRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The lock is held.',
-        schema: component('Lock', z.object({ key: z.string(), token: count })),
+        schema: component('Lock', z.object({ key: z.string(), token: countSchema })),
       },
       202: {
         description: 'The caller is queued. Repeat the request to keep waiting, or revoke the lease to leave.',
@@ -72,7 +72,7 @@ export const lockRoutes: readonly Route[] = [
     summary: 'Release a lock',
     parameters: {
       key: keyParameter.describe("The lock's key."),
-      token: integer(1).describe("The lock's token."),
+      token: integerSchema(1).describe("The lock's token."),
       ...callParameters,
     },
     headers: ['Idempotency-Key'],
@@ -97,7 +97,7 @@ async function acquire(context: LockContext): Promise<Reply> {
     const queue = await readQueue(context);
     const { contenders } = queue;
     // This throws if the name is that of a semaphore.
-    findConflicting(name, mode, contenders);
+    findConflicting(name, lockMode, contenders);
     if (contenders.some((contender) => contender.key === key)) {
       // Check the lease's owner explicitly, because this path makes no write that would reject another user's
       // lease.
@@ -132,7 +132,7 @@ async function enqueueContender(
   const isAlone = emptyAt === undefined ? [] : [{ prefix: `${json.name}/`, createRevision: { '<': emptyAt + 1 } }];
   const transaction = {
     compare: [{ key, exists: false }, ...isAlone],
-    success: [{ put: key, value: mode, lease: json.lease }],
+    success: [{ put: key, value: lockMode, lease: json.lease }],
   };
   try {
     const { succeeded, revision } = await backend.withClient(call.principal, (client) =>

@@ -10,7 +10,7 @@ import { callParameters } from '../parameters.js';
 import { invalid, toProblem, problemReply } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 
 /** Enough for the longest password with every byte escaped. */
 const bytesMax = 8_192;
@@ -25,7 +25,7 @@ const loginSchema = component(
     token: z.string().describe('The secret, for the header Authorization: Bearer.'),
     id: tokenId,
     user: z.string(),
-    expiresMs: count.describe('In Unix milliseconds.'),
+    expiresMs: countSchema.describe('In Unix milliseconds.'),
   }),
 );
 

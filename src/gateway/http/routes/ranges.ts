@@ -3,11 +3,19 @@
 import { z } from 'zod';
 import { remainingRange } from '../../../client/internal.js';
 import { decodeCursor, encodeCursor } from '../cursor.js';
-import { parseConsistency, flag, integer, key, readParameters, parseSpan, spanParameters } from '../parameters.js';
+import {
+  parseConsistency,
+  flagSchema,
+  integerSchema,
+  keySchema,
+  readParameters,
+  parseSpan,
+  spanParameters,
+} from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, recordToJson } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, entrySchema, component } from '../schemas.js';
+import { countSchema, entrySchema, component } from '../schemas.js';
 
 const defaultLimit = 100;
 const compactedResponse = { description: 'The revision was compacted.' };
@@ -15,7 +23,7 @@ const compactedResponse = { description: 'The revision was compacted.' };
 const rangePage = component(
   'RangePage',
   z.object({
-    revision: count,
+    revision: countSchema,
     entries: z.array(entrySchema),
     next: z.string().nullable().describe('The cursor of the next page, or null after the last.'),
   }),
@@ -29,9 +37,9 @@ const rangeRoute = route({
   description: 'All pages show one revision. A page with large values has fewer entries than limit.',
   parameters: {
     ...spanParameters,
-    limit: integer(1, 1_000).optional().describe('The maximum number of entries in the page. Default 100.'),
-    reverse: flag('Returns the keys in descending order.'),
-    keysOnly: flag('Omits the values.'),
+    limit: integerSchema(1, 1_000).optional().describe('The maximum number of entries in the page. Default 100.'),
+    reverse: flagSchema('Returns the keys in descending order.'),
+    keysOnly: flagSchema('Omits the values.'),
     cursor: z
       .string()
       .optional()
@@ -77,7 +85,7 @@ const countRoute = route({
   summary: 'Count the keys of a range',
   parameters: { ...spanParameters, ...readParameters },
   responses: {
-    200: { description: 'The count.', schema: component('Count', z.object({ count })) },
+    200: { description: 'The count.', schema: component('Count', z.object({ count: countSchema })) },
     410: compactedResponse,
   },
   async handle({ backend, call, parameters }) {
@@ -90,7 +98,7 @@ const countRoute = route({
 
 const changeSchema = component(
   'Change',
-  z.object({ revision: count, deleted: z.boolean(), entry: entrySchema.nullable() }),
+  z.object({ revision: countSchema, deleted: z.boolean(), entry: entrySchema.nullable() }),
 );
 
 const historySchema = component(
@@ -107,8 +115,8 @@ const historyRoute = route({
   operationId: 'getHistory',
   summary: 'List the changes of a key, newest first',
   parameters: {
-    key,
-    limit: integer(1, 10_000).optional().describe('The maximum number of changes in the response. Default 100.'),
+    key: keySchema,
+    limit: integerSchema(1, 10_000).optional().describe('The maximum number of changes in the response. Default 100.'),
     ...readParameters,
   },
   responses: { 200: { description: 'The changes.', schema: historySchema }, 410: compactedResponse },

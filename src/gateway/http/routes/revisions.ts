@@ -1,17 +1,17 @@
 // `GET /v1/revisions`: which revisions can be read, and which one was current at a given time.
 
 import { z } from 'zod';
-import { callParameters, integer } from '../parameters.js';
+import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 
 const revisionsSchema = component(
   'Revisions',
   z.object({
-    current: count,
-    oldest: count.describe('The oldest readable revision; 0 if nothing is compacted.'),
-    at: count.optional().describe('The revision at timeMs.'),
+    current: countSchema,
+    oldest: countSchema.describe('The oldest readable revision; 0 if nothing is compacted.'),
+    at: countSchema.optional().describe('The revision at timeMs.'),
   }),
 );
 
@@ -20,7 +20,7 @@ export const revisionsRoute = route({
   path: '/v1/revisions',
   operationId: 'getRevisions',
   summary: 'Show the range of readable revisions, and the revision at a time',
-  parameters: { timeMs: integer(0).optional().describe('A time in Unix milliseconds.'), ...callParameters },
+  parameters: { timeMs: integerSchema(0).optional().describe('A time in Unix milliseconds.'), ...callParameters },
   responses: {
     200: { description: 'The revisions.', schema: revisionsSchema },
     410: { description: 'The history at that time was compacted.' },

@@ -6,7 +6,7 @@ import { idempotencyRecordSpan } from '../../../kv/access/intervals.js';
 import type { UserPermissions } from '../../../kv/access/permissions.js';
 import type { KeySpan } from '../../../kv/commands.js';
 import { displayName } from '../authenticate.js';
-import { callParameters, key, spanParameters } from '../parameters.js';
+import { callParameters, keySchema, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { route, type Route } from '../route.js';
@@ -66,7 +66,7 @@ export const rightsRoutes: readonly Route[] = [
     parameters: {
       right: z.enum(['read', 'write', 'backup', 'operate'], 'must be read, write, backup or operate'),
       user: z.string().optional().describe('Default: the caller. Naming a user needs the role root.'),
-      key: key.optional(),
+      key: keySchema.optional(),
       ...spanParameters,
       ...callParameters,
     },

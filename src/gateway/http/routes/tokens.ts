@@ -2,24 +2,31 @@
 
 import { z } from 'zod';
 import { allowAnyNotation } from '../json-body.js';
-import { callParameters, integer } from '../parameters.js';
+import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { route, type Route } from '../route.js';
-import { count, component } from '../schemas.js';
+import { countSchema, component } from '../schemas.js';
 
-const id = z.string().describe('Identifies the token. It is not secret.');
-const expiresMs = count.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
+const tokenIdSchema = z.string().describe('Identifies the token. It is not secret.');
+const expiresMsSchema = countSchema.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
 
 const tokenSchema = component(
   'Token',
-  z.object({ id, user: z.string(), note: z.string(), isLogin: z.boolean(), createdMs: count, expiresMs }),
+  z.object({
+    id: tokenIdSchema,
+    user: z.string(),
+    note: z.string(),
+    isLogin: z.boolean(),
+    createdMs: countSchema,
+    expiresMs: expiresMsSchema,
+  }),
 );
 
 const tokenRequest = component(
   'TokenRequest',
   z.strictObject({
     user: z.string(),
-    ttlMs: allowAnyNotation(integer(1_000)).optional().describe('Default: the token does not expire.'),
+    ttlMs: allowAnyNotation(integerSchema(1_000)).optional().describe('Default: the token does not expire.'),
     note: z.string().optional(),
   }),
 );
@@ -50,7 +57,10 @@ export const tokenRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The token. Its secret cannot be read again.',
-        schema: component('NewToken', z.object({ token: z.string(), id, user: z.string(), expiresMs })),
+        schema: component(
+          'NewToken',
+          z.object({ token: z.string(), id: tokenIdSchema, user: z.string(), expiresMs: expiresMsSchema }),
+        ),
       },
     },
     async handle({ backend, call: { principal, timeoutMs }, json: { user, ...options } }) {
@@ -64,9 +74,12 @@ export const tokenRoutes: readonly Route[] = [
     path: '/v1/access/tokens/{id}',
     operationId: 'revokeToken',
     summary: 'Revoke a token, and close the connections that use it',
-    parameters: { id, ...callParameters },
+    parameters: { id: tokenIdSchema, ...callParameters },
     responses: {
-      200: { description: 'The token was revoked.', schema: component('RevokedToken', z.object({ id })) },
+      200: {
+        description: 'The token was revoked.',
+        schema: component('RevokedToken', z.object({ id: tokenIdSchema })),
+      },
     },
     async handle({ backend, call: { principal, timeoutMs }, parameters }) {
       await backend.withClient(principal, ({ access }) => access.revokeToken(parameters.id, { timeoutMs }));

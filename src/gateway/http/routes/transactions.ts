@@ -10,7 +10,7 @@ import { callParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, entrySchema, component } from '../schemas.js';
+import { countSchema, entrySchema, component } from '../schemas.js';
 import { transactionDocument } from '../transaction-document.js';
 import { toClientOptions, idempotencyErrors } from './writes.js';
 
@@ -21,7 +21,7 @@ const stepResult: z.ZodType = component(
     previous: entrySchema.nullable().optional(),
     entries: z.array(entrySchema).optional(),
     more: z.boolean().optional(),
-    deleted: count.optional(),
+    deleted: countSchema.optional(),
     get transaction() {
       return outcomeSchema.optional();
     },
@@ -36,7 +36,7 @@ const outcomeSchema = component(
 const resultSchema = component(
   'TransactionResult',
   z.object({
-    revision: count,
+    revision: countSchema,
     succeeded: z.boolean().describe('Whether all compares held.'),
     results: z
       .array(stepResult)
@@ -70,7 +70,7 @@ async function run(context: Context<unknown, Transaction>): Promise<Reply> {
   if (idempotencyKey !== undefined) {
     // Validate it alone first, so that errors name the caller's steps and not those of the wrapper.
     toTransactionOperation(transaction);
-    const done = await writeOnce(context, { idempotencyKey, identity: ['txn'], transaction, guard });
+    const done = await writeOnce(context, { idempotencyKey, fingerprintParts: ['txn'], transaction, guard });
     const { revision, succeeded, results } = done;
     const json = results === undefined ? { succeeded } : outcomeToJson({ succeeded, results });
     return markIfReplayed(jsonReply({ revision, ...json }, revision), done);

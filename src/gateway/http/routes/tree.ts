@@ -5,25 +5,25 @@ import { z } from 'zod';
 import { asBuffer, prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { nextKey } from '../../../client/internal.js';
 import type { KeyRecord, Revision } from '../../../kv/commands.js';
-import { callParameters, integer, key, type ParametersOf } from '../parameters.js';
+import { callParameters, integerSchema, keySchema, type ParametersOf } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { jsonReply, keyToJson, recordToJson, type Json } from '../reply.js';
 import { route, type Context } from '../route.js';
-import { count, keyFields, component } from '../schemas.js';
+import { countSchema, keyFields, component } from '../schemas.js';
 
 const previewBytes = 120;
 /** After reading this many bytes of values, a request reads only keys. */
 const valueBytesMax = 8 * 1_048_576;
 /** The size of the first read after a seek. Reads double in size until one runs into a subtree. */
-const batchMin = 4;
+const batchKeysMin = 4;
 
 const parameters = {
   prefix: z.string().optional().describe('The prefix whose children are listed. It need not end in a slash.'),
   start: z.string().optional().describe('Ignores the keys before this one.'),
   end: z.string().optional().describe('Ignores this key and all later ones.'),
-  after: key.optional().describe('The last child of the previous page.'),
-  limit: integer(1, 1_000).optional().describe('The maximum number of children in the page. Default 100.'),
-  revision: integer(1).optional().describe('Reads the state at this past revision.'),
+  after: keySchema.optional().describe('The last child of the previous page.'),
+  limit: integerSchema(1, 1_000).optional().describe('The maximum number of children in the page. Default 100.'),
+  revision: integerSchema(1).optional().describe('Reads the state at this past revision.'),
   ...callParameters,
 };
 
@@ -34,11 +34,11 @@ const childSchema = component(
   z.object({
     ...keyFields,
     isDirectory: z.boolean().describe('If true, key is a prefix that ends in a slash, and has no other fields.'),
-    createRevision: count.optional(),
-    modRevision: count.optional(),
-    version: count.optional(),
-    leaseId: count.optional(),
-    valueBytes: count.optional().describe('Absent, like the preview, once the page has read 8 MiB of values.'),
+    createRevision: countSchema.optional(),
+    modRevision: countSchema.optional(),
+    version: countSchema.optional(),
+    leaseId: countSchema.optional(),
+    valueBytes: countSchema.optional().describe('Absent, like the preview, once the page has read 8 MiB of values.'),
     previewBase64: z.string().optional().describe('The first 120 bytes of the value.'),
   }),
 );
@@ -53,7 +53,10 @@ export const treeRoute = route({
   responses: {
     200: {
       description: 'The children, in key order.',
-      schema: component('TreeLevel', z.object({ revision: count, children: z.array(childSchema), more: z.boolean() })),
+      schema: component(
+        'TreeLevel',
+        z.object({ revision: countSchema, children: z.array(childSchema), more: z.boolean() }),
+      ),
     },
     410: { description: 'The revision was compacted.' },
   },
@@ -75,7 +78,7 @@ async function readChildren(
   const children: Json[] = [];
   let { revision } = given;
   let start = firstKeyToRead(given);
-  let [batch, valueBytes] = [batchMin, 0];
+  let [batch, valueBytes] = [batchKeysMin, 0];
   while (start !== undefined && (end === undefined || start < end) && children.length < wanted) {
     const keysOnly = valueBytes > valueBytesMax;
     // The first read fixes the revision, so the later ones need no quorum.
@@ -104,7 +107,7 @@ async function readChildren(
       start = keyAfterChild(record.key, prefix);
     }
     if (!page.more) break;
-    batch = children.length - before < page.records.length ? batchMin : Math.min(2 * batch, 1_000);
+    batch = children.length - before < page.records.length ? batchKeysMin : Math.min(2 * batch, 1_000);
   }
   return { children, revision: revision ?? (await backend.readIndex(call)) };
 }

@@ -4,10 +4,10 @@ import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import { EventEncoder } from '../event-stream.js';
 import { parseLastEventId } from '../headers.js';
-import { flag, integer, key, parseSpan, spanParameters } from '../parameters.js';
+import { flagSchema, integerSchema, keySchema, parseSpan, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
 import { route } from '../route.js';
-import { count, eventSchema, component } from '../schemas.js';
+import { countSchema, eventSchema, component } from '../schemas.js';
 import { changesAfter, stalledError, WatchQueue, type Delivery } from '../watch-queue.js';
 
 /** How long a new watch waits for the node to confirm the current revision. */
@@ -16,7 +16,7 @@ const startTimeoutMs = 10_000;
 component(
   'WatchBatch',
   z.object({
-    revision: count,
+    revision: countSchema,
     events: z.array(eventSchema),
     more: z.boolean().describe('The next event continues this revision or resync.'),
     reason: z.enum(['current', 'compacted']).optional().describe('Of a resync.'),
@@ -32,12 +32,12 @@ export const watchRoute = route({
   description:
     'The events are changes and resync (a WatchBatch), progress (a revision) and error (a Problem, which ends the stream). To resume on any node, send the last id as Last-Event-ID.',
   parameters: {
-    key: key.optional(),
+    key: keySchema.optional(),
     ...spanParameters,
-    after: integer(0).optional().describe('Starts after this revision. Default: the current one.'),
-    current: flag('Starts with the current entries, as a resync. Cannot be combined with after.'),
-    keysOnly: flag('Omits the values.'),
-    previous: flag("Adds the key's previous entry to each change."),
+    after: integerSchema(0).optional().describe('Starts after this revision. Default: the current one.'),
+    current: flagSchema('Starts with the current entries, as a resync. Cannot be combined with after.'),
+    keysOnly: flagSchema('Omits the values.'),
+    previous: flagSchema("Adds the key's previous entry to each change."),
   },
   headers: ['Last-Event-ID'],
   responses: { 200: { description: 'Server-sent events.', mediaType: 'text/event-stream' } },

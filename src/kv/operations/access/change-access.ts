@@ -30,7 +30,7 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
       const rejection = edit.apply(one);
       if (rejection !== undefined) return reject(rejection, position);
     }
-    const rejection = edit.finish(context.effects);
+    const rejection = edit.finish(context.effectsHash);
     return rejection === undefined ? txn.result('OK', access.state.version) : reject(rejection, 0);
   },
 };

@@ -17,7 +17,7 @@ import {
 } from '../../access/model.js';
 import type { AccessTable } from '../../tables/access.js';
 
-type Verdict = AccessRejection | undefined;
+type EditResult = AccessRejection | undefined;
 
 export class AccessEdit {
   private readonly table: AccessTable;
@@ -36,7 +36,7 @@ export class AccessEdit {
   }
 
   /** After a rejection, the table must be rolled back. */
-  apply(change: AccessChange): Verdict {
+  apply(change: AccessChange): EditResult {
     switch (change.kind) {
       case 'enable':
         return this.enable();
@@ -68,7 +68,7 @@ export class AccessEdit {
   }
 
   /** Checks the table as a whole, and commits the changes unless it returns a rejection. */
-  finish(effects: Hash64): Verdict {
+  finish(effects: Hash64): EditResult {
     const { table, isEnabled, changesDefinitions, revokesRights } = this;
     if (changesDefinitions) {
       if (table.definitionBytes > accessLimits.tableBytesMax) return 'tableFull';
@@ -84,7 +84,7 @@ export class AccessEdit {
   }
 
   /** Adds a token, and makes space for it by removing expired tokens and the user's oldest login. */
-  addToken(token: Token): Verdict {
+  addToken(token: Token): EditResult {
     const { table } = this;
     if (!table.users.has(token.user)) return 'unknownUser';
     if (table.tokens.has(token.id)) return 'tokenExists';
@@ -104,7 +104,7 @@ export class AccessEdit {
   }
 
   /** The sender must be root already, so that enabling cannot lock everyone out. */
-  private enable(): Verdict {
+  private enable(): EditResult {
     if (this.isEnabled) return undefined;
     if (!isRoot(this.table.users.get(this.sender ?? ''))) return 'senderNotRoot';
     this.isEnabled = true;
@@ -113,7 +113,7 @@ export class AccessEdit {
     return undefined;
   }
 
-  private putUser({ name, roles, limits }: Omit<User, 'passwordHash'>): Verdict {
+  private putUser({ name, roles, limits }: Omit<User, 'passwordHash'>): EditResult {
     const { table } = this;
     const before = table.users.get(name);
     if (before === undefined && table.users.size >= accessLimits.usersMax) return 'tooManyUsers';
@@ -125,7 +125,7 @@ export class AccessEdit {
     return undefined;
   }
 
-  private removeUser(name: string): Verdict {
+  private removeUser(name: string): EditResult {
     if (!this.table.users.has(name)) return 'unknownUser';
     this.table.remove('user', name);
     this.changesDefinitions = true;
@@ -133,7 +133,7 @@ export class AccessEdit {
     return this.revoke(this.table.tokensOf(name));
   }
 
-  private setPassword({ name, passwordHash }: Pick<User, 'name' | 'passwordHash'>): Verdict {
+  private setPassword({ name, passwordHash }: Pick<User, 'name' | 'passwordHash'>): EditResult {
     const user = this.table.users.get(name);
     if (user === undefined) return 'unknownUser';
     this.table.put({ kind: 'user', user: { ...user, passwordHash } });
@@ -141,7 +141,7 @@ export class AccessEdit {
     return this.revoke(this.loginsOf(name));
   }
 
-  private putRole({ name, grants, verbs }: Role): Verdict {
+  private putRole({ name, grants, verbs }: Role): EditResult {
     const { table } = this;
     const before = table.roles.get(name);
     if (before === undefined && table.roles.size >= accessLimits.rolesMax) return 'tooManyRoles';
@@ -152,7 +152,7 @@ export class AccessEdit {
     return undefined;
   }
 
-  private removeRole(name: string): Verdict {
+  private removeRole(name: string): EditResult {
     const { table } = this;
     if (!table.roles.has(name)) return 'unknownRole';
     table.remove('role', name);

@@ -6,10 +6,10 @@ import type { LeaderCommandRule } from '../rule.js';
 import { AccessEdit } from './edit.js';
 
 export const login: LeaderCommandRule<LoginCommand> = {
-  apply({ txn, tables: { access } }, { effects, wallTimeMs }, { token, passwordHash }) {
+  apply({ txn, tables: { access } }, { effectsHash, wallTimeMs }, { token, passwordHash }) {
     if (access.users.get(token.user)?.passwordHash !== passwordHash) return txn.result('DENIED', 0);
     const edit = new AccessEdit(access, token.user, wallTimeMs);
-    if ((edit.addToken(token) ?? edit.finish(effects)) === undefined) return txn.result('OK', 0);
+    if ((edit.addToken(token) ?? edit.finish(effectsHash)) === undefined) return txn.result('OK', 0);
     access.rollBack();
     return txn.result('TOO_LARGE', 0);
   },

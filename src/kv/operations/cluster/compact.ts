@@ -21,8 +21,8 @@ export const compact: OperationRule<CompactOperation> = {
     if (revision > txn.revision) return txn.result('CONFLICT', 0);
     const advances = revision > txn.compactedRevision;
     txn.compact(revision, keepsChanges);
-    context.effects.number(txn.compactedRevision);
-    if (keepsChanges) context.effects.number(txn.prunedRevision);
+    context.effectsHash.number(txn.compactedRevision);
+    if (keepsChanges) context.effectsHash.number(txn.prunedRevision);
     return txn.result('OK', keepsChanges && advances ? 1 : 0);
   },
 };
@@ -31,7 +31,7 @@ export const compactHistory: LeaderCommandRule<CompactHistoryCommand> = {
   apply({ txn, software }, context, { revision }) {
     const keepsChanges = software.commandLevels.etcdOption <= context.formatLevel;
     txn.compact(Math.min(revision, txn.revision), keepsChanges);
-    context.effects.number(txn.compactedRevision);
+    context.effectsHash.number(txn.compactedRevision);
     return txn.result('OK', 0);
   },
 };

@@ -9,7 +9,7 @@ export const raiseFormat: LeaderCommandRule<RaiseFormatCommand> = {
     // Entries of an unsupported level are normally rejected before they are appended.
     checkKnownLevel(level, software, 'the log upgrades to');
     context.formatLevel = Math.max(context.formatLevel, level);
-    context.effects.number(context.formatLevel);
+    context.effectsHash.number(context.formatLevel);
     return txn.result('OK', 0);
   },
 };

@@ -25,10 +25,10 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
 
   apply({ txn }, context, { bulk }) {
     assert(context.prefetch instanceof RangePrefetch, 'the keys of a delete range were not loaded');
-    const { found, tooLarge } = context.prefetch;
-    if (tooLarge) return txn.result('TOO_LARGE', found.length);
-    const next = bulk === true ? found.slice(txn.count, txn.count + bulkKeysPerTickMax) : found;
+    const { foundKeys, tooLarge } = context.prefetch;
+    if (tooLarge) return txn.result('TOO_LARGE', foundKeys.length);
+    const next = bulk === true ? foundKeys.slice(txn.count, txn.count + bulkKeysPerTickMax) : foundKeys;
     for (const { key, head } of next) txn.delete(key, head);
-    return txn.count < found.length ? undefined : txn.result('OK', txn.count);
+    return txn.count < foundKeys.length ? undefined : txn.result('OK', txn.count);
   },
 };

@@ -42,13 +42,13 @@ export class RangePrefetch implements Prefetch {
   private readonly reverse: boolean;
   private readonly deletedAfter: Revision | undefined;
   /** The live-key (`L/`) records of the current slice, kept while the slice's tombstones are fetched. */
-  private live: readonly StoreRecord[] | undefined;
+  private liveRecords: readonly StoreRecord[] | undefined;
   /** The part of the span that remains to be merged. */
-  private remaining: KeySpan;
+  private remainingSpan: KeySpan;
   private keyBytes = 0;
   private overLimit = false;
   /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
-  readonly found: Candidate[] = [];
+  readonly foundKeys: Candidate[] = [];
 
   constructor(memtables: Memtables, range: KeySpan, plan: RangePrefetchOptions = {}) {
     this.memtables = memtables;
@@ -57,32 +57,32 @@ export class RangePrefetch implements Prefetch {
     this.reverse = plan.reverse ?? false;
     this.deletedAfter = plan.deletedAfter;
     this.span = { start: range.start, end: range.end };
-    this.remaining = this.span;
+    this.remainingSpan = this.span;
     // The hold keeps flushed memtables in memory. It stays open until the command is done, because fetched
     // records are merged with the memtables later.
     this.hold = memtables.openHold();
     const known = this.deletedAfter === undefined ? memtables.cachedWithin(this.span) : undefined;
     if (known === undefined) return;
-    this.remaining = emptySpan;
+    this.remainingSpan = emptySpan;
     this.take(this.reverse ? known.toReversed() : known);
   }
 
-  /** Whether the range exceeds the limit on keys or key bytes. If so, `found` holds only the first keys. */
+  /** Whether the range exceeds the limit on keys or key bytes. If so, `foundKeys` holds only the first keys. */
   get tooLarge(): boolean {
     return this.overLimit;
   }
 
-  /** The total length of the keys in `found`. */
+  /** The total length of the keys in `foundKeys`. */
   get foundBytes(): number {
     return this.keyBytes;
   }
 
-  /** What must be fetched from the store next; `undefined` when `found` is final. */
+  /** What must be fetched from the store next; `undefined` when `foundKeys` is final. */
   needs(): StoreRange | undefined {
-    const { start, end } = this.remaining;
+    const { start, end } = this.remainingSpan;
     if (this.overLimit || (end !== undefined && start >= end)) return undefined;
-    const wanted = Math.min(Math.max(this.keysMax + 1 - this.found.length, fetchKeysMin), fetchKeysMax);
-    return this.live === undefined
+    const wanted = Math.min(Math.max(this.keysMax + 1 - this.foundKeys.length, fetchKeysMin), fetchKeysMax);
+    return this.liveRecords === undefined
       ? liveRange(start, end, wanted, this.reverse)
       : tombstoneRange(start, end, wanted, this.reverse);
   }
@@ -90,19 +90,21 @@ export class RangePrefetch implements Prefetch {
   /** Accepts the records of the range that `needs` returned. Throws CORRUPT. */
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     const { reverse, deletedAfter = Infinity } = this;
-    if (deletedAfter < Infinity && this.live === undefined) {
-      this.live = records;
+    if (deletedAfter < Infinity && this.liveRecords === undefined) {
+      this.liveRecords = records;
       return;
     }
-    const [live, deleted] = this.live === undefined ? [records, []] : [this.live, records];
-    this.live = undefined;
-    const { covered, candidates } = this.memtables.merge(this.remaining, range.limit, reverse, live, deleted);
+    const [live, deleted] = this.liveRecords === undefined ? [records, []] : [this.liveRecords, records];
+    this.liveRecords = undefined;
+    const { coveredSpan, candidates } = this.memtables.merge(this.remainingSpan, range.limit, reverse, live, deleted);
     this.take(reverse ? candidates.reverse() : candidates);
     if (this.overLimit) return;
-    if (reverse) this.remaining = { start: this.remaining.start, end: covered.start };
-    else this.remaining = covered.end === undefined ? emptySpan : { start: covered.end, end: this.remaining.end };
+    if (reverse) this.remainingSpan = { start: this.remainingSpan.start, end: coveredSpan.start };
+    else
+      this.remainingSpan =
+        coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: this.remainingSpan.end };
     const isComplete = this.needs() === undefined;
-    if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.found);
+    if (isComplete && this.deletedAfter === undefined) this.memtables.cacheWithin(this.span, this.foundKeys);
   }
 
   /** Releases the hold when the command is done. */
@@ -115,9 +117,9 @@ export class RangePrefetch implements Prefetch {
     const { deletedAfter = Infinity } = this;
     for (const candidate of candidates) {
       if (candidate.head.deleted && candidate.head.modRevision <= deletedAfter) continue;
-      this.found.push(candidate);
+      this.foundKeys.push(candidate);
       this.keyBytes += candidate.key.length;
-      if (this.found.length > this.keysMax || this.keyBytes > this.bytesMax) {
+      if (this.foundKeys.length > this.keysMax || this.keyBytes > this.bytesMax) {
         this.overLimit = true;
         return;
       }

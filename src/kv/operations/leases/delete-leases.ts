@@ -17,7 +17,7 @@ const keysPerTickMax = 200;
 export class LeaseDeletion implements Prefetch {
   private readonly leases: readonly Lease[];
   private readonly keys: readonly ByteString[];
-  private deleted = 0;
+  private deletedCount = 0;
 
   constructor(leases: readonly Lease[]) {
     this.leases = leases;
@@ -28,7 +28,7 @@ export class LeaseDeletion implements Prefetch {
   /** Deletes the next keys. Returns false if keys remain and the command must yield. */
   advance({ memtables, txn, tables }: Scope): boolean {
     for (let i = 0; i < keysPerTickMax; i++) {
-      const key = this.keys[this.deleted];
+      const key = this.keys[this.deletedCount];
       if (key === undefined) {
         for (const { id } of this.leases) tables.leases.remove(id);
         return true;
@@ -36,7 +36,7 @@ export class LeaseDeletion implements Prefetch {
       const existing = liveHead(memtables.head(key));
       assert(existing !== undefined, 'the lease table lists a key that is missing from the store');
       txn.delete(key, existing);
-      this.deleted++;
+      this.deletedCount++;
     }
     return false;
   }

@@ -12,7 +12,7 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
     const { txn, tables } = scope;
     if (context.prefetch === undefined) {
       txn.begin(context);
-      context.prefetch = new LeaseDeletion(selectLeasesToExpire(tables.leases.due(context.clusterTimeMs)));
+      context.prefetch = new LeaseDeletion(selectLeasesToExpire(tables.leases.expiredLeases(context.clusterTimeMs)));
     }
     assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
     return context.prefetch.advance(scope) ? txn.result('OK', txn.count) : undefined;

@@ -23,7 +23,7 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     const isOverShare = tables.leases.countForOwner(principal) >= tables.access.userLimit(context.principal, 'leases');
     if (isOverShare && tables.leases.get(leaseId) === undefined) return txn.result('LEASE_LIMIT', 0);
     // No other effect of the command includes the lease's owner, so add the owner to the state hash here.
-    if (principal !== undefined) context.effects.text(principal);
+    if (principal !== undefined) context.effectsHash.text(principal);
     return txn.result(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal), 0);
   },
 };

@@ -9,8 +9,8 @@ export class KeyCount {
    * The keys counted so far. It is `undefined` below the format level `distinctKeys`, where every use of a
    * key counts as a separate key.
    */
-  private readonly seen: Set<ByteString> | undefined;
-  private distinct = 0;
+  private readonly seenKeys: Set<ByteString> | undefined;
+  private distinctCount = 0;
   /**
    * The number of key uses, including repeats. It is limited to bound the work, because ranges may cover the
    * same keys many times.
@@ -23,17 +23,19 @@ export class KeyCount {
   private returnedCount = 0;
 
   constructor(countsDistinctKeys: boolean) {
-    this.seen = countsDistinctKeys ? new Set() : undefined;
+    this.seenKeys = countsDistinctKeys ? new Set() : undefined;
   }
 
   get keys(): number {
-    return this.distinct;
+    return this.distinctCount;
   }
 
-  get isOver(): boolean {
+  get isOverLimit(): boolean {
     const { commandKeysMax, transactionKeyUsesMax } = kvLimits;
-    if (this.distinct > commandKeysMax) return true;
-    return this.seen !== undefined && (this.useCount > transactionKeyUsesMax || this.returnedCount > commandKeysMax);
+    if (this.distinctCount > commandKeysMax) return true;
+    return (
+      this.seenKeys !== undefined && (this.useCount > transactionKeyUsesMax || this.returnedCount > commandKeysMax)
+    );
   }
 
   /**
@@ -42,9 +44,9 @@ export class KeyCount {
    */
   use(key: ByteString | undefined): void {
     this.useCount++;
-    if (key !== undefined && this.seen?.has(key) === true) return;
-    if (key !== undefined) this.seen?.add(key);
-    this.distinct++;
+    if (key !== undefined && this.seenKeys?.has(key) === true) return;
+    if (key !== undefined) this.seenKeys?.add(key);
+    this.distinctCount++;
   }
 
   /** Counts a step that returns up to `entries` entries. */

@@ -67,14 +67,14 @@ export class Plan implements Prefetch {
    * twice.
    */
   private writes: PlannedWrite[] = [];
-  private written = 0;
+  private nextWriteIndex = 0;
   /** Keyed by index in `writes`. */
-  private readonly sequential = new Map<number, SequentialWrite>();
+  private readonly sequentialWrites = new Map<number, SequentialWrite>();
   /** The number of steps planned so far, not counting nested transactions themselves. */
-  private steps = 0;
-  private rejected: PlanRejection | undefined;
+  private stepCount = 0;
+  private writeRejection: PlanRejection | undefined;
   /** The first `readable` step that failed. As in etcd, it counts only if no write is rejected. */
-  private unreadable: PlanRejection | undefined;
+  private readRejection: PlanRejection | undefined;
   /** What the bulk deletes have found so far. */
   private bulkKeys = 0;
   private bulkBytes = 0;
@@ -82,23 +82,23 @@ export class Plan implements Prefetch {
   private readonly leases: Pick<LeaseTable, 'checkAttach'>;
   private readonly principal: PrincipalName | undefined;
   /** The number of keys that the transaction attaches to each lease. */
-  private readonly leased = new Map<LeaseId, number>();
-  private readonly newest: Revision;
-  private readonly compacted: Revision;
+  private readonly keyCountByLease = new Map<LeaseId, number>();
+  private readonly newestRevision: Revision;
+  private readonly compactedRevision: Revision;
   private readonly operation: TransactionOperation;
-  private readonly work: Generator<PendingNeed, void, void>;
+  private readonly coroutine: Generator<PendingNeed, void, void>;
   /** The prefetch in progress. It is closed as soon as it completes. */
-  private loading: Prefetch | undefined;
+  private activePrefetch: Prefetch | undefined;
   /** The key and value size of each put so far. */
-  private readonly putBytes = new Map<ByteString, number>();
-  private branches = '';
+  private readonly putBytesByKey = new Map<ByteString, number>();
+  private branchPath = '';
   /** Whether a compared or deleted span exceeds the limits of one command. */
-  private isOver = false;
-  private readonly count: KeyCount;
+  private isSpanTooLarge = false;
+  private readonly keyCount: KeyCount;
   private bytesRead = 0;
   private keysThisTick = 0;
   private awaitedRange: StoreRange | undefined;
-  private recent: RecentWrites | undefined;
+  private recentWrites: RecentWrites | undefined;
 
   /** `state` is the state before the transaction. */
   constructor(
@@ -109,64 +109,65 @@ export class Plan implements Prefetch {
     principal: PrincipalName | undefined,
     count: KeyCount,
   ) {
-    this.count = count;
+    this.keyCount = count;
     this.memtables = memtables;
     this.leases = leases;
     this.principal = principal;
-    this.newest = state.revision;
-    this.compacted = state.compactedRevision;
+    this.newestRevision = state.revision;
+    this.compactedRevision = state.compactedRevision;
     this.operation = operation;
-    this.work = this.decide();
+    this.coroutine = this.decide();
   }
 
   /** The branches taken, encoded as in the result's `path`. */
   get path(): ByteString {
-    return this.branches;
+    return this.branchPath;
   }
 
   /** The number of keys examined so far. */
   get keys(): number {
-    return this.count.keys + this.bulkKeys;
+    return this.keyCount.keys + this.bulkKeys;
   }
 
   /** Whether the transaction exceeds the limits of one command. If so, it has no effect. */
   get isTooLarge(): boolean {
-    return this.isOver || this.count.isOver || this.bytesRead > kvLimits.transactionReadBytesMax;
+    return this.isSpanTooLarge || this.keyCount.isOverLimit || this.bytesRead > kvLimits.transactionReadBytesMax;
   }
 
   /** Set if a step of a branch taken is invalid. The transaction then has no effect. */
   get rejection(): PlanRejection | undefined {
-    return this.rejected;
+    return this.writeRejection;
   }
 
   /** The next write, or `undefined` after the last. Call only once planning is complete. */
   nextWrite(): PlannedWrite | undefined {
-    return this.writes[this.written++];
+    return this.writes[this.nextWriteIndex++];
   }
 
   needs(): PendingNeed | undefined {
     if (this.awaitedRange !== undefined) return this.awaitedRange;
-    const { done, value } = this.work.next();
-    if (done === true || this.isTooLarge || this.rejected !== undefined) return undefined;
+    const { done, value } = this.coroutine.next();
+    if (done === true || this.isTooLarge || this.writeRejection !== undefined) return undefined;
     if (value !== 'nextTick') this.awaitedRange = value;
     return value;
   }
 
   provide(range: StoreRange, records: readonly StoreRecord[]): void {
     this.awaitedRange = undefined;
-    defined(this.loading, 'the prefetch of a transaction').provide(range, records);
+    defined(this.activePrefetch, 'the prefetch of a transaction').provide(range, records);
   }
 
   close(): void {
-    this.loading?.close();
-    this.loading = undefined;
+    this.activePrefetch?.close();
+    this.activePrefetch = undefined;
   }
 
   private *decide(): Generator<PendingNeed, void, void> {
     yield* this.planTransaction(this.operation);
-    this.rejected ??= this.unreadable;
-    if (this.sequential.size > 0 && this.bulkKeys > 0) this.isOver ||= this.writes.length > sequentialWritesMax;
-    if (this.sequential.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
+    this.writeRejection ??= this.readRejection;
+    if (this.sequentialWrites.size > 0 && this.bulkKeys > 0)
+      this.isSpanTooLarge ||= this.writes.length > sequentialWritesMax;
+    if (this.sequentialWrites.size > 0 && !this.isTooLarge) yield* this.assignSequentialKeys();
   }
 
   private *planTransaction(transaction: TransactionOperation): Generator<PendingNeed, void, void> {
@@ -175,14 +176,14 @@ export class Plan implements Prefetch {
       holds = yield* this.evaluate(compare);
       if (!holds || this.isTooLarge) break;
     }
-    this.branches += holds ? '\x01' : '\x00';
+    this.branchPath += holds ? '\x01' : '\x00';
     for (const step of holds ? transaction.success : transaction.failure) {
-      if (this.isTooLarge || this.rejected !== undefined) return;
+      if (this.isTooLarge || this.writeRejection !== undefined) return;
       if (step.kind === 'transaction') {
         yield* this.planTransaction(step);
       } else {
         yield* this.planStep(step);
-        if (++this.steps % stepsPerTickMax === 0) yield 'nextTick';
+        if (++this.stepCount % stepsPerTickMax === 0) yield 'nextTick';
       }
     }
   }
@@ -196,9 +197,9 @@ export class Plan implements Prefetch {
       if (head === undefined) return false;
       return valueHolds(compare, yield* this.loadValue({ key: of, head, version: undefined }));
     }
-    const { found } = yield* this.loadAll(of);
-    if (found.length === 0) return compare.kind !== 'value' && numberHolds(compare, undefined);
-    for (const candidate of found) {
+    const { foundKeys } = yield* this.loadAll(of);
+    if (foundKeys.length === 0) return compare.kind !== 'value' && numberHolds(compare, undefined);
+    for (const candidate of foundKeys) {
       if (this.isTooLarge) return false;
       const holds =
         compare.kind === 'value'
@@ -213,41 +214,42 @@ export class Plan implements Prefetch {
     switch (step.kind) {
       case 'put':
         if (step.keepValue === true || step.keepLease === true) return yield* this.rewrite(step);
-        this.count.use(step.key);
+        this.keyCount.use(step.key);
         this.attach(step.key, step.leaseId);
         this.writes.push(step);
-        this.putBytes.set(step.key, step.key.length + step.value.length);
+        this.putBytesByKey.set(step.key, step.key.length + step.value.length);
         return;
       case 'mutate':
         yield* this.mutate(step);
         return;
       case 'putStamped': {
         const { prefix, value, leaseId = 0 } = step;
-        this.count.use(undefined);
-        this.count.addReturned(1);
+        this.keyCount.use(undefined);
+        this.keyCount.addReturned(1);
         this.attach(prefix, step.leaseId);
-        this.sequential.set(this.writes.length, { prefix, value, leaseId, stepIndex: this.steps });
+        this.sequentialWrites.set(this.writes.length, { prefix, value, leaseId, stepIndex: this.stepCount });
         this.writes.push({ key: prefix, value });
         this.bytesRead += prefix.length + kvLimits.stampBytes + value.length;
         return;
       }
       case 'delete':
-        this.count.use(step.key);
+        this.keyCount.use(step.key);
         this.writes.push({ key: step.key, value: undefined });
         return;
       case 'deleteRange': {
-        const { found } = step.bulk === true ? yield* this.loadBulk(step) : yield* this.loadAll(step);
-        for (const { key } of found) this.writes.push({ key, value: undefined });
+        const { foundKeys } = step.bulk === true ? yield* this.loadBulk(step) : yield* this.loadAll(step);
+        for (const { key } of foundKeys) this.writes.push({ key, value: undefined });
         return;
       }
       case 'readable':
-        if (step.revision > this.newest) this.unreadable ??= { code: 'FUTURE_REVISION', step: this.steps };
-        if (step.revision < this.compacted) this.unreadable ??= { code: 'COMPACTED', step: this.steps };
+        if (step.revision > this.newestRevision)
+          this.readRejection ??= { code: 'FUTURE_REVISION', step: this.stepCount };
+        if (step.revision < this.compactedRevision) this.readRejection ??= { code: 'COMPACTED', step: this.stepCount };
         return;
       case 'get': {
         const head = liveHead(yield* this.head(step.key));
-        this.count.addReturned(1);
-        this.bytesRead += this.putBytes.get(step.key) ?? step.key.length + (head?.valueBytes ?? 0);
+        this.keyCount.addReturned(1);
+        this.bytesRead += this.putBytesByKey.get(step.key) ?? step.key.length + (head?.valueBytes ?? 0);
         return;
       }
       case 'range':
@@ -261,10 +263,10 @@ export class Plan implements Prefetch {
   /** Checks that the step's lease, if it has one, can accept the key. */
   private attach(key: ByteString, leaseId: LeaseId | undefined): void {
     if (leaseId === undefined) return;
-    const others = this.leased.get(leaseId) ?? 0;
-    this.leased.set(leaseId, others + 1);
+    const others = this.keyCountByLease.get(leaseId) ?? 0;
+    this.keyCountByLease.set(leaseId, others + 1);
     const code = this.leases.checkAttach(leaseId, key, this.principal, others);
-    if (code !== undefined) this.rejected ??= { code, step: this.steps };
+    if (code !== undefined) this.writeRejection ??= { code, step: this.stepCount };
   }
 
   /** Plans a put that keeps the key's value, its lease or both. */
@@ -272,13 +274,13 @@ export class Plan implements Prefetch {
     const { key } = step;
     const head = liveHead(yield* this.head(key));
     if (head === undefined) {
-      this.rejected = { code: 'INVALID_ARGUMENT', step: this.steps };
+      this.writeRejection = { code: 'INVALID_ARGUMENT', step: this.stepCount };
       return;
     }
     this.attach(key, step.leaseId);
     const value = step.keepValue === true ? yield* this.loadValue({ key, head, version: undefined }) : step.value;
     this.writes.push({ key, value, leaseId: step.keepLease === true ? head.leaseId : (step.leaseId ?? 0) });
-    this.putBytes.set(key, key.length + value.length);
+    this.putBytesByKey.set(key, key.length + value.length);
   }
 
   private *mutate(step: MutateStep): Generator<PendingNeed, void, void> {
@@ -287,13 +289,13 @@ export class Plan implements Prefetch {
     const before = head === undefined ? undefined : yield* this.loadValue({ key, head, version: undefined });
     const value = applyMutation(step, before);
     if (value === undefined) {
-      this.rejected = { code: 'INVALID_ARGUMENT', step: this.steps };
+      this.writeRejection = { code: 'INVALID_ARGUMENT', step: this.stepCount };
       return;
     }
     this.writes.push({ key, value, leaseId: head?.leaseId ?? 0 });
-    this.putBytes.set(key, key.length + value.length);
+    this.putBytesByKey.set(key, key.length + value.length);
     // The response includes the new value.
-    this.count.addReturned(1);
+    this.keyCount.addReturned(1);
     this.bytesRead += key.length + value.length;
   }
 
@@ -307,7 +309,7 @@ export class Plan implements Prefetch {
     let sub = 0;
     for (const [at, write] of this.writes.entries()) {
       const { key, value } = write;
-      const sequential = this.sequential.get(at);
+      const sequential = this.sequentialWrites.get(at);
       if (sequential === undefined) {
         writes.push(write);
         yield* this.lookUp();
@@ -316,11 +318,11 @@ export class Plan implements Prefetch {
         if (!isNothing) sub++;
         continue;
       }
-      const generated = sequentialKey(sequential.prefix, this.newest + 1, sub++);
+      const generated = sequentialKey(sequential.prefix, this.newestRevision + 1, sub++);
       yield* this.lookUp();
       // A client has already written this future key explicitly.
       if (liveHead(this.memtables.head(generated)) !== undefined) {
-        this.rejected ??= { code: 'INVALID_ARGUMENT', step: sequential.stepIndex };
+        this.writeRejection ??= { code: 'INVALID_ARGUMENT', step: sequential.stepIndex };
       }
       writes.push({ key: generated, value: sequential.value, leaseId: sequential.leaseId });
     }
@@ -332,19 +334,19 @@ export class Plan implements Prefetch {
     const own = this.writes.filter(({ key }) => isInSpan(key, step));
     const deleted = own.filter(({ value }) => value === undefined);
     const keysMax = Math.min(step.limit + deleted.length, kvLimits.commandKeysMax);
-    const { found } = yield* this.load(step, { keysMax, reverse: step.reverse });
-    this.count.addReturned(Math.min(step.limit, found.length + own.length));
-    for (const { key, head } of found.slice(0, keysMax)) {
+    const { foundKeys } = yield* this.load(step, { keysMax, reverse: step.reverse });
+    this.keyCount.addReturned(Math.min(step.limit, foundKeys.length + own.length));
+    for (const { key, head } of foundKeys.slice(0, keysMax)) {
       this.bytesRead += key.length + (step.keysOnly ? 0 : head.valueBytes);
     }
     for (const { key, value } of own) {
-      this.count.use(key);
+      this.keyCount.use(key);
       this.bytesRead += key.length + (value?.length ?? 0);
     }
   }
 
   private *head(key: ByteString): Generator<PendingNeed, Head | undefined, void> {
-    this.count.use(key);
+    this.keyCount.use(key);
     yield* this.lookUp();
     return this.memtables.head(key);
   }
@@ -358,7 +360,7 @@ export class Plan implements Prefetch {
 
   private *loadAll(span: KeySpan): Generator<PendingNeed, RangePrefetch, void> {
     const load = yield* this.load(span, {});
-    this.isOver ||= load.tooLarge;
+    this.isSpanTooLarge ||= load.tooLarge;
     return load;
   }
 
@@ -369,21 +371,21 @@ export class Plan implements Prefetch {
     };
     const load = new RangePrefetch(this.memtables, span, left);
     yield* this.fetch(load);
-    this.bulkKeys += load.found.length;
+    this.bulkKeys += load.foundKeys.length;
     this.bulkBytes += load.foundBytes;
-    this.isOver ||= load.tooLarge;
+    this.isSpanTooLarge ||= load.tooLarge;
     return load;
   }
 
   private *load(span: KeySpan, plan: RangePrefetchOptions): Generator<PendingNeed, RangePrefetch, void> {
     const load = new RangePrefetch(this.memtables, span, plan);
     yield* this.fetch(load);
-    for (const { key } of load.found) this.count.use(key);
+    for (const { key } of load.foundKeys) this.keyCount.use(key);
     return load;
   }
 
   private *fetch(load: Prefetch): Generator<PendingNeed, void, void> {
-    this.loading = load;
+    this.activePrefetch = load;
     for (let needed = load.needs(); needed !== undefined; needed = load.needs()) yield needed;
     this.close();
   }
@@ -397,17 +399,17 @@ export class Plan implements Prefetch {
   /** Checks the span's keys and tombstones if there are few, and otherwise the writes after `since`. */
   private *isUnchanged({ of, since }: CompareUnchanged): Generator<PendingNeed, boolean, void> {
     // Deletions before the compacted revision are unknown, so fail and let the client read again.
-    if (since < this.compacted) return false;
-    const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compacted };
+    if (since < this.compactedRevision) return false;
+    const limits = { keysMax: kvLimits.transactionSinceMax, deletedAfter: this.compactedRevision };
     const load = new RangePrefetch(this.memtables, of, limits);
     yield* this.fetch(load);
-    if (!load.tooLarge) return !load.found.some(({ head }) => head.modRevision > since);
-    if (this.recent === undefined) {
-      const since = Math.max(oldestSinceRevision(this.operation), this.compacted);
-      this.recent = new RecentWrites(this.memtables, since, this.newest);
-      yield* this.fetch(this.recent);
+    if (!load.tooLarge) return !load.foundKeys.some(({ head }) => head.modRevision > since);
+    if (this.recentWrites === undefined) {
+      const since = Math.max(oldestSinceRevision(this.operation), this.compactedRevision);
+      this.recentWrites = new RecentWrites(this.memtables, since, this.newestRevision);
+      yield* this.fetch(this.recentWrites);
     }
-    const { exceedsLimits, writes } = this.recent;
+    const { exceedsLimits, writes } = this.recentWrites;
     return !exceedsLimits && !writes.some(({ key, revision }) => revision > since && isInSpan(key, of));
   }
 }

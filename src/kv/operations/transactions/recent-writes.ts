@@ -5,7 +5,7 @@
 import type { ByteString } from '../../../base/bytes.js';
 import { kvLimits, type Revision } from '../../commands.js';
 import type { Memtables } from '../../memtables.js';
-import { historyPage, parseHistoryKey, subMax, type HistoryPosition } from '../../records/schema.js';
+import { historyPageRange, parseHistoryKey, subRevisionMax, type HistoryPosition } from '../../records/schema.js';
 import { decodeVersion } from '../../records/version-record.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
@@ -25,7 +25,7 @@ export class RecentWrites implements Prefetch {
 
   /** `newest` is the current revision. */
   constructor(memtables: Memtables, since: Revision, newest: Revision) {
-    this.position = { revision: since, sub: subMax };
+    this.position = { revision: since, sub: subRevisionMax };
     // Revisions that are no longer in memory are durable in the store.
     this.through = (memtables.historyFrom ?? newest + 1) - 1;
     this.isAtEnd = this.through <= since;
@@ -43,7 +43,7 @@ export class RecentWrites implements Prefetch {
 
   needs(): StoreRange | undefined {
     if (this.isAtEnd || this.exceedsLimits) return undefined;
-    return historyPage(this.position, this.through);
+    return historyPageRange(this.position, this.through);
   }
 
   /** Throws CORRUPT. */

@@ -44,7 +44,7 @@ export function checkWrittenOnce(operation: OperationRecord, timeline: Timeline,
 /** Checks that no two acknowledged writes of a run share a revision. */
 export class UniqueRevisionChecker {
   private readonly violations: Violations;
-  private readonly claimed = new Map<number, OperationRecord>();
+  private readonly writesByRevision = new Map<number, OperationRecord>();
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -53,12 +53,12 @@ export class UniqueRevisionChecker {
   check(operation: OperationRecord): void {
     const { result, client } = operation;
     if (result === undefined || result.kind === 'failed' || !tookEffect(operation)) return;
-    const other = this.claimed.get(result.revision);
+    const other = this.writesByRevision.get(result.revision);
     if (other !== undefined) {
       const both = `${describeOperation(operation)} and ${describeOperation(other)}`;
       this.violations.add('revisionSequence', client, `two writes share a revision: ${both}`);
     }
-    this.claimed.set(result.revision, operation);
+    this.writesByRevision.set(result.revision, operation);
   }
 }
 
@@ -94,9 +94,9 @@ function checkUniqueRevisions(perKey: readonly KeyEvidence[], findings: Findings
     const reported = reportedVersion(operation);
     if (reported === undefined) continue;
     const other = owners.get(reported.revision);
-    if (other === undefined || reported.isOwn) owners.set(reported.revision, reported);
+    if (other === undefined || reported.isWrittenBySource) owners.set(reported.revision, reported);
     if (other === undefined || other.source === operation) continue;
-    if ((reported.isOwn && other.isOwn) || operation.k !== other.source.k) {
+    if ((reported.isWrittenBySource && other.isWrittenBySource) || operation.k !== other.source.k) {
       findings.add('revisionSequence', 'this write has the same revision as another write', operation, other.source);
     }
   }

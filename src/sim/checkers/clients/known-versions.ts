@@ -17,7 +17,7 @@ export interface KnownVersion {
   /** The operation that reported this revision. */
   readonly source: HistoryOperation;
   /** True if `source` wrote this version, false if it only read it. */
-  readonly isOwn: boolean;
+  readonly isWrittenBySource: boolean;
 }
 
 export interface KeyEvidence {
@@ -77,7 +77,7 @@ function collectEvidence(key: string, operations: readonly HistoryOperation[]): 
  */
 function merge(known: KnownVersion, reported: KnownVersion): KnownVersion {
   const { version, versionReporter } = known.version === undefined ? reported : known;
-  return { ...(reported.isOwn && !known.isOwn ? reported : known), version, versionReporter };
+  return { ...(reported.isWrittenBySource && !known.isWrittenBySource ? reported : known), version, versionReporter };
 }
 
 /** The version that the operation wrote or read, if its response reports one. */
@@ -92,12 +92,12 @@ export function reportedVersion(source: HistoryOperation): KnownVersion | undefi
       version: value === null ? undefined : ver,
       versionReporter: source,
       source,
-      isOwn: true,
+      isWrittenBySource: true,
     };
   }
   const found = valueRead(source);
   if (found === undefined || found === null || mod === undefined) return undefined;
-  return { revision: mod, value: found, version: ver, versionReporter: source, source, isOwn: false };
+  return { revision: mod, value: found, version: ver, versionReporter: source, source, isWrittenBySource: false };
 }
 
 /** The value that the operation read: null if the key was absent, `undefined` if not reported. */
@@ -137,5 +137,5 @@ export function countVersions({ versions }: KeyEvidence, revision: number): numb
 
 function conflicts(a: KnownVersion, b: KnownVersion): boolean {
   const sameVersion = a.version === undefined || b.version === undefined || a.version === b.version;
-  return a.value !== b.value || !sameVersion || (a.isOwn && b.isOwn);
+  return a.value !== b.value || !sameVersion || (a.isWrittenBySource && b.isWrittenBySource);
 }

@@ -12,7 +12,7 @@ import { compareTimes, type HistoryOperation } from '../../history/file.js';
 import { explainViolation } from '../search/explanation.js';
 import { searchLinearization } from '../search/linearization-search.js';
 import { type KeyWithFixedDelete, fixedKeys, isMultiKeyDelete } from './multi-key-deletes.js';
-import { absent, noValue, prune, type Register, buildRegister } from './register-model.js';
+import { absentValue, noValue, prune, type Register, buildRegister } from './register-model.js';
 import { SearchBudget, type SearchLimits } from '../search/search-budget.js';
 import { smallestViolation } from '../search/smallest-violation.js';
 
@@ -84,7 +84,7 @@ function checkMultiKeyDelete(
       return searchUnlessObvious(buildRegister(operations), budget).kind !== 'linearizable';
     });
     if (wrong === undefined) return { result: 'linearizable' };
-    if (budget.exhausted !== undefined) return { result: 'undecided', key, reason: budget.exhausted };
+    if (budget.exhaustionReason !== undefined) return { result: 'undecided', key, reason: budget.exhaustionReason };
     refuted.push(wrong);
   }
   // For each candidate instant of the delete, some key has a counterexample. Together these counterexamples
@@ -138,12 +138,12 @@ type KeyVerdict =
  * only after trying every earlier order.
  */
 function searchUnlessObvious(register: Register, budget: SearchBudget): KeyVerdict {
-  const written = new Set(register.operations.map(({ writes }) => writes)).add(absent).add(noValue);
+  const written = new Set(register.operations.map(({ writtenValue }) => writtenValue)).add(absentValue).add(noValue);
   const neverWritten = register.operations.find(
     ({ expectedValue, isOptional }) => !isOptional && !written.has(expectedValue),
   );
   if (neverWritten !== undefined) {
-    const operation = { ...neverWritten, writes: noValue };
+    const operation = { ...neverWritten, writtenValue: noValue };
     return { kind: 'violation', register: { ...register, operations: [operation] }, until: operation.ret };
   }
   const result = searchLinearization(prune(register), budget);

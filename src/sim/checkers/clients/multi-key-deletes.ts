@@ -7,7 +7,7 @@
 
 import type { HistoryOperation } from '../../history/file.js';
 
-type ByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
+type OperationsByKey = ReadonlyMap<string, readonly HistoryOperation[]>;
 
 /** The time at which a delete took effect. A delete with an unknown outcome may never have taken effect. */
 type Instant = number | 'never';
@@ -23,14 +23,14 @@ export function isMultiKeyDelete({ op, keys, out }: HistoryOperation): boolean {
 }
 
 /** Yields, for each candidate instant of the delete, its keys with the delete fixed there. */
-export function* fixedKeys(deletion: HistoryOperation, byKey: ByKey): Generator<KeyWithFixedDelete[]> {
+export function* fixedKeys(deletion: HistoryOperation, byKey: OperationsByKey): Generator<KeyWithFixedDelete[]> {
   const { keys = [] } = deletion;
   for (const instant of candidateInstants(deletion, byKey)) {
     yield keys.map((key) => ({ key, operations: withDeleteAt(byKey.get(key) ?? [], deletion, instant) }));
   }
 }
 
-function candidateInstants(deletion: HistoryOperation, byKey: ByKey): Instant[] {
+function candidateInstants(deletion: HistoryOperation, byKey: OperationsByKey): Instant[] {
   const isOpen = deletion.out.st === 'unknown';
   const end = isOpen ? Infinity : (deletion.ret ?? Infinity);
   const returns = (deletion.keys ?? []).flatMap((key) => (byKey.get(key) ?? []).map(({ ret }) => ret ?? Infinity));

@@ -8,7 +8,7 @@
 import type { HistoryOperation } from '../../history/file.js';
 
 /** Value number of an absent key. */
-export const absent = 0;
+export const absentValue = 0;
 /** Used instead of a value number when an operation reads nothing or writes nothing. */
 export const noValue = -1;
 
@@ -17,7 +17,7 @@ export interface RegisterOperation {
   /** The value it read, or `noValue`. */
   readonly expectedValue: number;
   /** The value it wrote, or `noValue`. */
-  readonly writes: number;
+  readonly writtenValue: number;
   readonly call: number;
   /** Infinity for one that may take effect at any time. */
   readonly ret: number;
@@ -35,15 +35,15 @@ export interface Register {
 /** Interchangeable optional operations: only the number that took effect matters. */
 export interface OptionalClass {
   readonly expectedValue: number;
-  readonly writes: number;
+  readonly writtenValue: number;
   /** Ascending. */
-  readonly calls: readonly number[];
+  readonly callTimes: readonly number[];
 }
 
 export interface PrunedRegister {
   /** The operations that certainly happened, sorted by call time. */
-  readonly definite: readonly RegisterOperation[];
-  readonly optional: readonly OptionalClass[];
+  readonly definiteOperations: readonly RegisterOperation[];
+  readonly optionalClasses: readonly OptionalClass[];
   /** The highest value number. It stands for every value that is never read. */
   readonly unreadValue: number;
 }
@@ -53,7 +53,7 @@ export interface PrunedRegister {
  * comparison failed counts as a read, and so does a delete that found nothing.
  */
 export function buildRegister(operations: readonly HistoryOperation[]): Register {
-  const numbers = new Map<string | null, number>([[null, absent]]);
+  const numbers = new Map<string | null, number>([[null, absentValue]]);
   const numberOf = (value: string | null | undefined): number => {
     const known = numbers.get(value ?? null);
     if (known !== undefined) return known;
@@ -68,19 +68,19 @@ export function buildRegister(operations: readonly HistoryOperation[]): Register
     const base = { source, call, ret, isOptional };
     if (out.st === 'fail') {
       if (op === 'cas' && out.v !== undefined) {
-        found.push({ ...base, expectedValue: numberOf(out.v), writes: noValue });
+        found.push({ ...base, expectedValue: numberOf(out.v), writtenValue: noValue });
       }
     } else if (op === 'get') {
-      if (!isOptional) found.push({ ...base, expectedValue: numberOf(out.v), writes: noValue });
+      if (!isOptional) found.push({ ...base, expectedValue: numberOf(out.v), writtenValue: noValue });
     } else if (op === 'put' || op === 'delete') {
       const isRead = op === 'delete' && out.n === 0;
-      const writes = isRead ? noValue : op === 'put' ? numberOf(v) : absent;
-      found.push({ ...base, expectedValue: isRead ? absent : noValue, writes });
+      const writtenValue = isRead ? noValue : op === 'put' ? numberOf(v) : absentValue;
+      found.push({ ...base, expectedValue: isRead ? absentValue : noValue, writtenValue });
     } else if (op === 'cas') {
       // A cas that writes the expected value is a read, and is irrelevant if its outcome is unknown.
       const isRead = v === exp;
       if (isRead && isOptional) continue;
-      found.push({ ...base, expectedValue: numberOf(exp), writes: isRead ? noValue : numberOf(v) });
+      found.push({ ...base, expectedValue: numberOf(exp), writtenValue: isRead ? noValue : numberOf(v) });
     }
   }
   found.sort((a, b) => a.call - b.call || (a.ret < b.ret ? -1 : a.ret > b.ret ? 1 : 0));
@@ -90,28 +90,28 @@ export function buildRegister(operations: readonly HistoryOperation[]): Register
 /** Counts the readers and writers of each value. */
 class ValueCounts {
   /** The number of definite reads of the value, and their earliest return time. */
-  readonly seen: Int32Array;
-  readonly seenBefore: Float64Array;
+  readonly definiteReadCounts: Int32Array;
+  readonly earliestReadReturns: Float64Array;
   /** The number of definite and optional operations that require the value. */
   readonly readerCounts: Int32Array;
-  /** The initial state counts as a writer of `absent`. */
-  readonly writers: Int32Array;
+  /** The initial state counts as a writer of `absentValue`. */
+  readonly writerCounts: Int32Array;
 
   constructor(operations: Iterable<RegisterOperation>, valueCount: number) {
-    this.seen = new Int32Array(valueCount);
-    this.seenBefore = new Float64Array(valueCount).fill(Infinity);
+    this.definiteReadCounts = new Int32Array(valueCount);
+    this.earliestReadReturns = new Float64Array(valueCount).fill(Infinity);
     this.readerCounts = new Int32Array(valueCount);
-    this.writers = new Int32Array(valueCount);
-    this.writers[absent] = 1;
-    for (const { expectedValue, writes, ret, isOptional } of operations) {
+    this.writerCounts = new Int32Array(valueCount);
+    this.writerCounts[absentValue] = 1;
+    for (const { expectedValue, writtenValue, ret, isOptional } of operations) {
       if (expectedValue !== noValue) {
         add(this.readerCounts, expectedValue);
         if (!isOptional) {
-          add(this.seen, expectedValue);
-          this.seenBefore[expectedValue] = Math.min(this.seenBefore[expectedValue] ?? Infinity, ret);
+          add(this.definiteReadCounts, expectedValue);
+          this.earliestReadReturns[expectedValue] = Math.min(this.earliestReadReturns[expectedValue] ?? Infinity, ret);
         }
       }
-      if (writes !== noValue) add(this.writers, writes);
+      if (writtenValue !== noValue) add(this.writerCounts, writtenValue);
     }
   }
 }
@@ -129,40 +129,42 @@ export function prune({ operations, valueCount }: Register): PrunedRegister {
   let open = operations.filter(({ isOptional }) => isOptional);
   let counts = new ValueCounts(operations, valueCount);
   for (;;) {
-    const decided = open.filter(({ writes }) => isDecided(counts, writes));
-    const kept = open.filter(({ writes }) => counts.readerCounts[writes] !== 0 && !isDecided(counts, writes));
+    const decided = open.filter(({ writtenValue }) => isDecided(counts, writtenValue));
+    const kept = open.filter(
+      ({ writtenValue }) => counts.readerCounts[writtenValue] !== 0 && !isDecided(counts, writtenValue),
+    );
     if (kept.length === open.length) break;
     const happened = decided.map((operation) => ({
       ...operation,
       isOptional: false,
-      ret: Math.max(operation.call, counts.seenBefore[operation.writes] ?? Infinity),
+      ret: Math.max(operation.call, counts.earliestReadReturns[operation.writtenValue] ?? Infinity),
     }));
     definite = [...definite, ...happened];
     open = kept;
     counts = new ValueCounts([...definite, ...open], valueCount);
   }
   const visible = definite.map((operation) =>
-    operation.writes !== noValue && counts.readerCounts[operation.writes] === 0
-      ? { ...operation, writes: valueCount }
+    operation.writtenValue !== noValue && counts.readerCounts[operation.writtenValue] === 0
+      ? { ...operation, writtenValue: valueCount }
       : operation,
   );
   visible.sort((a, b) => a.call - b.call || a.ret - b.ret);
-  return { definite: visible, optional: groupOptionalWrites(open), unreadValue: valueCount };
+  return { definiteOperations: visible, optionalClasses: groupOptionalWrites(open), unreadValue: valueCount };
 }
 
 function isDecided(counts: ValueCounts, value: number): boolean {
-  return counts.seen[value] !== 0 && counts.writers[value] === 1;
+  return counts.definiteReadCounts[value] !== 0 && counts.writerCounts[value] === 1;
 }
 
 function groupOptionalWrites(open: readonly RegisterOperation[]): OptionalClass[] {
-  const classes = new Map<string, { expectedValue: number; writes: number; calls: number[] }>();
-  for (const { expectedValue, writes, call } of open) {
-    const name = `${expectedValue} ${writes}`;
+  const classes = new Map<string, { expectedValue: number; writtenValue: number; callTimes: number[] }>();
+  for (const { expectedValue, writtenValue, call } of open) {
+    const name = `${expectedValue} ${writtenValue}`;
     const known = classes.get(name);
-    if (known === undefined) classes.set(name, { expectedValue, writes, calls: [call] });
-    else known.calls.push(call);
+    if (known === undefined) classes.set(name, { expectedValue, writtenValue, callTimes: [call] });
+    else known.callTimes.push(call);
   }
-  for (const { calls } of classes.values()) calls.sort((a, b) => a - b);
+  for (const { callTimes } of classes.values()) callTimes.sort((a, b) => a - b);
   return [...classes.values()];
 }
 

@@ -8,13 +8,13 @@ import { isOwnRevision, reportedVersion } from './known-versions.js';
 
 export class RevisionSpace {
   /** Ascending, without duplicates. */
-  private readonly taken: readonly number[];
-  /** Ascending return times. `highest[i]` is the highest revision reported up to `returns[i]`. */
-  private readonly returns: readonly number[];
-  private readonly highest: readonly number[];
-  /** Ascending call times. `lowest[i]` is the lowest store revision seen by calls from `calls[i]` on. */
-  private readonly calls: readonly number[];
-  private readonly lowest: readonly number[];
+  private readonly takenRevisions: readonly number[];
+  /** Ascending return times. `highest[i]` is the highest revision reported up to `returnTimes[i]`. */
+  private readonly returnTimes: readonly number[];
+  private readonly highestRevisions: readonly number[];
+  /** Ascending call times. `lowest[i]` is the lowest store revision seen by calls from `callTimes[i]` on. */
+  private readonly callTimes: readonly number[];
+  private readonly lowestRevisions: readonly number[];
 
   constructor(operations: readonly HistoryOperation[]) {
     const taken = new Set<number>();
@@ -34,30 +34,30 @@ export class RevisionSpace {
       const before = isOwnRevision(operation) ? 1 : 0;
       if (out.rev !== undefined) requests.push({ call: operation.call, revision: out.rev - before });
     }
-    this.taken = [...taken].sort((a, b) => a - b);
+    this.takenRevisions = [...taken].sort((a, b) => a - b);
     responses.sort((a, b) => a.ret - b.ret);
-    this.returns = responses.map(({ ret }) => ret);
+    this.returnTimes = responses.map(({ ret }) => ret);
     let highest = 0;
-    this.highest = responses.map(({ revision }) => (highest = Math.max(highest, revision)));
+    this.highestRevisions = responses.map(({ revision }) => (highest = Math.max(highest, revision)));
     requests.sort((a, b) => b.call - a.call);
     let lowest = Infinity;
-    this.lowest = requests.map(({ revision }) => (lowest = Math.min(lowest, revision))).reverse();
-    this.calls = requests.map(({ call }) => call).reverse();
+    this.lowestRevisions = requests.map(({ revision }) => (lowest = Math.min(lowest, revision))).reverse();
+    this.callTimes = requests.map(({ call }) => call).reverse();
   }
 
   /** Counts the revisions strictly between `from` and `to` that no response reports. */
   freeBetween(from: number, to: number): number {
     if (to - from < 2) return 0;
-    return to - from - 1 - (countBelow(this.taken, to) - countBelow(this.taken, from + 1));
+    return to - from - 1 - (countBelow(this.takenRevisions, to) - countBelow(this.takenRevisions, from + 1));
   }
 
   /** The highest revision returned to any client before `time`; 0 if none. */
   highestBefore(time: number): number {
-    return this.highest[countBelow(this.returns, time) - 1] ?? 0;
+    return this.highestRevisions[countBelow(this.returnTimes, time) - 1] ?? 0;
   }
 
   /** An upper bound on the store's revision at `time`, derived from later calls. */
   upperBoundAt(time: number): number {
-    return this.lowest[countBelow(this.calls, time + 1)] ?? Infinity;
+    return this.lowestRevisions[countBelow(this.callTimes, time + 1)] ?? Infinity;
   }
 }

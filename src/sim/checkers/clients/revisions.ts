@@ -189,7 +189,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
       findings.add('readValue', reason, one.source, other.source);
     }
     for (const operation of ofKey.operations) {
-      checkNumbers(operation, findings);
+      checkLowerBounds(operation, findings);
       checkValueRead(operation, ofKey, findings);
       checkAbsentInTime(operation, ofKey, space, findings);
     }
@@ -201,7 +201,7 @@ export function checkByRevisions(operations: readonly HistoryOperation[]): Findi
 }
 
 /** Revisions and versions start at 1. Only an absent key has version 0. */
-function checkNumbers(operation: HistoryOperation, findings: Findings): void {
+function checkLowerBounds(operation: HistoryOperation, findings: Findings): void {
   const { rev, mod, ver } = operation.out;
   const isWrite = isOwnRevision(operation);
   if (isWrite && rev === 0) {
@@ -268,9 +268,9 @@ function checkAbsentInTime(
 
 /** A version that was only read must come from a write with an unknown revision. */
 function checkVersionWriters(evidence: KeyEvidence, findings: Findings): void {
-  for (const { value, isOwn, source, revision } of evidence.versions) {
-    if (isOwn || mayComeFromUnknownWrite(value, source, evidence)) continue;
-    const written = evidence.versions.find((other) => other.isOwn && other.value === value);
+  for (const { value, isWrittenBySource, source, revision } of evidence.versions) {
+    if (isWrittenBySource || mayComeFromUnknownWrite(value, source, evidence)) continue;
+    const written = evidence.versions.find((other) => other.isWrittenBySource && other.value === value);
     const reason = `no write produced that value at revision ${revision}`;
     // If a known write has this value at another revision, exactly-once.ts reports the problem.
     if (written === undefined) findings.add('readValue', reason, source);
@@ -292,7 +292,7 @@ function checkKeyRealTime({ operations }: KeyEvidence, findings: Findings): void
     const named = reportedVersion(operation);
     if (named === undefined || operation.ret === null) continue;
     const { call: called, ret: returned } = operation;
-    timed.push({ operation, called, returned, revision: named.revision, isWrite: named.isOwn });
+    timed.push({ operation, called, returned, revision: named.revision, isWrite: named.isWrittenBySource });
   }
   checkRealTimeOrder(timed, (stale, returnedBefore) => {
     findings.add(

@@ -38,19 +38,19 @@ class WatchChecker {
   private readonly operations: readonly OperationRecord[];
   private readonly timeline: Timeline;
   /** The writes to the watched keys. */
-  private readonly own: readonly SubRevisionFact[];
+  private readonly watchedWrites: readonly SubRevisionFact[];
   /** The index of the first undelivered write; `undefined` until the watch's start is known. */
-  private next: number | undefined;
+  private nextWriteIndex: number | undefined;
   /** Everything through this revision has been delivered. */
-  private through = 0;
+  private deliveredRevision = 0;
   /** The part of a resync's state that has arrived so far. */
-  private set: { readonly revision: number; readonly records: RecordSeen[] } | undefined;
+  private partialResync: { readonly revision: number; readonly records: RecordSeen[] } | undefined;
 
   constructor(watch: WatchRecord, operations: readonly OperationRecord[], timeline: Timeline) {
     this.watch = watch;
     this.operations = operations;
     this.timeline = timeline;
-    this.own = timeline.facts
+    this.watchedWrites = timeline.facts
       .map((fact) => ({ ...fact, sub: timeline.writtenAt(fact.revision).indexOf(fact) }))
       .filter(({ key }) => key.startsWith(watch.prefix));
   }
@@ -68,16 +68,16 @@ class WatchChecker {
   }
 
   /**
-   * Starts checking a new watcher process. `read` is the index in `own` up to which the previous process had
+   * Starts checking a new watcher process. `read` is the index in `watchedWrites` up to which the previous process had
    * read.
    */
   private begin({ position }: WatchSession, isFirst: boolean, read: number | undefined): Problem | undefined {
-    this.set = undefined;
-    this.next = position === undefined ? undefined : this.indexAfter(position);
-    this.through = position === undefined ? 0 : position.revision - (position.sub === undefined ? 0 : 1);
-    if (isFirst || read === undefined || this.next === read) return undefined;
+    this.partialResync = undefined;
+    this.nextWriteIndex = position === undefined ? undefined : this.indexAfter(position);
+    this.deliveredRevision = position === undefined ? 0 : position.revision - (position.sub === undefined ? 0 : 1);
+    if (isFirst || read === undefined || this.nextWriteIndex === read) return undefined;
     return problem(
-      `resumes after revision ${position?.revision}, position ${position?.sub}, but its next unread event is ${describe(this.own[read])}`,
+      `resumes after revision ${position?.revision}, position ${position?.sub}, but its next unread event is ${describe(this.watchedWrites[read])}`,
     );
   }
 
@@ -87,13 +87,13 @@ class WatchChecker {
    */
   private takeAll(session: WatchSession, reads: (next: number | undefined) => void): Problem | undefined {
     let batches = 0;
-    reads(this.next);
+    reads(this.nextWriteIndex);
     for (const note of session.observations) {
       const found = this.take(note, session);
       if (found !== undefined) return found;
       if (note.kind === 'batch') batches++;
       // A partly read resync counts for nothing, so the watch must resync again.
-      if (batches <= session.readCount) reads(this.set === undefined ? this.next : 0);
+      if (batches <= session.readCount) reads(this.partialResync === undefined ? this.nextWriteIndex : 0);
     }
     return undefined;
   }
@@ -103,7 +103,9 @@ class WatchChecker {
       case 'began':
         // Only a watch from `now` learns its start from this record. For other watches the record repeats the
         // requested start.
-        return this.next === undefined && this.watch.from === 'now' ? this.startAt(note.revision, session) : undefined;
+        return this.nextWriteIndex === undefined && this.watch.from === 'now'
+          ? this.startAt(note.revision, session)
+          : undefined;
       case 'mark':
         return this.takeProgress(note.revision);
       case 'batch':
@@ -125,8 +127,8 @@ class WatchChecker {
       if (returnedUs === undefined || returnedUs > openedUs) continue;
       if (result !== undefined && result.kind !== 'failed') newest = Math.max(newest, result.revision);
     }
-    this.next = this.indexAfter({ revision });
-    this.through = revision;
+    this.nextWriteIndex = this.indexAfter({ revision });
+    this.deliveredRevision = revision;
     if (revision >= newest) return undefined;
     return problem(
       `starts after revision ${revision}, although revision ${newest} was acknowledged before the watch was opened`,
@@ -134,8 +136,8 @@ class WatchChecker {
   }
 
   private takeProgress(revision: number): Problem | undefined {
-    const missing = this.own[this.next ?? this.own.length];
-    this.through = revision;
+    const missing = this.watchedWrites[this.nextWriteIndex ?? this.watchedWrites.length];
+    this.deliveredRevision = revision;
     if (missing === undefined || missing.revision > revision) return undefined;
     const message = `reports progress through ${revision}, but did not receive ${describe(missing)}`;
     return { id: 'watchMark', message };
@@ -143,20 +145,20 @@ class WatchChecker {
 
   private takeChanges({ revision, events, more, isFirst }: BatchSeen): Problem | undefined {
     // An interrupted resync is discarded.
-    this.set = undefined;
-    if (this.next === undefined) return problem(`received revision ${revision} before the watch had started`);
-    if (isFirst === (this.own[this.next - 1]?.revision === revision)) {
+    this.partialResync = undefined;
+    if (this.nextWriteIndex === undefined) return problem(`received revision ${revision} before the watch had started`);
+    if (isFirst === (this.watchedWrites[this.nextWriteIndex - 1]?.revision === revision)) {
       return problem(
         `received a batch of revision ${revision} wrongly marked as ${isFirst ? 'its first part' : 'a continuation'}`,
       );
     }
     for (const event of events) {
-      const found = this.compare(event, revision, this.next);
+      const found = this.compare(event, revision, this.nextWriteIndex);
       if (found !== undefined) return found;
-      this.next++;
+      this.nextWriteIndex++;
     }
-    this.through = more ? revision - 1 : revision;
-    const next = this.own[this.next];
+    this.deliveredRevision = more ? revision - 1 : revision;
+    const next = this.watchedWrites[this.nextWriteIndex];
     if (more === (next?.revision === revision)) return undefined;
     return problem(
       more
@@ -167,10 +169,10 @@ class WatchChecker {
 
   private compare(event: EventSeen, revision: number, next: number): Problem | undefined {
     const { key, entry, previous } = event;
-    const expected = this.own[next];
+    const expected = this.watchedWrites[next];
     const label = `revision ${event.revision}, key ${key}`;
     if (expected?.key !== key || expected.revision !== revision || event.revision !== revision) {
-      const at = this.own.findIndex((fact) => fact.key === key && fact.revision === event.revision);
+      const at = this.watchedWrites.findIndex((fact) => fact.key === key && fact.revision === event.revision);
       if (at < 0) return problem(`received ${label}, which was never written`);
       return problem(at < next ? `received ${label} twice` : `missed ${describe(expected)}: it received ${label}`);
     }
@@ -186,23 +188,24 @@ class WatchChecker {
     const { revision, events, more, isFirst, reason } = batch;
     const resync = (message: string): Problem => ({ id: 'watchResync', message });
     if (isFirst) {
-      this.set = { revision, records: [] };
-      if (this.next !== undefined && (reason === 'current' || compactedRevision <= this.through)) {
+      this.partialResync = { revision, records: [] };
+      if (this.nextWriteIndex !== undefined && (reason === 'current' || compactedRevision <= this.deliveredRevision)) {
         return resync(
-          `resynced at ${revision} unnecessarily (${reason}): it had received events through revision ${this.through}, and history is available from ${compactedRevision}`,
+          `resynced at ${revision} unnecessarily (${reason}): it had received events through revision ${this.deliveredRevision}, and history is available from ${compactedRevision}`,
         );
       }
     }
-    if (this.set?.revision !== revision)
+    if (this.partialResync?.revision !== revision)
       return resync(`received part of the current state at revision ${revision}, for a resync that never began`);
-    for (const { entry } of events) if (entry !== undefined) this.set.records.push(entry);
+    for (const { entry } of events) if (entry !== undefined) this.partialResync.records.push(entry);
     if (more) return undefined;
-    const { records } = this.set;
-    this.set = undefined;
-    if (revision < this.through) return resync(`went back from revision ${this.through} to ${revision}`);
-    const late = this.next === undefined ? this.startAt(revision, session) : undefined;
-    this.next = this.indexAfter({ revision });
-    this.through = revision;
+    const { records } = this.partialResync;
+    this.partialResync = undefined;
+    if (revision < this.deliveredRevision)
+      return resync(`went back from revision ${this.deliveredRevision} to ${revision}`);
+    const late = this.nextWriteIndex === undefined ? this.startAt(revision, session) : undefined;
+    this.nextWriteIndex = this.indexAfter({ revision });
+    this.deliveredRevision = revision;
     return late ?? this.compareResync(records, revision, resync);
   }
 
@@ -224,8 +227,10 @@ class WatchChecker {
   }
 
   private indexAfter({ revision, sub = Infinity }: WatchPosition): number {
-    const at = this.own.findIndex((fact) => fact.revision > revision || (fact.revision === revision && fact.sub > sub));
-    return at < 0 ? this.own.length : at;
+    const at = this.watchedWrites.findIndex(
+      (fact) => fact.revision > revision || (fact.revision === revision && fact.sub > sub),
+    );
+    return at < 0 ? this.watchedWrites.length : at;
   }
 }
 

@@ -17,11 +17,11 @@ const expectedErrors = new Set([
 const needsNewerLevel = (call: OperationCall): boolean =>
   call.kind === 'delete' || call.kind === 'transaction' || (call.kind === 'put' && call.twin !== undefined);
 /** The allowed delay past a deadline. It is small because simulated clients are never busy. */
-const lateUsMax = 50_000;
+const deadlineSlackUs = 50_000;
 
 export function checkClientErrors(operation: OperationRecord, violations: Violations): void {
   const { client, call, calledUs, returnedUs, timeoutMs, result } = operation;
-  if (returnedUs === undefined || returnedUs > calledUs + timeoutMs * 1000 + lateUsMax) {
+  if (returnedUs === undefined || returnedUs > calledUs + timeoutMs * 1000 + deadlineSlackUs) {
     const took = returnedUs === undefined ? 'never returned' : `returned after ${(returnedUs - calledUs) / 1000} ms`;
     const message = `${describeOperation(operation)}; ${took}, but its timeout was ${timeoutMs} ms`;
     violations.add('deadline', client, message);

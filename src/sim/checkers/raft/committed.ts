@@ -13,7 +13,7 @@ import type { Configuration, LogIndex, Term } from '../../../raft/types.js';
 import { isMajority, isRebuilt, type Observation, type RaftChecker, type RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-interface Committed {
+interface CommittedEntry {
   /** Hash of the log up to and including the entry. */
   readonly logHash: number | undefined;
   readonly term: Term;
@@ -21,20 +21,20 @@ interface Committed {
   readonly committedInTerm: Term;
 }
 
-interface Steps {
+interface CommitProgress {
   commitIndex: LogIndex;
   configuration: Configuration;
   /** Each advance of a leader's commit index, with the configuration in effect at that step. */
-  readonly decisions: { readonly index: LogIndex; readonly configuration: Configuration }[];
+  readonly commitAdvances: { readonly index: LogIndex; readonly configuration: Configuration }[];
 }
 
 export class CommittedChecker implements RaftChecker {
   private readonly violations: Violations;
   private readonly acknowledgedBy: (nodeId: NodeId) => LogIndex;
   /** Each member's last observation. For a member that is down, it shows what its disk holds. */
-  private readonly lastSeen = new Map<NodeId, Observation>();
+  private readonly lastObservations = new Map<NodeId, Observation>();
   /** Position 0 stands for "before the first entry". */
-  private readonly committed: Committed[] = [{ logHash: 0, term: 0, committedInTerm: 0 }];
+  private readonly committedEntries: CommittedEntry[] = [{ logHash: 0, term: 0, committedInTerm: 0 }];
   /** The state hash after each entry, from the first node that applied it. */
   private readonly stateHashes = new Map<LogIndex, string>();
   /**
@@ -45,7 +45,7 @@ export class CommittedChecker implements RaftChecker {
   /** Nodes whose state was altered by an injected fault and has not been rebuilt yet. */
   private readonly alteredNodes = new Set<NodeId>();
   /** What each node's Raft steps have committed since its last observation. */
-  private readonly steps = new Map<NodeId, Steps>();
+  private readonly commitProgress = new Map<NodeId, CommitProgress>();
   /** The last index at which each node's current state machine was compared. */
   private readonly checkedThrough = new Map<NodeId, LogIndex>();
 
@@ -57,7 +57,7 @@ export class CommittedChecker implements RaftChecker {
 
   /** The last index that any node ever showed as committed. */
   get lastIndex(): LogIndex {
-    return this.committed.length - 1;
+    return this.committedEntries.length - 1;
   }
 
   /**
@@ -65,7 +65,7 @@ export class CommittedChecker implements RaftChecker {
    * entries, except entry 1, which starts every log.
    */
   beginAfter(index: LogIndex, term: Term): void {
-    this.committed[index] = { logHash: 0, term, committedInTerm: term };
+    this.committedEntries[index] = { logHash: 0, term, committedInTerm: term };
   }
 
   /**
@@ -82,15 +82,15 @@ export class CommittedChecker implements RaftChecker {
 
   /** Records the initial state of a new replica. */
   replicaStarted(nodeId: NodeId, { commitIndex, configuration }: RaftView): void {
-    this.steps.set(nodeId, { commitIndex, configuration, decisions: [] });
+    this.commitProgress.set(nodeId, { commitIndex, configuration, commitAdvances: [] });
   }
 
   /** Records the state after a Raft step. */
   onRaftStep(nodeId: NodeId, { role, commitIndex, configuration }: RaftView): void {
-    const before = this.steps.get(nodeId);
+    const before = this.commitProgress.get(nodeId);
     if (before === undefined) return;
     if (role === 'leader' && commitIndex > before.commitIndex)
-      before.decisions.push({ index: commitIndex, configuration: before.configuration });
+      before.commitAdvances.push({ index: commitIndex, configuration: before.configuration });
     before.commitIndex = commitIndex;
     before.configuration = configuration;
   }
@@ -101,7 +101,7 @@ export class CommittedChecker implements RaftChecker {
   }
 
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    this.lastSeen.set(now.nodeId, now);
+    this.lastObservations.set(now.nodeId, now);
     if (before === undefined && isRebuilt(now, earlier)) {
       this.catchUpTargets.set(now.nodeId, this.lastIndex);
       this.alteredNodes.delete(now.nodeId);
@@ -135,7 +135,7 @@ export class CommittedChecker implements RaftChecker {
   }
 
   private checkCommitRule(now: Observation, before: Observation | undefined): void {
-    const decisions = this.steps.get(now.nodeId)?.decisions.splice(0) ?? [
+    const decisions = this.commitProgress.get(now.nodeId)?.commitAdvances.splice(0) ?? [
       { index: now.commitIndex, configuration: now.raft.configuration },
     ];
     if (before === undefined || now.role !== 'leader' || before.role !== 'leader') return;
@@ -160,7 +160,7 @@ export class CommittedChecker implements RaftChecker {
 
   /** Whether the leader's entry at the index is on the disk of that member. */
   private holdsDurably(nodeId: NodeId, leader: Observation, index: LogIndex): boolean {
-    const seen = this.lastSeen.get(nodeId);
+    const seen = this.lastObservations.get(nodeId);
     // A member that crashed right after acknowledging was not observed again. The acknowledgement is verified
     // when it restarts.
     const durableIndex = Math.max(seen?.durableIndex ?? 0, this.acknowledgedBy(nodeId));
@@ -173,12 +173,12 @@ export class CommittedChecker implements RaftChecker {
   private checkCommitted(now: Observation, index: LogIndex): void {
     const logHash = now.log.hashAt(index);
     const term = now.log.termAt(index) ?? 0;
-    const known = this.committed[index];
-    if (index > this.committed.length || (known === undefined && index === now.log.baseIndex)) {
+    const known = this.committedEntries[index];
+    if (index > this.committedEntries.length || (known === undefined && index === now.log.baseIndex)) {
       const message = `the log is compacted through entry ${index}, but only ${this.lastIndex} entries are committed`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
     } else if (known === undefined) {
-      this.committed[index] = { logHash, term, committedInTerm: now.currentTerm };
+      this.committedEntries[index] = { logHash, term, committedInTerm: now.currentTerm };
     } else if (known.logHash !== logHash || known.term !== term) {
       const message = `entry ${index} is committed with term ${term} on this node, but with term ${known.term} on another`;
       this.violations.add('stateMachineSafety', now.nodeId, message);
@@ -189,10 +189,10 @@ export class CommittedChecker implements RaftChecker {
     let index = this.lastIndex;
     // A leader may learn of its election late, so entries that were committed in its own term or a later one
     // may be missing from its log. Skip those entries.
-    while (index > 0 && (this.committed[index]?.committedInTerm ?? 0) >= now.currentTerm) index--;
+    while (index > 0 && (this.committedEntries[index]?.committedInTerm ?? 0) >= now.currentTerm) index--;
     // The log's base entry was already compared when the replica started.
     if (index < now.log.baseIndex) return;
-    if (now.log.hashAt(index) === this.committed[index]?.logHash) return;
+    if (now.log.hashAt(index) === this.committedEntries[index]?.logHash) return;
     const message = `the new leader of term ${now.currentTerm} lacks committed entries up to ${index}`;
     this.violations.add('leaderCompleteness', now.nodeId, message);
   }

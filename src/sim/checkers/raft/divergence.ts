@@ -5,14 +5,14 @@
 import type { RaftView } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-export interface HistoryHolder {
+export interface NamedRaftView {
   readonly name: string;
   /** `undefined` if the node is down or not part of the cluster. */
   readonly raft: RaftView | undefined;
 }
 
 /** Call this after all members have been connected for a while. */
-export function checkOneHistory(members: readonly HistoryHolder[], violations: Violations): void {
+export function checkOneHistory(members: readonly NamedRaftView[], violations: Violations): void {
   for (const [i, { name, raft }] of members.entries()) {
     for (const other of members.slice(i + 1)) {
       if (raft === undefined || other.raft === undefined) continue;

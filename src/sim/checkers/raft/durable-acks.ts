@@ -13,7 +13,7 @@ import type { LogIndex, Term } from '../../../raft/types.js';
 import { isRebuilt, type Observation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-interface NodePromises {
+interface NodeCommitments {
   /** The highest term in any message that the node sent, excluding pre-votes. */
   term: Term;
   /** Its vote in each term. */
@@ -27,7 +27,7 @@ interface NodePromises {
 
 export class DurableAckChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly byNode = new Map<NodeId, NodePromises>();
+  private readonly byNode = new Map<NodeId, NodeCommitments>();
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -105,7 +105,7 @@ export class DurableAckChecker implements RaftChecker {
    * at least that leader's term. The member must not be free to vote in a term in which it may already have
    * voted.
    */
-  private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: NodePromises): void {
+  private checkRebuild({ nodeId, currentTerm, votedFor }: Observation, commitments: NodeCommitments): void {
     if (currentTerm < commitments.followedTerm) {
       const message = `was repaired with term ${currentTerm}, although it had followed the leader of term ${commitments.followedTerm}`;
       this.violations.add('durableVote', nodeId, message);
@@ -117,7 +117,7 @@ export class DurableAckChecker implements RaftChecker {
   }
 
   private acknowledge(
-    commitments: NodePromises,
+    commitments: NodeCommitments,
     matchIndex: LogIndex,
     term: Term,
     node: Observation,
@@ -134,7 +134,7 @@ export class DurableAckChecker implements RaftChecker {
     }
   }
 
-  private checkRestart(now: Observation, commitments: NodePromises, earlier: Observation | undefined): void {
+  private checkRestart(now: Observation, commitments: NodeCommitments, earlier: Observation | undefined): void {
     if (now.currentTerm < commitments.term) {
       const message = `restarted in term ${now.currentTerm} after sending messages in term ${commitments.term}`;
       this.violations.add('durableVote', now.nodeId, message);
@@ -166,12 +166,12 @@ export class DurableAckChecker implements RaftChecker {
     return earlier.log.hashAt(baseIndex) !== now.log.hashAt(baseIndex);
   }
 
-  private setAcknowledged(commitments: NodePromises, index: LogIndex, node: Observation): void {
+  private setAcknowledged(commitments: NodeCommitments, index: LogIndex, node: Observation): void {
     commitments.acknowledgedIndex = index;
     commitments.acknowledgedHash = node.log.hashAt(index);
   }
 
-  private vote(commitments: NodePromises, nodeId: NodeId, term: Term, candidate: NodeId): void {
+  private vote(commitments: NodeCommitments, nodeId: NodeId, term: Term, candidate: NodeId): void {
     const known = commitments.votes.get(term);
     if (known === undefined) commitments.votes.set(term, candidate);
     else if (known !== candidate) {
@@ -184,7 +184,7 @@ export class DurableAckChecker implements RaftChecker {
     this.byNode.delete(nodeId);
   }
 
-  private commitmentsOf(nodeId: NodeId): NodePromises {
+  private commitmentsOf(nodeId: NodeId): NodeCommitments {
     let commitments = this.byNode.get(nodeId);
     if (commitments === undefined) {
       commitments = {

@@ -48,7 +48,7 @@ export class DurableLogChecker {
     if (persist !== undefined) disk.inFlight.push({ sequence: persist.sequence, truncateSuffix, entries });
     if (input.kind !== 'persisted') return;
     while ((disk.inFlight[0]?.sequence ?? Infinity) <= input.sequence) {
-      complete(disk, defined(disk.inFlight.shift(), 'WAL write in flight'));
+      applyWalWrite(disk, defined(disk.inFlight.shift(), 'WAL write in flight'));
     }
     const { durableIndex } = disk.raft;
     if (durableIndex <= disk.baseIndex) return;
@@ -61,7 +61,7 @@ export class DurableLogChecker {
   }
 }
 
-function complete({ terms, baseIndex }: DiskLog, { truncateSuffix, entries }: WalWrite): void {
+function applyWalWrite({ terms, baseIndex }: DiskLog, { truncateSuffix, entries }: WalWrite): void {
   if (truncateSuffix !== undefined) terms.length = Math.min(terms.length, truncateSuffix - baseIndex);
   for (const { index, term } of entries) terms[index - baseIndex] = term;
 }

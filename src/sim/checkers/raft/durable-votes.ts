@@ -14,9 +14,9 @@ interface Vote {
 }
 
 interface NodeVotes {
-  saved: Vote;
+  savedVote: Vote;
   /** The hard states in flight, oldest first; at most one per WAL write. */
-  readonly unsaved: (Vote & { readonly sequence: number })[];
+  readonly unsavedVotes: (Vote & { readonly sequence: number })[];
 }
 
 export class DurableVoteChecker {
@@ -29,7 +29,7 @@ export class DurableVoteChecker {
 
   /** A new replica starts with the vote on its disk. Its predecessor's pending writes are dropped. */
   replicaStarted(nodeId: NodeId, term: Term, votedFor: NodeId | undefined): void {
-    this.votes.set(nodeId, { saved: { term, votedFor }, unsaved: [] });
+    this.votes.set(nodeId, { savedVote: { term, votedFor }, unsavedVotes: [] });
   }
 
   onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
@@ -37,16 +37,16 @@ export class DurableVoteChecker {
     if (votes === undefined) return;
     if (input.kind === 'persisted') {
       for (;;) {
-        const first = votes.unsaved[0];
+        const first = votes.unsavedVotes[0];
         if (first === undefined || first.sequence > input.sequence) break;
-        votes.saved = first;
-        votes.unsaved.shift();
+        votes.savedVote = first;
+        votes.unsavedVotes.shift();
       }
     }
     const { persist, hardState } = output;
     if (persist === undefined || hardState === undefined) return;
     const { currentTerm: term, votedFor } = hardState;
-    votes.unsaved.push({ sequence: persist.sequence, term, votedFor });
+    votes.unsavedVotes.push({ sequence: persist.sequence, term, votedFor });
   }
 
   /** Checks a message sent during an event that ran to completion. */
@@ -57,7 +57,7 @@ export class DurableVoteChecker {
     const isThis = ({ term, votedFor }: Vote): boolean => term === message.term && votedFor === candidate;
     // A vote that is already durable may also be in flight, because the hard state is written again with each
     // later commit index.
-    if (votes === undefined || isThis(votes.saved) || !votes.unsaved.some(isThis)) return;
+    if (votes === undefined || isThis(votes.savedVote) || !votes.unsavedVotes.some(isThis)) return;
     const text = `the vote for ${candidate} in term ${message.term} was sent before it was durable`;
     this.violations.add('durableVote', message.from, text);
   }

@@ -14,9 +14,9 @@ interface SupportedLevels {
 
 export class FormatLevelChecker implements RaftChecker {
   private readonly violations: Violations;
-  private readonly software = new Map<NodeId, SupportedLevels>();
+  private readonly supportedLevels = new Map<NodeId, SupportedLevels>();
   /** The highest level of any state or entry so far. */
-  private highest = 0;
+  private highestSeenLevel = 0;
 
   constructor(violations: Violations) {
     this.violations = violations;
@@ -24,17 +24,17 @@ export class FormatLevelChecker implements RaftChecker {
 
   /** The highest level that any member has in its state or log. */
   get highestLevel(): number {
-    return this.highest;
+    return this.highestSeenLevel;
   }
 
   /** Records that a process started with support for levels up to `formatLevelMax`. */
-  starts(nodeId: NodeId, formatLevelMax: number): void {
-    const newestLevelMax = Math.max(formatLevelMax, this.software.get(nodeId)?.newestLevelMax ?? 0);
-    this.software.set(nodeId, { formatLevelMax, newestLevelMax });
+  processStarted(nodeId: NodeId, formatLevelMax: number): void {
+    const newestLevelMax = Math.max(formatLevelMax, this.supportedLevels.get(nodeId)?.newestLevelMax ?? 0);
+    this.supportedLevels.set(nodeId, { formatLevelMax, newestLevelMax });
   }
 
   observe(now: Observation, before: Observation | undefined, earlier: Observation | undefined): void {
-    const known = this.software.get(now.nodeId);
+    const known = this.supportedLevels.get(now.nodeId);
     if (known === undefined) return;
     this.checkEntries(now, known);
     this.checkState(now, known, before ?? earlier);
@@ -76,10 +76,10 @@ export class FormatLevelChecker implements RaftChecker {
 
   /** When a level first appears, every voter must already have run software that supports it. */
   private checkNewLevel({ nodeId, raft }: Observation, level: number): void {
-    if (level <= this.highest) return;
-    this.highest = level;
+    if (level <= this.highestSeenLevel) return;
+    this.highestSeenLevel = level;
     for (const member of raft.configuration.voters) {
-      const newest = this.software.get(member)?.newestLevelMax ?? 0;
+      const newest = this.supportedLevels.get(member)?.newestLevelMax ?? 0;
       if (newest >= level) continue;
       this.violations.add(
         'formatLevel',

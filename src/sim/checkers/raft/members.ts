@@ -19,18 +19,18 @@ interface IndexedMembers {
 export class MembersChecker implements RaftChecker {
   private readonly violations: Violations;
   /** Every configuration entry seen in any log, by index and term. */
-  private readonly appended = new Map<string, Uint8Array>();
+  private readonly appendedConfigurations = new Map<string, Uint8Array>();
   /** The committed configuration entries, ascending. */
-  private readonly committed: IndexedMembers[] = [];
+  private readonly committedConfigurations: IndexedMembers[] = [];
   private committedThrough: LogIndex = 0;
   /** The latest committed membership; `undefined` if it has not changed since bootstrap. */
-  newest: ClusterMembers | undefined;
+  latestMembers: ClusterMembers | undefined;
   private readonly instanceIds = new Map<NodeId, string>();
   private readonly tokens = new Map<string, NodeId>();
   /** The index of the entry that added each node. */
-  private readonly joined = new Map<NodeId, LogIndex>();
+  private readonly joinIndexes = new Map<NodeId, LogIndex>();
   /** Each node's durable index. */
-  private readonly durable = new Map<NodeId, LogIndex>();
+  private readonly durableIndexes = new Map<NodeId, LogIndex>();
   private readonly promotionsRequested = new Set<NodeId>();
 
   constructor(violations: Violations) {
@@ -39,7 +39,7 @@ export class MembersChecker implements RaftChecker {
 
   /** Whether the node's removal is committed. */
   isRemoved(nodeId: NodeId): boolean {
-    return this.newest?.removed.includes(nodeId) ?? false;
+    return this.latestMembers?.removed.includes(nodeId) ?? false;
   }
 
   /** Records that an operator asked to promote the node immediately. */
@@ -48,11 +48,11 @@ export class MembersChecker implements RaftChecker {
   }
 
   observe(now: Observation): void {
-    this.durable.set(now.nodeId, now.durableIndex);
+    this.durableIndexes.set(now.nodeId, now.durableIndex);
     for (let index = Math.max(2, now.appendedFrom); index <= now.lastIndex; index++) {
       const entry = now.raft.entry(index);
       if (entry?.kind !== 'configuration') continue;
-      this.appended.set(formatEntryId(index, entry.term), entry.payload);
+      this.appendedConfigurations.set(formatEntryId(index, entry.term), entry.payload);
       if (now.role !== 'leader' || entry.term !== now.currentTerm) continue;
       this.checkPromotions(now.nodeId, index, decodeMembers(entry.payload));
       // A leader must commit an entry of its own term before it changes the membership. Otherwise two leaders
@@ -67,16 +67,16 @@ export class MembersChecker implements RaftChecker {
 
   private checkPromotions(leader: NodeId, index: LogIndex, { members }: ClusterMembers): void {
     for (const { nodeId, role } of members) {
-      const joined = this.joined.get(nodeId);
-      if (joined === undefined) this.joined.set(nodeId, index);
+      const joined = this.joinIndexes.get(nodeId);
+      if (joined === undefined) this.joinIndexes.set(nodeId, index);
       else if (
         role === 'joining' &&
         !this.promotionsRequested.has(nodeId) &&
-        (this.durable.get(nodeId) ?? 0) < joined
+        (this.durableIndexes.get(nodeId) ?? 0) < joined
       ) {
         this.add(
           leader,
-          `promotes ${nodeId}, which has entries only up to ${this.durable.get(nodeId) ?? 0} but joined at entry ${joined}`,
+          `promotes ${nodeId}, which has entries only up to ${this.durableIndexes.get(nodeId) ?? 0} but joined at entry ${joined}`,
         );
       }
     }
@@ -90,22 +90,22 @@ export class MembersChecker implements RaftChecker {
       this.add(nodeId, `uses the configuration of entry ${configurationIndex}, but entry ${index} has a newer one`);
     }
     if (configurationIndex <= Math.max(1, baseIndex)) return;
-    if (this.appended.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
+    if (this.appendedConfigurations.has(formatEntryId(configurationIndex, log.termAt(configurationIndex) ?? 0))) return;
     this.add(nodeId, `uses the configuration of entry ${configurationIndex}, which its log does not have`);
   }
 
   /** Called when the first node shows the entry as committed. */
   private commit({ nodeId, log }: Observation, index: LogIndex): void {
     this.committedThrough = index;
-    const payload = this.appended.get(formatEntryId(index, log.termAt(index) ?? 0));
+    const payload = this.appendedConfigurations.get(formatEntryId(index, log.termAt(index) ?? 0));
     if (payload === undefined) return;
     const next = decodeMembers(payload);
-    if (this.newest !== undefined && !isLegalSuccessor(this.newest, next)) {
+    if (this.latestMembers !== undefined && !isLegalSuccessor(this.latestMembers, next)) {
       this.add(nodeId, `entry ${index} changes the voters without a valid joint configuration`);
     }
     this.checkIdentities(nodeId, next);
-    this.committed.push({ index, payload });
-    this.newest = next;
+    this.committedConfigurations.push({ index, payload });
+    this.latestMembers = next;
   }
 
   private checkIdentities(where: NodeId, { members, usedTokens }: ClusterMembers): void {
@@ -129,9 +129,9 @@ export class MembersChecker implements RaftChecker {
     if (stateMachine === undefined || stateMachine.appliedIndex > this.committedThrough) return;
     const { appliedIndex, configuration } = stateMachine;
     // Search from the end, because most nodes have applied the latest configuration.
-    let position = this.committed.length - 1;
-    while (position >= 0 && (this.committed[position] as IndexedMembers).index > appliedIndex) position--;
-    const expected = this.committed[position];
+    let position = this.committedConfigurations.length - 1;
+    while (position >= 0 && (this.committedConfigurations[position] as IndexedMembers).index > appliedIndex) position--;
+    const expected = this.committedConfigurations[position];
     const isSame =
       configuration?.index === expected?.index &&
       (expected === undefined || Buffer.compare(expected.payload, configuration?.payload ?? noBytes) === 0);

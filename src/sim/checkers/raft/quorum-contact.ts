@@ -21,7 +21,7 @@ interface Leadership {
    */
   readonly lastContactMs: Map<NodeId, number>;
   /** The time of the leader's last step, and its timer deadline after that step. */
-  steppedMs: number;
+  lastStepMs: number;
   deadlineMs: number;
   /** How long the leader has been active, not paused, since its timer last fired. */
   awakeMs: number;
@@ -58,7 +58,7 @@ export class QuorumContactChecker {
       this.leaderships.set(nodeId, {
         term: raft.currentTerm,
         lastContactMs: new Map(votersOf(raft).map((voter) => [voter, input.now])),
-        steppedMs: input.now,
+        lastStepMs: input.now,
         deadlineMs: raft.deadlineMs,
         awakeMs: 0,
       });
@@ -73,9 +73,9 @@ export class QuorumContactChecker {
     // Time past the timer's deadline is caused by an overloaded event loop, so it does not count as active
     // time. This also holds if the step is the late timer itself, which postpones the quorum check to the
     // next timer.
-    const waitedMs = Math.min(input.now, known.deadlineMs) - known.steppedMs;
+    const waitedMs = Math.min(input.now, known.deadlineMs) - known.lastStepMs;
     known.awakeMs += Math.max(0, Math.min(waitedMs, idleMsMax));
-    known.steppedMs = input.now;
+    known.lastStepMs = input.now;
     known.deadlineMs = raft.deadlineMs;
     if (input.kind === 'timeout' && input.isLate !== true) {
       known.awakeMs = 0;

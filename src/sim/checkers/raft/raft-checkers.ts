@@ -24,11 +24,11 @@ import { VoteCountChecker } from './vote-count.js';
 interface WatchedNode {
   readonly incarnation: number;
   readonly log: LogMirror;
-  last: Observation | undefined;
+  lastObservation: Observation | undefined;
   lastTerm: number | undefined;
   stateIndex: number;
   /** The last observation of the incarnation before. */
-  readonly earlier: Observation | undefined;
+  readonly preRestartObservation: Observation | undefined;
 }
 
 /** The configured limits that Raft must respect. */
@@ -50,7 +50,7 @@ export class RaftCheckers {
   private readonly readIndexes: ReadIndexChecker;
   private readonly quorumContacts: QuorumContactChecker;
   private readonly checkers: readonly RaftChecker[];
-  private readonly watched = new Map<NodeId, WatchedNode>();
+  private readonly watchedNodes = new Map<NodeId, WatchedNode>();
   private readonly repairsBegun = new Map<NodeId, number>();
 
   constructor(violations: Violations, limits: CheckedLimits) {
@@ -95,7 +95,7 @@ export class RaftCheckers {
     stateMachine: StateMachineView | undefined,
   ): { readonly now: Observation; readonly before: Observation | undefined } | undefined {
     const watched = this.watch(nodeId, incarnation, raft);
-    if (watched.last !== undefined && isUnchanged(watched, raft, stateMachine)) return undefined;
+    if (watched.lastObservation !== undefined && isUnchanged(watched, raft, stateMachine)) return undefined;
     const { truncatedFrom, appendedFrom } = watched.log.update(raft, (index, term) => this.logs.hashOf(index, term));
     // Built field by field: this runs several times per entry, and spreading costs five times as much.
     const now: Observation = {
@@ -119,12 +119,12 @@ export class RaftCheckers {
       stateMachine,
       raft,
     };
-    const before = watched.last;
-    watched.last = now;
+    const before = watched.lastObservation;
+    watched.lastObservation = now;
     watched.lastTerm = raft.termAt(raft.lastIndex);
     watched.stateIndex = stateMachine?.appliedIndex ?? 0;
     for (const checker of this.checkers)
-      checker.observe(now, before, before === undefined ? watched.earlier : undefined);
+      checker.observe(now, before, before === undefined ? watched.preRestartObservation : undefined);
     return { now, before };
   }
 
@@ -133,7 +133,7 @@ export class RaftCheckers {
    * crashed during the event that produced the message, so that state is from before the event.
    */
   sent(message: Message, isCutShort = false): void {
-    const node = this.watched.get(message.from)?.last;
+    const node = this.watchedNodes.get(message.from)?.lastObservation;
     if (node !== undefined) this.durableAcks.sent(message, node, isCutShort);
     if (!isCutShort) this.durableVotes.sent(message);
   }
@@ -167,30 +167,30 @@ export class RaftCheckers {
    * Discards the node's votes and acknowledgements after an injected disk rollback, which it cannot detect.
    */
   forget(nodeId: NodeId): void {
-    this.watched.delete(nodeId);
+    this.watchedNodes.delete(nodeId);
     this.durableAcks.forget(nodeId);
     this.committed.forget(nodeId);
   }
 
   private watch(nodeId: NodeId, incarnation: number, { baseIndex, baseTerm }: RaftView): WatchedNode {
-    const known = this.watched.get(nodeId);
+    const known = this.watchedNodes.get(nodeId);
     if (known?.incarnation === incarnation) return known;
     const baseHash = baseIndex === 0 ? 0 : this.logs.hashOf(baseIndex, baseTerm);
     const fresh: WatchedNode = {
       incarnation,
       log: new LogMirror(baseIndex, baseTerm, baseHash),
-      last: undefined,
+      lastObservation: undefined,
       lastTerm: 0,
       stateIndex: 0,
-      earlier: known?.last ?? known?.earlier,
+      preRestartObservation: known?.lastObservation ?? known?.preRestartObservation,
     };
-    this.watched.set(nodeId, fresh);
+    this.watchedNodes.set(nodeId, fresh);
     return fresh;
   }
 }
 
 function isUnchanged(watched: WatchedNode, raft: RaftView, stateMachine: StateMachineView | undefined): boolean {
-  const last = watched.last as Observation;
+  const last = watched.lastObservation as Observation;
   return (
     last.role === raft.role &&
     last.currentTerm === raft.currentTerm &&

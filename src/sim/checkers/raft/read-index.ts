@@ -15,7 +15,7 @@ export class ReadIndexChecker {
    * For each pending read, by node and request id, the global commit index when it was requested. Bounded by
    * `readsMax`.
    */
-  private readonly pending = new Map<NodeId, Map<number, LogIndex>>();
+  private readonly pendingReads = new Map<NodeId, Map<number, LogIndex>>();
 
   /** `committedIndex`: the last index that any node ever showed as committed. */
   constructor(violations: Violations, committedIndex: () => LogIndex) {
@@ -24,11 +24,11 @@ export class ReadIndexChecker {
   }
 
   replicaStarted(nodeId: NodeId): void {
-    this.pending.set(nodeId, new Map());
+    this.pendingReads.set(nodeId, new Map());
   }
 
   onRaftStep(nodeId: NodeId, input: Input, output: Output): void {
-    const pending = this.pending.get(nodeId);
+    const pending = this.pendingReads.get(nodeId);
     if (pending === undefined) return;
     if (input.kind === 'readIndex') pending.set(input.requestId, this.committedIndex());
     for (const { requestId, readIndex } of output.reads) {

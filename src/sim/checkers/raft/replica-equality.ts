@@ -107,8 +107,8 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
     byKey.set(key, value);
     const kind = recordKindOf(key);
     if (kind === undefined) return `the record ${JSON.stringify(key)} has an unknown kind`;
-    if (kind.inSnapshot === 'derived') heads++;
-    if (kind.inSnapshot === 'table') tables.add(...hashTableRecord(key, value));
+    if (kind.snapshotRole === 'derived') heads++;
+    if (kind.snapshotRole === 'table') tables.add(...hashTableRecord(key, value));
     const position = parseHistoryKey(key);
     if (position === undefined) continue;
     const version = decodeVersion(value, undefined, position.revision, position.sub);
@@ -139,10 +139,10 @@ function findInconsistency(records: readonly StoreRecord[]): string | undefined 
   }
   if (heads !== newest.size) return `the store has ${heads} current records for ${newest.size} keys`;
   const found = hashHex(content.high, content.low);
-  const expected = hashHex(applied.contentHigh, applied.contentLow);
+  const expected = hashHex(applied.contentHashHigh, applied.contentHashLow);
   if (found !== expected) return `the store's content hash is ${expected}, but its records hash to ${found}`;
   const tablesFound = hashHex(tables.high, tables.low);
-  const tablesExpected = hashHex(applied.tablesHigh, applied.tablesLow);
+  const tablesExpected = hashHex(applied.tablesHashHigh, applied.tablesHashLow);
   if (tablesFound === tablesExpected) return undefined;
   return `the store's table hash is ${tablesExpected}, but its table records hash to ${tablesFound}`;
 }

@@ -50,5 +50,5 @@ export function retainedRecords(records: readonly StoreRecord[]): StoreRecord[] 
 }
 
 function isLocal({ key }: StoreRecord): boolean {
-  return recordKindOf(key)?.inSnapshot === 'local';
+  return recordKindOf(key)?.snapshotRole === 'local';
 }

@@ -8,7 +8,7 @@ import type { Term } from '../../../raft/types.js';
 import { isMajority, type Observation, type RaftChecker } from './node-view.js';
 import type { Violations } from '../violations.js';
 
-interface Granted {
+interface GrantedVotes {
   term: Term;
   readonly voters: Set<NodeId>;
 }
@@ -16,20 +16,20 @@ interface Granted {
 export class VoteCountChecker implements RaftChecker {
   private readonly violations: Violations;
   /** The votes that each replica has received, for the latest term in which it received any. */
-  private readonly granted = new Map<NodeId, Granted>();
+  private readonly grantedVotes = new Map<NodeId, GrantedVotes>();
 
   constructor(violations: Violations) {
     this.violations = violations;
   }
 
   replicaStarted(nodeId: NodeId): void {
-    this.granted.set(nodeId, { term: 0, voters: new Set() });
+    this.grantedVotes.set(nodeId, { term: 0, voters: new Set() });
   }
 
   onRaftStep(nodeId: NodeId, input: Input): void {
     if (input.kind !== 'message' || input.message.kind !== 'requestVoteResult') return;
     const { voteGranted, term, from } = input.message;
-    const granted = this.granted.get(nodeId);
+    const granted = this.grantedVotes.get(nodeId);
     if (!voteGranted || granted === undefined || term < granted.term) return;
     if (term > granted.term) granted.voters.clear();
     granted.term = term;
@@ -38,7 +38,7 @@ export class VoteCountChecker implements RaftChecker {
 
   observe(now: Observation, before: Observation | undefined): void {
     const tookOver = before?.role !== 'leader' || before.currentTerm !== now.currentTerm;
-    const granted = this.granted.get(now.nodeId);
+    const granted = this.grantedVotes.get(now.nodeId);
     if (now.role !== 'leader' || !tookOver || granted === undefined) return;
     const voters = new Set(granted.term === now.currentTerm ? granted.voters : []).add(now.nodeId);
     if (isMajority(now.raft.configuration, (nodeId) => voters.has(nodeId))) return;

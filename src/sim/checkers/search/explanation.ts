@@ -2,13 +2,13 @@
 // specific explanations; other counterexamples are small enough to check by hand.
 
 import { quote } from '../../history/file.js';
-import { absent, noValue, type RegisterOperation } from '../clients/register-model.js';
+import { absentValue, noValue, type RegisterOperation } from '../clients/register-model.js';
 import type { Evidence } from './smallest-violation.js';
 
 /** `evidence` is a non-linearizable subset of the register's operations, sorted by call time. */
 export function explainViolation(evidence: readonly Evidence[], operations: readonly RegisterOperation[]): string {
   const readers = evidence.filter(({ expectedValue }) => expectedValue !== noValue);
-  const writers = evidence.filter(({ writes }) => writes !== noValue);
+  const writers = evidence.filter(({ writtenValue }) => writtenValue !== noValue);
   return (
     explainNeverWritten(readers, operations) ??
     explainTwoSwaps(readers) ??
@@ -24,7 +24,7 @@ function explainNeverWritten(
   operations: readonly RegisterOperation[],
 ): string | undefined {
   for (const reader of readers) {
-    if (reader.expectedValue === absent) continue;
+    if (reader.expectedValue === absentValue) continue;
     if (writersOf(reader.expectedValue, operations).some(({ call }) => call <= reader.ret)) continue;
     return `${describeRead(reader)}, but no write of that value had started before it returned`;
   }
@@ -36,7 +36,7 @@ function explainTwoSwaps(readers: readonly Evidence[]): string | undefined {
   const [first, second] = readers;
   if (readers.length !== 2 || first === undefined || second === undefined) return undefined;
   const bothReplace =
-    first.writes !== noValue && second.writes !== noValue && first.expectedValue === second.expectedValue;
+    first.writtenValue !== noValue && second.writtenValue !== noValue && first.expectedValue === second.expectedValue;
   if (!bothReplace) return undefined;
   const once = 'but the earlier operation had replaced that value, and no write can have restored it in between';
   return `${describeRead(first)}, and ${describeRead(second)}, ${once}`;
@@ -52,7 +52,7 @@ function explainStaleRead(
     const own = writersOf(reader.expectedValue, operations).filter(({ call }) => call <= reader.ret);
     for (const overwrite of writers) {
       const isBetween =
-        overwrite.writes !== reader.expectedValue && isAfter(reader, overwrite) && !overwrite.isOptional;
+        overwrite.writtenValue !== reader.expectedValue && isAfter(reader, overwrite) && !overwrite.isOptional;
       if (!isBetween || !own.every((writer) => isAfter(overwrite, writer))) continue;
       const before = own.length === 0 ? 'no delete had started by then' : `${describeNewest(own)} had returned before`;
       return `${describeRead(reader)}, but ${describeWrite(overwrite)} had been acknowledged before it was called, and ${before} that write was called: the value it read had been overwritten`;
@@ -80,7 +80,7 @@ function explainBackInTime(readers: readonly Evidence[], writers: readonly Evide
 /** Reads saw A, then B, then A again, although A was written only once. */
 function explainSeenAgain(readers: readonly Evidence[], writers: readonly Evidence[]): string | undefined {
   for (const again of readers) {
-    if (writersOf(again.expectedValue, writers).length + (again.expectedValue === absent ? 1 : 0) > 1) continue;
+    if (writersOf(again.expectedValue, writers).length + (again.expectedValue === absentValue ? 1 : 0) > 1) continue;
     for (const between of readers) {
       if (between.expectedValue === again.expectedValue || !isAfter(again, between)) continue;
       const first = readers.find(
@@ -98,7 +98,7 @@ function isAfter(later: { readonly call: number }, earlier: { readonly ret: numb
 }
 
 function writersOf(value: number, operations: readonly RegisterOperation[]): RegisterOperation[] {
-  return operations.filter(({ writes }) => writes === value);
+  return operations.filter(({ writtenValue }) => writtenValue === value);
 }
 
 /** Lists the two newest operations, which are the most relevant. */

@@ -10,7 +10,7 @@
 // The search is bounded by steps and configurations, never by time alone. Source: J. M. Wing, C. Gong,
 // "Testing and Verifying Concurrent Objects" (1993); G. Lowe, "Testing for Linearizability" (2017).
 
-import { absent, noValue, type OptionalClass, type PrunedRegister } from '../clients/register-model.js';
+import { absentValue, noValue, type OptionalClass, type PrunedRegister } from '../clients/register-model.js';
 import type { SearchBudget } from './search-budget.js';
 import { VisitedConfigurations } from './visited-configurations.js';
 
@@ -47,82 +47,84 @@ type OptionalMode = 'once' | 'repeatable';
 class Search {
   private readonly register: PrunedRegister;
   private readonly budget: SearchBudget;
-  private readonly optionals: OptionalMode;
-  private readonly count: number;
-  private readonly needs: Int32Array;
-  private readonly writes: Int32Array;
+  private readonly optionalMode: OptionalMode;
+  private readonly operationCount: number;
+  private readonly expectedValues: Int32Array;
+  private readonly writtenValues: Int32Array;
   private readonly next: Int32Array;
   private readonly previous: Int32Array;
   /**
-   * Per value, the number of listed operations that need it. `writers` counts listed and unused optional
+   * Per value, the number of listed operations that need it. `writerCounts` counts listed and unused optional
    * writes.
    */
-  private readonly needed: Int32Array;
+  private readonly readerCounts: Int32Array;
   /** By value: 1 if optional operations need it. */
   private readonly neededByOptional: Uint8Array;
-  private readonly writers: Int32Array;
+  private readonly writerCounts: Int32Array;
   /**
-   * The number of uses of each optional class, a group of interchangeable optional operations. `repeats`
+   * The number of uses of each optional class, a group of interchangeable optional operations. `repeatCount`
    * counts uses beyond the available operations.
    */
-  private readonly used: number[];
-  private repeats = 0;
+  private readonly usedCounts: number[];
+  private repeatCount = 0;
   /** Operations lifted, in order. */
-  private readonly linearized: number[] = [];
-  private value = absent;
+  private readonly linearizedIndexes: number[] = [];
+  private value = absentValue;
   /** The highest index, in call order, of a lifted operation; -1 if none. */
-  private highest = -1;
+  private highestIndex = -1;
   private readonly frames: Frame[] = [];
   private readonly visited: VisitedConfigurations;
   /** The deepest point reached: the number of linearized operations, the value, and the next return time. */
-  private furthest = -1;
-  private furthestValue = absent;
+  private furthestDepth = -1;
+  private furthestValue = absentValue;
   private furthestReturn = 0;
 
   constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalMode) {
-    const { definite, optional, unreadValue } = register;
+    const { definiteOperations, optionalClasses, unreadValue } = register;
     this.register = register;
     this.budget = budget;
-    this.optionals = optionals;
-    this.count = definite.length;
-    this.needs = Int32Array.from(definite, ({ expectedValue }) => expectedValue);
-    this.writes = Int32Array.from(definite, ({ writes }) => writes);
-    this.needed = new Int32Array(unreadValue + 1);
-    this.writers = new Int32Array(unreadValue + 1);
-    for (const { expectedValue, writes } of definite) {
-      if (expectedValue !== noValue) addToCount(this.needed, expectedValue, 1);
-      if (writes !== noValue) addToCount(this.writers, writes, 1);
+    this.optionalMode = optionals;
+    this.operationCount = definiteOperations.length;
+    this.expectedValues = Int32Array.from(definiteOperations, ({ expectedValue }) => expectedValue);
+    this.writtenValues = Int32Array.from(definiteOperations, ({ writtenValue }) => writtenValue);
+    this.readerCounts = new Int32Array(unreadValue + 1);
+    this.writerCounts = new Int32Array(unreadValue + 1);
+    for (const { expectedValue, writtenValue } of definiteOperations) {
+      if (expectedValue !== noValue) addToCount(this.readerCounts, expectedValue, 1);
+      if (writtenValue !== noValue) addToCount(this.writerCounts, writtenValue, 1);
     }
     this.neededByOptional = new Uint8Array(unreadValue + 1);
-    for (const { expectedValue, writes, calls } of optional) {
-      addToCount(this.writers, writes, calls.length);
+    for (const { expectedValue, writtenValue, callTimes } of optionalClasses) {
+      addToCount(this.writerCounts, writtenValue, callTimes.length);
       if (expectedValue !== noValue) this.neededByOptional[expectedValue] = 1;
     }
-    this.used = optional.map(() => 0);
-    this.visited = new VisitedConfigurations(budget, Math.max(this.count, unreadValue) >= 0xffff);
-    this.next = new Int32Array(2 * this.count + 1);
-    this.previous = new Int32Array(2 * this.count + 1);
+    this.usedCounts = optionalClasses.map(() => 0);
+    this.visited = new VisitedConfigurations(budget, Math.max(this.operationCount, unreadValue) >= 0xffff);
+    this.next = new Int32Array(2 * this.operationCount + 1);
+    this.previous = new Int32Array(2 * this.operationCount + 1);
     this.linkByTime();
   }
 
   run(): SearchResult | { readonly kind: 'repeats' } {
     this.pushFrame(0, -1, false);
     for (;;) {
-      const isNew = this.arrive();
-      if (this.next[0] === 0) return { kind: this.repeats > 0 ? 'repeats' : 'linearizable' };
+      const isNew = this.completeFrame();
+      if (this.next[0] === 0) return { kind: this.repeatCount > 0 ? 'repeats' : 'linearizable' };
       if (!isNew) this.backtrack();
       while (!this.advance()) {
         if (this.frames.length === 1) return { kind: 'violation', until: this.stuckUntil() };
         this.backtrack();
       }
-      const reason = this.budget.exhausted;
+      const reason = this.budget.exhaustionReason;
       if (reason !== undefined) return { kind: 'undecided', reason };
     }
   }
 
   private linkByTime(): void {
-    const { definite } = this.register;
-    const returns = Array.from(definite.keys()).sort((a, b) => this.returnNode(a) - this.returnNode(b) || a - b);
+    const { definiteOperations } = this.register;
+    const returns = Array.from(definiteOperations.keys()).sort(
+      (a, b) => this.returnNode(a) - this.returnNode(b) || a - b,
+    );
     let last = 0;
     let nextReturn = 0;
     const link = (node: number): void => {
@@ -134,10 +136,10 @@ class Search {
       for (; nextReturn < returns.length; nextReturn++) {
         const operation = returns[nextReturn] ?? 0;
         if (this.returnNode(operation) >= time) return;
-        link(operation + 1 + this.count);
+        link(operation + 1 + this.operationCount);
       }
     };
-    for (const [i, { call }] of definite.entries()) {
+    for (const [i, { call }] of definiteOperations.entries()) {
       linkReturnsBefore(call);
       link(i + 1);
     }
@@ -147,7 +149,7 @@ class Search {
   }
 
   private returnNode(operation: number): number {
-    return this.register.definite[operation]?.ret ?? Infinity;
+    return this.register.definiteOperations[operation]?.ret ?? Infinity;
   }
 
   /**
@@ -155,32 +157,34 @@ class Search {
    * early is safe: it changes no value and only unblocks other operations. Returns whether the configuration
    * is new.
    */
-  private arrive(): boolean {
+  private completeFrame(): boolean {
     const frame = this.topFrame();
-    const liftedBefore = this.linearized.length;
+    const liftedBefore = this.linearizedIndexes.length;
     this.linearizeWhere(this.value, noValue, -1);
-    frame.isUnseen = frame.optionalClass >= 0 && this.linearized.length === liftedBefore;
-    frame.highest = this.highest;
+    frame.isUnseen = frame.optionalClass >= 0 && this.linearizedIndexes.length === liftedBefore;
+    frame.highestIndex = this.highestIndex;
     frame.cursor = this.nodeAfter(0);
     const pending: number[] = [];
     let node = frame.cursor;
-    for (; node !== 0 && node <= this.count; node = this.nodeAfter(node)) {
-      if (node <= this.highest) pending.push(node);
+    for (; node !== 0 && node <= this.operationCount; node = this.nodeAfter(node)) {
+      if (node <= this.highestIndex) pending.push(node);
     }
-    if (this.linearized.length > this.furthest) {
-      this.furthest = this.linearized.length;
+    if (this.linearizedIndexes.length > this.furthestDepth) {
+      this.furthestDepth = this.linearizedIndexes.length;
       this.furthestValue = this.value;
-      this.furthestReturn = this.returnNode(node - 1 - this.count);
+      this.furthestReturn = this.returnNode(node - 1 - this.operationCount);
     }
-    const used = this.optionals === 'once' ? this.used : [];
+    const used = this.optionalMode === 'once' ? this.usedCounts : [];
     this.budget.step(used.length);
-    return this.visited.add(this.value, this.highest, pending, used);
+    return this.visited.add(this.value, this.highestIndex, pending, used);
   }
 
   /** The search was blocked either by the next return, or by a later read of the current value. */
   private stuckUntil(): number {
-    if (this.furthestValue === absent) return this.furthestReturn;
-    const readers = this.register.definite.filter(({ expectedValue }) => expectedValue === this.furthestValue);
+    if (this.furthestValue === absentValue) return this.furthestReturn;
+    const readers = this.register.definiteOperations.filter(
+      ({ expectedValue }) => expectedValue === this.furthestValue,
+    );
     return readers.reduce((latest, { ret }) => Math.max(latest, ret), this.furthestReturn);
   }
 
@@ -188,27 +192,27 @@ class Search {
   private advance(): boolean {
     const frame = this.topFrame();
     let node = frame.cursor;
-    for (; node !== 0 && node <= this.count; node = this.nodeAfter(node)) {
+    for (; node !== 0 && node <= this.operationCount; node = this.nodeAfter(node)) {
       const operation = node - 1;
-      const needs = this.needs[operation] ?? 0;
+      const needs = this.expectedValues[operation] ?? 0;
       if (frame.isUnseen && needs === noValue) continue;
-      if (!this.canChoose(needs, this.writes[operation] ?? 0, 1)) continue;
+      if (!this.canChoose(needs, this.writtenValues[operation] ?? 0, 1)) continue;
       frame.cursor = this.nodeAfter(node);
       this.choose(operation);
       return true;
     }
     frame.cursor = node;
-    const first = node - 1 - this.count;
-    const { optional } = this.register;
-    while (frame.choice < optional.length) {
+    const first = node - 1 - this.operationCount;
+    const { optionalClasses } = this.register;
+    while (frame.choice < optionalClasses.length) {
       this.budget.step();
       const i = frame.choice++;
-      const { expectedValue, writes, calls } = optional[i] as OptionalClass;
-      const isThere = (calls[this.used[i] ?? 0] ?? Infinity) <= this.returnNode(first);
-      const mayRepeat = this.optionals === 'repeatable' && (calls[0] ?? Infinity) <= this.returnNode(first);
-      if (!(isThere || mayRepeat) || !this.isUseful(writes)) continue;
-      if ((frame.isUnseen && expectedValue === noValue) || !this.canChoose(expectedValue, writes, 0)) continue;
-      this.chooseOptional(i, expectedValue, writes, !isThere);
+      const { expectedValue, writtenValue, callTimes } = optionalClasses[i] as OptionalClass;
+      const isThere = (callTimes[this.usedCounts[i] ?? 0] ?? Infinity) <= this.returnNode(first);
+      const mayRepeat = this.optionalMode === 'repeatable' && (callTimes[0] ?? Infinity) <= this.returnNode(first);
+      if (!(isThere || mayRepeat) || !this.isUseful(writtenValue)) continue;
+      if ((frame.isUnseen && expectedValue === noValue) || !this.canChoose(expectedValue, writtenValue, 0)) continue;
+      this.chooseOptional(i, expectedValue, writtenValue, !isThere);
       return true;
     }
     return false;
@@ -217,31 +221,31 @@ class Search {
   /** Whether a remaining operation, definite or optional, needs the value of an optional write. */
   private isUseful(writes: number): boolean {
     if (writes === this.value) return false;
-    return this.needed[writes] !== 0 || this.neededByOptional[writes] !== 0;
+    return this.readerCounts[writes] !== 0 || this.neededByOptional[writes] !== 0;
   }
 
   /**
    * Whether an operation that requires `needs` and writes `writes` may be linearized next. `own` is 1 for an
-   * operation in the linked list, because such an operation is itself counted in `needed`.
+   * operation in the linked list, because such an operation is itself counted in `readerCounts`.
    */
   private canChoose(needs: number, writes: number, own: 0 | 1): boolean {
     if (needs !== noValue && needs !== this.value) return false;
     if (writes === noValue) return false;
     if (writes === this.value) return true;
-    const others = (this.needed[this.value] ?? 0) - (needs === noValue ? 0 : own);
-    return others === 0 || (this.writers[this.value] ?? 0) > 0;
+    const others = (this.readerCounts[this.value] ?? 0) - (needs === noValue ? 0 : own);
+    return others === 0 || (this.writerCounts[this.value] ?? 0) > 0;
   }
 
   private choose(operation: number): void {
-    const linearizedCount = this.linearized.length;
-    if (this.needs[operation] === noValue) this.linearizeUnreadWrites(operation);
+    const linearizedCount = this.linearizedIndexes.length;
+    if (this.expectedValues[operation] === noValue) this.linearizeUnreadWrites(operation);
     this.linearize(operation);
-    this.value = this.writes[operation] ?? 0;
+    this.value = this.writtenValues[operation] ?? 0;
     this.pushFrame(linearizedCount, -1, false);
   }
 
   private chooseOptional(i: number, needs: number, writes: number, isRepeat: boolean): void {
-    const linearizedCount = this.linearized.length;
+    const linearizedCount = this.linearizedIndexes.length;
     if (needs === noValue) this.linearizeUnreadWrites(-1);
     this.value = writes;
     this.pushFrame(linearizedCount, i, isRepeat);
@@ -249,9 +253,10 @@ class Search {
   }
 
   private countOptional(i: number, by: 1 | -1): void {
-    if (this.topFrame().isRepeat) this.repeats += by;
-    addToCount(this.used, i, by);
-    if (this.optionals === 'once') addToCount(this.writers, this.register.optional[i]?.writes ?? 0, -by);
+    if (this.topFrame().isRepeat) this.repeatCount += by;
+    addToCount(this.usedCounts, i, by);
+    if (this.optionalMode === 'once')
+      addToCount(this.writerCounts, this.register.optionalClasses[i]?.writtenValue ?? 0, -by);
   }
 
   /**
@@ -267,9 +272,9 @@ class Search {
     let before = 0;
     for (;;) {
       const node = this.nodeAfter(before);
-      if (node === 0 || node > this.count) return;
+      if (node === 0 || node > this.operationCount) return;
       const operation = node - 1;
-      const isOne = this.needs[operation] === needs && this.writes[operation] === writes;
+      const isOne = this.expectedValues[operation] === needs && this.writtenValues[operation] === writes;
       // A lifted node's links are stale, so continue from its predecessor.
       if (isOne && operation !== except) this.linearize(operation);
       else before = node;
@@ -277,10 +282,10 @@ class Search {
   }
 
   private pushFrame(linearizedCount: number, optionalClass: number, isRepeat: boolean): void {
-    const { value, highest } = this;
+    const { value, highestIndex } = this;
     this.frames.push({
       value,
-      highest,
+      highestIndex,
       linearizedCount,
       optionalClass,
       isRepeat,
@@ -293,12 +298,12 @@ class Search {
   /** Undoes the top frame. */
   private backtrack(): void {
     const { linearizedCount, optionalClass } = this.topFrame();
-    while (this.linearized.length > linearizedCount) this.undoLinearize(this.linearized.pop() ?? 0);
+    while (this.linearizedIndexes.length > linearizedCount) this.undoLinearize(this.linearizedIndexes.pop() ?? 0);
     if (optionalClass >= 0) this.countOptional(optionalClass, -1);
     this.frames.pop();
-    const { value, highest } = this.topFrame();
+    const { value, highestIndex } = this.topFrame();
     this.value = value;
-    this.highest = highest;
+    this.highestIndex = highestIndex;
   }
 
   private topFrame(): Frame {
@@ -312,23 +317,23 @@ class Search {
 
   private linearize(operation: number): void {
     this.unlink(operation + 1);
-    this.unlink(operation + 1 + this.count);
-    this.linearized.push(operation);
+    this.unlink(operation + 1 + this.operationCount);
+    this.linearizedIndexes.push(operation);
     this.adjustCounts(operation, -1);
-    if (operation > this.highest) this.highest = operation;
+    if (operation > this.highestIndex) this.highestIndex = operation;
   }
 
   private undoLinearize(operation: number): void {
     this.adjustCounts(operation, 1);
-    this.relink(operation + 1 + this.count);
+    this.relink(operation + 1 + this.operationCount);
     this.relink(operation + 1);
   }
 
   private adjustCounts(operation: number, by: number): void {
-    const needs = this.needs[operation] ?? noValue;
-    const writes = this.writes[operation] ?? noValue;
-    if (needs !== noValue) addToCount(this.needed, needs, by);
-    if (writes !== noValue) addToCount(this.writers, writes, by);
+    const needs = this.expectedValues[operation] ?? noValue;
+    const writes = this.writtenValues[operation] ?? noValue;
+    if (needs !== noValue) addToCount(this.readerCounts, needs, by);
+    if (writes !== noValue) addToCount(this.writerCounts, writes, by);
   }
 
   private unlink(node: number): void {
@@ -346,7 +351,7 @@ class Search {
 /** One configuration on the search path. `cursor` and `choice` record which choices have been tried. */
 interface Frame {
   readonly value: number;
-  highest: number;
+  highestIndex: number;
   /** The trail's length before the choice that led here. */
   readonly linearizedCount: number;
   /** The optional class chosen to get here, or -1. */

@@ -28,7 +28,7 @@ export class SearchBudget {
   private stepsLeft: number;
   private configurationsLeft: number;
   private nextClockCheck: number;
-  private isLate = false;
+  private isPastDeadline = false;
 
   constructor(limits: SearchLimits = {}) {
     this.limits = limits;
@@ -39,16 +39,16 @@ export class SearchBudget {
   }
 
   /** The reason to give up; `undefined` while budget remains. */
-  get exhausted(): string | undefined {
+  get exhaustionReason(): string | undefined {
     if (this.stepsLeft <= 0) return `gave up after ${this.limits.stepsMax ?? stepsMaxDefault} steps`;
     if (this.configurationsLeft <= 0) {
       return `gave up after ${this.limits.configurationsMax ?? configurationsMaxDefault} configurations`;
     }
     if (this.stepsLeft < this.nextClockCheck) {
       this.nextClockCheck = this.stepsLeft - stepsPerClockCheck;
-      this.isLate ||= (this.limits.nowMs?.() ?? 0) > this.deadlineMs;
+      this.isPastDeadline ||= (this.limits.nowMs?.() ?? 0) > this.deadlineMs;
     }
-    return this.isLate ? `gave up after ${this.limits.budgetMs} ms` : undefined;
+    return this.isPastDeadline ? `gave up after ${this.limits.budgetMs} ms` : undefined;
   }
 
   step(count = 1): void {
@@ -56,7 +56,7 @@ export class SearchBudget {
   }
 
   /** Charges for a stored configuration of the given size. */
-  remember(bytes: number): void {
+  chargeConfiguration(bytes: number): void {
     this.configurationsLeft -= Math.ceil(bytes / bytesPerConfiguration);
   }
 

@@ -36,39 +36,39 @@ class Reduction {
   private readonly budget: SearchBudget;
   private readonly writersOf = new Map<number, Writers>();
   /** The smallest set of sides proven non-linearizable so far, ascending. */
-  private kept: readonly OperationHalf[];
+  private keptHalves: readonly OperationHalf[];
 
   constructor({ operations, valueCount }: Register, budget: SearchBudget) {
     this.operations = operations;
     this.valueCount = valueCount;
     this.budget = budget;
     const sides: OperationHalf[] = [];
-    for (const [i, { expectedValue, writes }] of operations.entries()) {
+    for (const [i, { expectedValue, writtenValue }] of operations.entries()) {
       if (expectedValue !== noValue) sides.push(2 * i);
-      if (writes === noValue) continue;
+      if (writtenValue === noValue) continue;
       sides.push(2 * i + 1);
-      const writers = this.writersOf.get(writes) ?? new Writers();
-      this.writersOf.set(writes, writers);
+      const writers = this.writersOf.get(writtenValue) ?? new Writers();
+      this.writersOf.set(writtenValue, writers);
       writers.add(i, operations[i] as RegisterOperation);
     }
-    this.kept = sides;
+    this.keptHalves = sides;
   }
 
   run(until: number): readonly Evidence[] {
     this.shorten(until);
-    let size = Math.ceil(this.kept.length / 2);
-    while (size >= 1 && this.budget.exhausted === undefined) {
-      const lengthBefore = this.kept.length;
-      for (let end = this.kept.length; end > 0; end -= size) {
-        end = Math.min(end, this.kept.length);
+    let size = Math.ceil(this.keptHalves.length / 2);
+    while (size >= 1 && this.budget.exhaustionReason === undefined) {
+      const lengthBefore = this.keptHalves.length;
+      for (let end = this.keptHalves.length; end > 0; end -= size) {
+        end = Math.min(end, this.keptHalves.length);
         const start = Math.max(0, end - size);
-        this.tryPart([...this.kept.slice(0, start), ...this.kept.slice(end)]);
+        this.tryPart([...this.keptHalves.slice(0, start), ...this.keptHalves.slice(end)]);
       }
       // At size 1, repeat until no side can be removed.
       if (size > 1) size = Math.ceil(size / 2);
-      else if (this.kept.length === lengthBefore) break;
+      else if (this.keptHalves.length === lengthBefore) break;
     }
-    return collectEvidence(this.operations, this.kept);
+    return collectEvidence(this.operations, this.keptHalves);
   }
 
   /**
@@ -76,7 +76,7 @@ class Reduction {
    * short histories are cheaper to search.
    */
   private shorten(until: number): void {
-    const all = this.kept;
+    const all = this.keptHalves;
     const later = all.findIndex((side) => (this.operations[side >>> 1]?.call ?? 0) > until);
     const index = later < 0 ? all.length : later;
     for (let length = 16; length < all.length; length *= 4) {
@@ -99,19 +99,19 @@ class Reduction {
 
   /** Adopts the subset and its required writes if the result is smaller and still not linearizable. */
   private tryPart(part: readonly OperationHalf[]): boolean {
-    if (this.budget.exhausted !== undefined) return false;
-    const closed = this.close(part);
-    if (closed.length >= this.kept.length) return false;
+    if (this.budget.exhaustionReason !== undefined) return false;
+    const closed = this.withObservedWrites(part);
+    if (closed.length >= this.keptHalves.length) return false;
     const operations = collectEvidence(this.operations, closed);
     this.budget.forgetConfigurations();
     const pruned = prune({ operations, valueCount: this.valueCount });
     if (searchLinearization(pruned, this.budget).kind !== 'violation') return false;
-    this.kept = closed;
+    this.keptHalves = closed;
     return true;
   }
 
   /** Adds every write that one of the subset's reads may have observed. */
-  private close(part: readonly OperationHalf[]): OperationHalf[] {
+  private withObservedWrites(part: readonly OperationHalf[]): OperationHalf[] {
     const closed = new Set(part);
     const covers = new DefiniteWrites(this.operations, part);
     const lastReturns = new Map<number, number>();
@@ -134,7 +134,7 @@ class Reduction {
 class Writers {
   /** The indexes of optional writes, which may take effect at any time. */
   private readonly openIndexes: number[] = [];
-  private readonly open: RegisterOperation[] = [];
+  private readonly openWrites: RegisterOperation[] = [];
   /** The indexes of definite writes. */
   private readonly indexes: number[] = [];
   private readonly operations: RegisterOperation[] = [];
@@ -144,7 +144,7 @@ class Writers {
   add(index: number, operation: RegisterOperation): void {
     if (operation.isOptional) {
       this.openIndexes.push(index);
-      this.open.push(operation);
+      this.openWrites.push(operation);
       return;
     }
     this.latestReturns.push(Math.max(this.latestReturns.at(-1) ?? -Infinity, operation.ret));
@@ -154,7 +154,7 @@ class Writers {
 
   /** Visits the optional writes called at or before `end`. */
   visitOptionalUntil(end: number, visit: (index: number) => void): void {
-    for (let i = countUpTo(this.open, end) - 1; i >= 0; i--) visit(this.openIndexes[i] ?? 0);
+    for (let i = countUpTo(this.openWrites, end) - 1; i >= 0; i--) visit(this.openIndexes[i] ?? 0);
   }
 
   /** Visits the definite writes called at or before `end` that did not return before `start`. */
@@ -173,9 +173,9 @@ function countUpTo(operations: readonly RegisterOperation[], end: number): numbe
 
 /** Indexes the subset's definite writes by return time. */
 class DefiniteWrites {
-  private readonly returns: number[] = [];
-  /** The running maximum of the call times, in the order of `returns`. */
-  private readonly calls: number[] = [];
+  private readonly returnTimes: number[] = [];
+  /** The running maximum of the call times, in the order of `returnTimes`. */
+  private readonly callTimes: number[] = [];
 
   constructor(operations: readonly RegisterOperation[], part: readonly OperationHalf[]) {
     const writes = part
@@ -186,8 +186,8 @@ class DefiniteWrites {
     let latest = -Infinity;
     for (const { call, ret } of writes) {
       latest = Math.max(latest, call);
-      this.returns.push(ret);
-      this.calls.push(latest);
+      this.returnTimes.push(ret);
+      this.callTimes.push(latest);
     }
   }
 
@@ -196,7 +196,7 @@ class DefiniteWrites {
    * overwritten.
    */
   latestCallBefore(time: number): number {
-    return this.calls[countBelow(this.returns, time) - 1] ?? -Infinity;
+    return this.callTimes[countBelow(this.returnTimes, time) - 1] ?? -Infinity;
   }
 }
 
@@ -209,7 +209,7 @@ function collectEvidence(operations: readonly RegisterOperation[], sides: readon
       // The operation's read side already added an entry.
       evidence[evidence.length - 1] = operation;
     } else {
-      evidence.push({ ...operation, ...(isFound ? { writes: noValue } : { expectedValue: noValue }) });
+      evidence.push({ ...operation, ...(isFound ? { writtenValue: noValue } : { expectedValue: noValue }) });
     }
   }
   return evidence;

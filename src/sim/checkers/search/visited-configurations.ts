@@ -27,8 +27,8 @@ const spreadArgumentsMax = 10_000;
 export class VisitedConfigurations {
   private readonly budget: SearchBudget;
   private readonly isWide: boolean;
-  private readonly usedBy = new Map<string, UsedCounts>();
-  private readonly names = new Set<string>();
+  private readonly usedCountsByKey = new Map<string, UsedCounts>();
+  private readonly visitedKeys = new Set<string>();
 
   constructor(budget: SearchBudget, isWide: boolean) {
     this.budget = budget;
@@ -40,15 +40,15 @@ export class VisitedConfigurations {
     const numbers = [value, highest + 1, ...pending];
     const name = numbers.length > spreadArgumentsMax ? numbers.join() : this.pack(numbers);
     if (used.length === 0) {
-      if (this.names.has(name)) return false;
-      this.names.add(name);
-      this.budget.remember(2 * name.length);
+      if (this.visitedKeys.has(name)) return false;
+      this.visitedKeys.add(name);
+      this.budget.chargeConfiguration(2 * name.length);
       return true;
     }
-    let known = this.usedBy.get(name);
+    let known = this.usedCountsByKey.get(name);
     if (known === undefined) {
       known = new UsedCounts(used.length, 2 * name.length, this.budget);
-      this.usedBy.set(name, known);
+      this.usedCountsByKey.set(name, known);
     }
     return known.add(used);
   }
@@ -66,29 +66,29 @@ export class VisitedConfigurations {
 class UsedCounts {
   /** The vectors, concatenated; each has one count per class. */
   private readonly counts: number[] = [];
-  private readonly classes: number;
+  private readonly classCount: number;
   private readonly bytes: number;
   private readonly budget: SearchBudget;
 
   /** `nameBytes` is the size of the configuration's key. */
   constructor(classes: number, nameBytes: number, budget: SearchBudget) {
-    this.classes = classes;
+    this.classCount = classes;
     this.bytes = nameBytes + 8 * classes;
     this.budget = budget;
   }
 
   /** Returns false if an earlier visit used no more of any class. */
   add(used: readonly number[]): boolean {
-    const { counts, classes, budget } = this;
+    const { counts, classCount, budget } = this;
     let start = 0;
     while (start < counts.length) {
       const order = this.compare(start, used);
       if (order === 'no more') return false;
       if (order === 'more') this.drop(start);
-      else start += classes;
+      else start += classCount;
     }
-    if (counts.length >= classes * usedCountsMax) return true;
-    budget.remember(this.bytes);
+    if (counts.length >= classCount * usedCountsMax) return true;
+    budget.chargeConfiguration(this.bytes);
     for (const count of used) counts.push(count);
     return true;
   }
@@ -101,7 +101,7 @@ class UsedCounts {
     let hasMore = false;
     let hasFewer = false;
     let i = 0;
-    for (; i < this.classes && !(hasMore && hasFewer); i++) {
+    for (; i < this.classCount && !(hasMore && hasFewer); i++) {
       const difference = (this.counts[start + i] ?? 0) - (used[i] ?? 0);
       hasMore ||= difference > 0;
       hasFewer ||= difference < 0;
@@ -113,8 +113,8 @@ class UsedCounts {
 
   /** Removes the vector at `start` by moving the last one there. */
   private drop(start: number): void {
-    const { counts, classes } = this;
-    const last = counts.length - classes;
+    const { counts, classCount } = this;
+    const last = counts.length - classCount;
     counts.copyWithin(start, last);
     counts.length = last;
     this.budget.forget(this.bytes);

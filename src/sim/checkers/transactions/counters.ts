@@ -12,31 +12,31 @@ import { quote } from './evidence.js';
 interface Reading {
   readonly operation: HistoryOperation;
   /** The value before the transaction. */
-  readonly before: number;
+  readonly valueBefore: number;
   /** The number of increments in the transaction. */
-  readonly own: number;
+  readonly incrementCount: number;
 }
 
 interface CounterEvidence {
   readonly key: string;
   /** The call time of each increment that may have happened. */
-  readonly calls: number[];
+  readonly callTimes: number[];
   /** The return time of each acknowledged increment. */
-  readonly returns: number[];
+  readonly returnTimes: number[];
   readonly readings: Reading[];
 }
 
 /** Checks the steps `increment` and `number`. */
 export function checkCounters(operations: readonly HistoryOperation[], findings: Findings): void {
-  for (const { key, calls, returns, readings } of collectEvidence(operations)) {
-    for (const { operation, before, own } of readings) {
-      const least = countBelow(returns, operation.call);
+  for (const { key, callTimes, returnTimes, readings } of collectEvidence(operations)) {
+    for (const { operation, valueBefore, incrementCount } of readings) {
+      const least = countBelow(returnTimes, operation.call);
       // Times are integers, and an increment called at the return time may have come first.
-      const most = countBelow(calls, (operation.ret ?? Infinity) + 1) - own;
-      const name = `the counter ${quote(key)} was read as ${before}`;
-      if (before < least) {
+      const most = countBelow(callTimes, (operation.ret ?? Infinity) + 1) - incrementCount;
+      const name = `the counter ${quote(key)} was read as ${valueBefore}`;
+      if (valueBefore < least) {
         findings.add('acknowledgedWriteLost', `${name} after ${least} acknowledged increments`, operation);
-      } else if (before > most) {
+      } else if (valueBefore > most) {
         findings.add('appliedTwice', `${name}, but at most ${most} other increments had started`, operation);
       }
     }
@@ -57,30 +57,31 @@ function collectEvidence(operations: readonly HistoryOperation[]): CounterEviden
     for (const step of operation.steps ?? []) {
       if (step.op !== 'increment' && step.op !== 'number') continue;
       const { k: key } = step;
-      const counter = counters.get(key) ?? { key, calls: [], returns: [], readings: [] };
+      const counter = counters.get(key) ?? { key, callTimes: [], returnTimes: [], readings: [] };
       counters.set(key, counter);
       const incremented = own.get(key) ?? 0;
       if (step.op === 'increment') {
         own.set(key, incremented + 1);
-        if (out.st !== 'fail') counter.calls.push(call);
-        if (out.st === 'ok' && ret !== null) counter.returns.push(ret);
+        if (out.st !== 'fail') counter.callTimes.push(call);
+        if (out.st === 'ok' && ret !== null) counter.returnTimes.push(ret);
       } else if (step.v !== undefined && out.st === 'ok') {
         previousValues.set(key, step.v - incremented);
       }
     }
-    for (const [key, before] of previousValues) {
-      counters.get(key)?.readings.push({ operation, before, own: own.get(key) ?? 0 });
+    for (const [key, valueBefore] of previousValues) {
+      counters.get(key)?.readings.push({ operation, valueBefore, incrementCount: own.get(key) ?? 0 });
     }
   }
-  for (const { calls, returns } of counters.values()) for (const times of [calls, returns]) times.sort((a, b) => a - b);
+  for (const { callTimes, returnTimes } of counters.values())
+    for (const times of [callTimes, returnTimes]) times.sort((a, b) => a - b);
   return [...counters.values()];
 }
 
 /** Checks that at most one increment produced each value. */
 function checkOnce(key: string, readings: readonly Reading[], findings: Findings): void {
   const producers = new Map<number, HistoryOperation>();
-  for (const { operation, before, own } of readings) {
-    for (let number = before + 1; number <= before + own; number++) {
+  for (const { operation, valueBefore, incrementCount } of readings) {
+    for (let number = valueBefore + 1; number <= valueBefore + incrementCount; number++) {
       const other = producers.get(number);
       const reason = `another transaction also incremented the counter ${quote(key)} to ${number}:`;
       if (other !== undefined) findings.add('acknowledgedWriteLost', reason, operation, other);
@@ -89,7 +90,13 @@ function checkOnce(key: string, readings: readonly Reading[], findings: Findings
   }
 }
 
-function toTimed({ operation, before, own }: Reading): TimedOperation<HistoryOperation> {
+function toTimed({ operation, valueBefore, incrementCount }: Reading): TimedOperation<HistoryOperation> {
   const { call: called, ret } = operation;
-  return { operation, called, returned: ret ?? Infinity, revision: before + own, isWrite: own > 0 };
+  return {
+    operation,
+    called,
+    returned: ret ?? Infinity,
+    revision: valueBefore + incrementCount,
+    isWrite: incrementCount > 0,
+  };
 }

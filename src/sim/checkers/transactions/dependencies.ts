@@ -32,21 +32,21 @@ const cycleSearchOrder: readonly (readonly DependencyKind[])[] = [
 const startNodesMax = 100;
 
 export class DependencyGraph {
-  private readonly numbers = new Map<HistoryOperation, number>();
+  private readonly nodeIndexes = new Map<HistoryOperation, number>();
   private readonly operations: HistoryOperation[] = [];
   private readonly dependencies: Dependency[][] = [];
 
   /** Returns the transaction's node number, adding it if it is new. */
   private add(operation: HistoryOperation): number {
-    const known = this.numbers.get(operation);
+    const known = this.nodeIndexes.get(operation);
     if (known !== undefined) return known;
-    this.numbers.set(operation, this.operations.length);
+    this.nodeIndexes.set(operation, this.operations.length);
     this.dependencies.push([]);
     return this.operations.push(operation) - 1;
   }
 
   /** A transaction does not depend on itself. */
-  depend(kind: DependencyKind, from: HistoryOperation, to: HistoryOperation, explanation: string): void {
+  addDependency(kind: DependencyKind, from: HistoryOperation, to: HistoryOperation, explanation: string): void {
     if (from === to) return;
     const number = this.add(from);
     this.add(to);

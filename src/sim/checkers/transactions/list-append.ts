@@ -119,12 +119,13 @@ function addDependencies(
   const name = quote(key);
   for (const [i, writer] of writers.entries()) {
     const next = writers[i + 1];
-    if (next !== undefined) graph.depend('ww', writer, next, `appended to ${name} before`);
+    if (next !== undefined) graph.addDependency('ww', writer, next, `appended to ${name} before`);
   }
   for (const { operation, elements } of reads) {
     const [writer, next] = [writers[elements.length - 1], writers[elements.length]];
-    if (writer !== undefined) graph.depend('wr', writer, operation, `appended an element to ${name} that was read by`);
-    if (next !== undefined) graph.depend('rw', operation, next, describeMissedAppend(key));
+    if (writer !== undefined)
+      graph.addDependency('wr', writer, operation, `appended an element to ${name} that was read by`);
+    if (next !== undefined) graph.addDependency('rw', operation, next, describeMissedAppend(key));
   }
   const last = reads.filter(({ elements }) => elements.length === order.length);
   addUnread(graph, evidence, new Set(order), last, findings);
@@ -146,7 +147,7 @@ function addUnread(
       const reason = `${quote(element)} is not in the list ${quote(key)} that was read later:`;
       findings.add('acknowledgedWriteLost', reason, writer, reader);
     } else {
-      for (const { operation } of last) graph.depend('rw', operation, writer, describeMissedAppend(key));
+      for (const { operation } of last) graph.addDependency('rw', operation, writer, describeMissedAppend(key));
     }
   }
 }

@@ -6,7 +6,7 @@ import type { Prng } from '../../../base/prng.js';
 import { membersMax } from '../../../server/config/node-config.js';
 import { newerLevel } from '../../world/machine/versions.js';
 import { familyNames, planFaults } from '../families.js';
-import { leaderPlaceholder, type Fault, type Join, type MemberFault } from '../faults.js';
+import { leaderPlaceholder, type Fault, type MemberJoin, type MemberFault } from '../faults.js';
 import type { MachinePlan, Plan } from '../plan.js';
 
 type ChurnScenario = Partial<Plan> & { readonly faults: readonly Fault[] };
@@ -14,7 +14,7 @@ type ChurnScenario = Partial<Plan> & { readonly faults: readonly Fault[] };
 /** The cluster has bootstrapped by this time. */
 const bootstrappedMs = 2_000;
 /** No change is requested this close to the end of the safety phase. */
-const lastMs = 1_500;
+const endMarginMs = 1_500;
 
 /**
  * The fault families that may run alongside. Corruption is excluded, because this scenario generates it
@@ -62,7 +62,7 @@ export function churn(random: Prng, plan: Plan): ChurnScenario {
 
 /** Adds every spare machine, then removes members, sometimes the leader, until one is left. */
 function growAndShrink(random: Prng, { founders, names }: Targets, safetyMs: number): MemberFault[] {
-  const stepMs = (safetyMs - bootstrappedMs - lastMs) / (2 * names.length);
+  const stepMs = (safetyMs - bootstrappedMs - endMarginMs) / (2 * names.length);
   let atMs = bootstrappedMs;
   const next = (): number => Math.floor((atMs += random.integer(stepMs / 2, stepMs)));
   const joins = names.slice(founders).map((name, i): MemberFault => {
@@ -82,7 +82,7 @@ function randomRequests(random: Prng, targets: Targets, safetyMs: number, hasLos
   let atMs = bootstrappedMs;
   for (;;) {
     atMs += random.integer(1, 2 * meanGapMs);
-    if (atMs >= safetyMs - lastMs) return faults;
+    if (atMs >= safetyMs - endMarginMs) return faults;
     const drawn =
       hasLosses && random.chance(0.2) ? loseMachine(random, targets, atMs) : [randomRequest(random, targets, atMs)];
     faults.push(...drawn);
@@ -101,7 +101,7 @@ function randomRequest(random: Prng, targets: Targets, atMs: number): MemberFaul
   return { kind: 'changeMember', atMs, node, change: random.pick(['promote', 'transfer', 'move'] as const) };
 }
 
-function join(random: Prng, { founders, names }: Targets, atMs: number): Join {
+function join(random: Prng, { founders, names }: Targets, atMs: number): MemberJoin {
   // Rarely pick a founding machine, which can join only after its removal.
   const node = random.integer(random.chance(0.3) ? 0 : founders, names.length - 1);
   const replaces = random.integer(0, names.length - 1);
@@ -155,7 +155,7 @@ function withVersions(
     return { ...machine, formatLevelMax: random.chance(0.4) ? newerLevel : older };
   };
   const faults = [...founders, ...spares].map((_, node): Fault => {
-    const atMs = random.integer(bootstrappedMs, safetyMs - lastMs);
+    const atMs = random.integer(bootstrappedMs, safetyMs - endMarginMs);
     const downMs = random.integer(50, 500);
     return { kind: 'replaceSoftware', atMs, node, formatLevelMax: newerLevel, downMs };
   });

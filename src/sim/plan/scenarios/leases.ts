@@ -15,13 +15,13 @@ interface Round {
   /** The end of the leader's isolation. */
   readonly untilMs: number;
   readonly leader: number;
-  readonly others: readonly [number, number];
+  readonly followers: readonly [number, number];
   readonly names: readonly string[];
   /** The clients that write. While they are cut off, all logs stay equal. */
   readonly writers: readonly string[];
-  /** The routes from the leader to the followers; `back` has the reverse routes. */
-  readonly out: readonly Route[];
-  readonly back: readonly Route[];
+  /** The routes from the leader to the followers; `inboundRoutes` has the reverse routes. */
+  readonly outboundRoutes: readonly Route[];
+  readonly inboundRoutes: readonly Route[];
 }
 
 const leaseTiming = {
@@ -58,7 +58,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
   for (let beginMs = firstRoundMs; beginMs + roundMs <= safetyMs; beginMs += roundMs) {
     const names = machines.map(({ name }) => name);
     const round = { ...generateRound(random, beginMs + forceLeaderMs + 300, leader, names), writers };
-    const ofOthers = round.out.map(([, other]) => other);
+    const ofOthers = round.outboundRoutes.map(([, other]) => other);
     faults.push(
       ...forceLeader(3, leader, beginMs, forceLeaderMs),
       // Entries queued for a paused follower would reach its log before the vote request.
@@ -74,7 +74,7 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
     machines: machines.map((machine) => ({ ...machine, eventCostUs: 0, clockReadCostUs: 0 })),
     faults: faults.sort((a, b) => a.atMs - b.atMs),
     clients,
-    operations: readsAllTheTime(random, clients),
+    operations: continuousReads(random, clients),
     knobs: { ...plan.knobs, ...ordinaryReplication, ...leaseTiming, ...longLog, leaderLease: true },
     peerMode: 'tcp',
     conditions: { latencyUsMin: 50, latencyUsMean: 200, loss: 0, duplication: 0, reordering: 0 },
@@ -85,10 +85,10 @@ export function leaderLeaseScenario(random: Prng, drawn: Plan): Plan {
 function generateRound(random: Prng, fromMs: number, leader: number, names: readonly string[]): Omit<Round, 'writers'> {
   const atMs = fromMs + random.integer(0, leaseTiming.heartbeatIntervalMs);
   const offset = random.integer(1, 2);
-  const others = [(leader + offset) % 3, (leader + 3 - offset) % 3] as const;
-  const out = others.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
-  const back = out.map(([from, to]): Route => [to, from]);
-  return { atMs, untilMs: atMs + isolatedMs, leader, others, names, out, back };
+  const followers = [(leader + offset) % 3, (leader + 3 - offset) % 3] as const;
+  const outboundRoutes = followers.map((other): Route => [names[leader] ?? '', names[other] ?? '']);
+  const inboundRoutes = outboundRoutes.map(([from, to]): Route => [to, from]);
+  return { atMs, untilMs: atMs + isolatedMs, leader, followers, names, outboundRoutes, inboundRoutes };
 }
 
 const roundKinds: readonly ((random: Prng, round: Round) => Fault[])[] = [
@@ -106,23 +106,23 @@ function suddenIsolation(random: Prng, round: Round): Fault[] {
 
 /** The followers' acknowledgements arrive just before their election timeouts expire. */
 function lateAcknowledgements(random: Prng, round: Round): Fault[] {
-  const { atMs, untilMs, out, back } = round;
+  const { atMs, untilMs, outboundRoutes, inboundRoutes } = round;
   const arrivesMs = atMs + random.integer(200, 350);
   return [
-    { kind: 'clog', atMs, untilMs: arrivesMs, ways: back },
-    { kind: 'cut', atMs: atMs + leaseTiming.heartbeatIntervalMs + 5, untilMs, ways: out },
-    { kind: 'cut', atMs: arrivesMs + 1, untilMs, ways: back },
+    { kind: 'clog', atMs, untilMs: arrivesMs, ways: inboundRoutes },
+    { kind: 'cut', atMs: atMs + leaseTiming.heartbeatIntervalMs + 5, untilMs, ways: outboundRoutes },
+    { kind: 'cut', atMs: arrivesMs + 1, untilMs, ways: inboundRoutes },
   ];
 }
 
 /** The leader shuts down gracefully, and never hears that its successor has taken over. */
 function transfersLeadership(random: Prng, round: Round): Fault[] {
-  const { atMs, untilMs, leader, back } = round;
+  const { atMs, untilMs, leader, inboundRoutes } = round;
   return [
     withoutWriters(round, atMs - 50, untilMs),
     { kind: 'restart', atMs, node: leader, downMs: 10 },
     // By then the leader knows that all logs are equal.
-    { kind: 'cut', atMs: atMs - random.integer(0, 20), untilMs, ways: back },
+    { kind: 'cut', atMs: atMs - random.integer(0, 20), untilMs, ways: inboundRoutes },
   ];
 }
 
@@ -131,8 +131,8 @@ function transfersLeadership(random: Prng, round: Round): Fault[] {
  * has timed out.
  */
 function followerRestarts(random: Prng, round: Round): Fault[] {
-  const { atMs, untilMs, leader, others, names } = round;
-  const [helper, candidate] = others;
+  const { atMs, untilMs, leader, followers, names } = round;
+  const [helper, candidate] = followers;
   const crashMs = atMs + random.integer(500, 900);
   const fates = { machine: 'kill', unsynced: 'all', entries: 'all', afterEffects: 0 } as const;
   return [
@@ -168,12 +168,12 @@ function withoutWriters({ writers, names }: Round, atMs: number, untilMs: number
   return { kind: 'cut', atMs, untilMs, ways: routesBetween(writers, names) };
 }
 
-function isolateLeader({ untilMs, out, back }: Round, atMs: number, refuses: boolean): Fault {
-  return { kind: 'cut', atMs, untilMs, refuses, ways: [...out, ...back] };
+function isolateLeader({ untilMs, outboundRoutes, inboundRoutes }: Round, atMs: number, refuses: boolean): Fault {
+  return { kind: 'cut', atMs, untilMs, refuses, ways: [...outboundRoutes, ...inboundRoutes] };
 }
 
 /** The first client only reads; the others also write. */
-function readsAllTheTime(random: Prng, clients: readonly ClientPlan[]): PlannedOperation[] {
+function continuousReads(random: Prng, clients: readonly ClientPlan[]): PlannedOperation[] {
   const operations = clients.flatMap((_, client) => {
     const everyMs = client === 0 ? 15 : 60;
     return Array.from({ length: Math.floor(safetyMs / everyMs) }, (__, i): PlannedOperation => {

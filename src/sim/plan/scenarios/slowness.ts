@@ -22,13 +22,13 @@ const killMs = 38_000;
 export function slowDisks(random: Prng, plan: Plan): SlowScenario {
   const syncMs = random.pick([200, 1_000, 2_400]);
   const disk = { ...plan.disk, syncUsMin: syncMs * 1_000, syncUsMean: syncMs * 20 };
-  return { ...slowWorld(random, plan, 8 * syncMs + 4_000), disk };
+  return { ...slowScenario(random, plan, 8 * syncMs + 4_000), disk };
 }
 
 /** A round trip of half a second, between members and to clients. */
 export function highLatency(random: Prng, plan: Plan): SlowScenario {
   const conditions = { ...losslessConditions, latencyUsMin: 250_000, latencyUsMean: 2_000 };
-  return { ...slowWorld(random, plan, 8_000), conditions };
+  return { ...slowScenario(random, plan, 8_000), conditions };
 }
 
 /** All machines get CPU time only in short bursts, and usually see expired timers before pending messages. */
@@ -47,7 +47,7 @@ export function cpuStarvation(random: Prng, plan: Plan): SlowScenario {
     return pauses;
   });
   const electionsMax = countQuorumGaps(pausesByNode, defaultRaftConfig.electionTimeoutMsMin);
-  return steadyWorld(random, plan, pausesByNode.flat(), { fromMs, electionsMax, silenceMsMax: 6_000 });
+  return steadyScenario(random, plan, pausesByNode.flat(), { fromMs, electionsMax, silenceMsMax: 6_000 });
 }
 
 /**
@@ -78,23 +78,23 @@ export function leaderKilledWhileStalled(random: Prng, plan: Plan): SlowScenario
   const kill = killFault(atMs, safetyMs - atMs - 2_000);
   const silenceMsMax = stallMs + 10_000;
   const steady = { fromMs: atMs - 3_000, electionsMax: 6, silenceMsMax };
-  return { ...steadyWorld(random, plan, [kill, ...stalls, ...breaks], steady), machines };
+  return { ...steadyScenario(random, plan, [kill, ...stalls, ...breaks], steady), machines };
 }
 
 const losslessConditions = { loss: 0, duplication: 0, reordering: 0 };
 
 /** `silenceMsMax` is the limit without the kill; it is doubled if the leader is killed. */
-function slowWorld(random: Prng, plan: Plan, silenceMsMax: number): SlowScenario {
+function slowScenario(random: Prng, plan: Plan, silenceMsMax: number): SlowScenario {
   const isKilled = random.chance(0.5);
   const faults = isKilled ? [killFault(killMs, 15_000)] : [];
-  return steadyWorld(random, plan, faults, {
+  return steadyScenario(random, plan, faults, {
     fromMs: bootstrappedMs,
     electionsMax: isKilled ? 1 : 0,
     silenceMsMax: isKilled ? 2 * silenceMsMax : silenceMsMax,
   });
 }
 
-function steadyWorld(random: Prng, plan: Plan, faults: readonly Fault[], steady: AvailabilityGoal): SlowScenario {
+function steadyScenario(random: Prng, plan: Plan, faults: readonly Fault[], steady: AvailabilityGoal): SlowScenario {
   const clients = plan.clients.map((client) => ({ ...client, concurrency: 8, timeoutMs: 20_000 }));
   const operations = clients.flatMap((_, client) =>
     Array.from({ length: safetyMs / 500 }, (__, i): PlannedOperation => {

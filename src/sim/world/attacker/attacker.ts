@@ -49,7 +49,7 @@ export class Attacker {
   }
 
   /** Connects to node `to` at `address`, impersonating `from`. */
-  visit(from: string, to: string, address: string, says: Forgery): void {
+  dialAs(from: string, to: string, address: string, says: Forgery): void {
     const visit = `visit ${++this.count}`;
     this.dials.set(visit, { forgedIdentity: this.forgeIdentity(from, to), says, hasReflected: false });
     this.network.dial(visit, address);

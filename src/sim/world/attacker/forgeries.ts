@@ -6,7 +6,7 @@ import { formatLevels } from '../../../kv/format-level.js';
 import type { Message } from '../../../raft/messages.js';
 import { encodeEntryPayload } from '../../../wire/commands/entry-codec.js';
 import { proofBytes, type PeerFrame, type PeerHello } from '../../../wire/peers/frames.js';
-import { ownVersions } from '../../../wire/versions.js';
+import { localVersions } from '../../../wire/versions.js';
 
 /** The attacker's strategies. */
 export const forgeries = [
@@ -86,7 +86,7 @@ const fakeProof = new Uint8Array(proofBytes).fill(7);
 function forgedHello({ from, to }: ForgedIdentity): PeerHello {
   const nonce = new Uint8Array(proofBytes).fill(1);
   const nothing = { instanceId: undefined, memberIds: [], proof: undefined };
-  return { kind: 'hello', ...ownVersions, nodeId: from, to, nonce, ...nothing };
+  return { kind: 'hello', ...localVersions, nodeId: from, to, nonce, ...nothing };
 }
 
 function forgedClaim(proof: Uint8Array): PeerFrame {

@@ -10,7 +10,7 @@ import { decodeServerFrames } from '../../../wire/clients/response-codec.js';
 import type { ServerFrame } from '../../../wire/clients/responses.js';
 import { decodeClientFrames, encodeClientFrames } from '../../../wire/clients/request-codec.js';
 import { decodeClientCommand, encodeCommand } from '../../../wire/commands/command-codec.js';
-import { ownVersions } from '../../../wire/versions.js';
+import { localVersions } from '../../../wire/versions.js';
 import { clientProcess } from '../client.js';
 import { virtualCluster, type VirtualNetwork } from '../network/network.js';
 import type { VirtualProcess } from '../machine/process.js';
@@ -32,7 +32,7 @@ export class SessionHijacker {
   private readonly network: ClientNetwork;
   private readonly onResponse: (client: string, response: ServerFrame) => void;
   /** The clients whose next write it will intercept, each with the address to send the misuse to. */
-  private readonly wanted = new Map<string, () => string>();
+  private readonly targetClients = new Map<string, () => string>();
   /** For each client, the session header of its last write that used the session id. */
   private readonly idHeaders = new Map<string, IdSessionHeader>();
   private readonly dials = new Map<LinkId, HijackAttempt>();
@@ -40,7 +40,7 @@ export class SessionHijacker {
   /** `onResponse` receives each response, with the name of the client whose session was used. */
   constructor(world: VirtualNetwork, seed: number, onResponse: (client: string, response: ServerFrame) => void) {
     const handler: ClientNetworkHandler = {
-      onOpen: (link) => this.arrive(link),
+      onOpen: (link) => this.onConnected(link),
       onMessage: (link, message) => this.receive(link, message),
       onClosed: (link) => void this.dials.delete(link),
     };
@@ -55,7 +55,7 @@ export class SessionHijacker {
 
   /** Misuses the session of the client's next write, at the address that `addressOf` returns then. */
   hijack(client: string, addressOf: () => string): void {
-    this.wanted.set(client, addressOf);
+    this.targetClients.set(client, addressOf);
   }
 
   private intercept(client: string, message: Uint8Array): void {
@@ -64,16 +64,16 @@ export class SessionHijacker {
       const command = decodeClientCommand(frame.command);
       const { session } = command;
       if (!usesSlot(session)) this.idHeaders.set(client, session);
-      const addressOf = this.wanted.get(client);
+      const addressOf = this.targetClients.get(client);
       // Skip the first write: it opens the session, which belongs to the first user to send it.
       if (addressOf === undefined || session.sequence === 1) continue;
-      this.wanted.delete(client);
+      this.targetClients.delete(client);
       const message = forgeMessage(command, usesSlot(session) ? this.idHeaders.get(client) : undefined);
       this.dials.set(this.network.open(addressOf()), { client, message });
     }
   }
 
-  private arrive(link: LinkId): void {
+  private onConnected(link: LinkId): void {
     const visit = this.dials.get(link);
     if (visit !== undefined) this.network.send(link, visit.message);
     this.process.timers.set(lingerMs, () => {
@@ -98,7 +98,7 @@ function forgeMessage(intercepted: ClientCommand, byId: IdSessionHeader | undefi
   const writes = commands.map((command, i) => {
     return { kind: 'write', requestId: i + 1, timeoutMs: lingerMs, command: encodeCommand(command) } as const;
   });
-  return encodeClientFrames([{ kind: 'hello', ...ownVersions, clusterId: undefined }, ...writes]);
+  return encodeClientFrames([{ kind: 'hello', ...localVersions, clusterId: undefined }, ...writes]);
 }
 
 function forgeCommands(intercepted: ClientCommand): ClientCommand[] {

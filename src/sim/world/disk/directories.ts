@@ -19,57 +19,57 @@ interface Change {
 export type SurvivingEntries = 'none' | 'prefix' | 'subset' | 'all';
 
 class Directory {
-  readonly current = new Map<string, Node>();
-  readonly durable = new Map<string, Node>();
-  /** Changes in `current` that are not in `durable`, oldest first. */
-  private pending: Change[] = [];
-  /** The number of changes that have left `pending` since the directory was created. */
-  private settled = 0;
+  readonly currentEntries = new Map<string, Node>();
+  readonly durableEntries = new Map<string, Node>();
+  /** Changes in `currentEntries` that are not in `durableEntries`, oldest first. */
+  private pendingChanges: Change[] = [];
+  /** The number of changes that have left `pendingChanges` since the directory was created. */
+  private settledCount = 0;
 
   change(change: Change): void {
-    apply(change, this.current);
-    this.pending.push(change);
+    apply(change, this.currentEntries);
+    this.pendingChanges.push(change);
   }
 
-  mark(): number {
-    return this.settled + this.pending.length;
+  syncMark(): number {
+    return this.settledCount + this.pendingChanges.length;
   }
 
   syncUpTo(mark: number): void {
-    const covered = this.pending.splice(0, Math.max(0, mark - this.settled));
-    this.settled += covered.length;
-    for (const change of covered) apply(change, this.durable);
+    const covered = this.pendingChanges.splice(0, Math.max(0, mark - this.settledCount));
+    this.settledCount += covered.length;
+    for (const change of covered) apply(change, this.durableEntries);
   }
 
   copy(): Directory {
     const copy = new Directory();
-    for (const [name, node] of this.current) {
+    for (const [name, node] of this.currentEntries) {
       const nodeCopy = node.copy();
-      copy.current.set(name, nodeCopy);
-      copy.durable.set(name, nodeCopy);
+      copy.currentEntries.set(name, nodeCopy);
+      copy.durableEntries.set(name, nodeCopy);
     }
     return copy;
   }
 
   losePower(fate: SurvivingEntries, rng: HashRng): void {
-    for (const change of this.survivingChanges(fate, rng)) apply(change, this.durable);
-    this.settled += this.pending.length;
-    this.pending = [];
-    this.current.clear();
-    for (const [name, node] of this.durable) this.current.set(name, node);
+    for (const change of this.survivingChanges(fate, rng)) apply(change, this.durableEntries);
+    this.settledCount += this.pendingChanges.length;
+    this.pendingChanges = [];
+    this.currentEntries.clear();
+    for (const [name, node] of this.durableEntries) this.currentEntries.set(name, node);
   }
 
   private survivingChanges(fate: SurvivingEntries, rng: HashRng): readonly Change[] {
-    const { pending } = this;
+    const { pendingChanges } = this;
     switch (fate) {
       case 'all':
-        return pending;
+        return pendingChanges;
       case 'none':
         return [];
       case 'prefix':
-        return pending.slice(0, rng.integer(0, pending.length));
+        return pendingChanges.slice(0, rng.integer(0, pendingChanges.length));
       case 'subset':
-        return pending.filter(() => rng.chance(0.5));
+        return pendingChanges.filter(() => rng.chance(0.5));
       default:
         return assertNever(fate);
     }
@@ -105,7 +105,7 @@ export class VirtualDirectories {
 
   list(directory: string): string[] {
     const dir = this.node(directory);
-    return dir instanceof Directory ? [...dir.current.keys()].sort() : [];
+    return dir instanceof Directory ? [...dir.currentEntries.keys()].sort() : [];
   }
 
   create(path: string): VirtualFile {
@@ -143,8 +143,8 @@ export class VirtualDirectories {
   }
 
   /** A mark for `syncUpTo` that covers all changes to the directory so far. */
-  mark(directory: string): number {
-    return this.dir(directory).mark();
+  syncMark(directory: string): number {
+    return this.dir(directory).syncMark();
   }
 
   /** Makes the directory's changes before `mark` durable. */
@@ -155,7 +155,7 @@ export class VirtualDirectories {
   losePower(fate: SurvivingEntries, rng: HashRng): void {
     const visit = (dir: Directory): void => {
       dir.losePower(fate, rng);
-      for (const node of dir.current.values()) if (node instanceof Directory) visit(node);
+      for (const node of dir.currentEntries.values()) if (node instanceof Directory) visit(node);
     };
     visit(this.root);
   }
@@ -164,7 +164,7 @@ export class VirtualDirectories {
   files(): VirtualFile[] {
     const found = new Set<VirtualFile>();
     const visit = (dir: Directory): void => {
-      for (const node of [...dir.current.values(), ...dir.durable.values()]) {
+      for (const node of [...dir.currentEntries.values(), ...dir.durableEntries.values()]) {
         if (node instanceof Directory) visit(node);
         else found.add(node);
       }
@@ -177,7 +177,7 @@ export class VirtualDirectories {
     let node: Node | undefined = this.root;
     for (const name of segments(path)) {
       if (!(node instanceof Directory)) return undefined;
-      node = node.current.get(name);
+      node = node.currentEntries.get(name);
     }
     return node;
   }

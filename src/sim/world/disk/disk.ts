@@ -45,7 +45,7 @@ export class VirtualDisk {
   directories: VirtualDirectories;
   private readonly inFlightWrites = new Set<InFlightWrite>();
   /** Fault: work is slower by this factor, 1 or more. */
-  slowness = 1;
+  slowdownFactor = 1;
   /** Fault: nothing completes before this moment. Microseconds of virtual time. */
   stuckUntilUs = 0;
   /** Fault: the next sync fails with EIO, and its data never reaches the disk. */
@@ -166,7 +166,7 @@ export class VirtualDisk {
     const exponential = -Math.log(1 - this.rng.fraction()) * mean;
     const { spikes } = this;
     const spikeUs = spikes !== undefined && this.rng.chance(spikes.chance) ? spikes.spikeUs : 0;
-    const delayUs = Math.min(largestDelayUs, (min + exponential) * this.slowness + spikeUs);
+    const delayUs = Math.min(largestDelayUs, (min + exponential) * this.slowdownFactor + spikeUs);
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(delayUs, stuckUs), 'disk', process, action);
   }
@@ -213,7 +213,7 @@ class ProcessDisk implements Disk {
         const zeros = new Uint8Array(bytes);
         this.disk.checkWrite(inode, path, 0, [zeros]);
         inode.write(0, zeros);
-        this.disk.sync(inode, path, inode.mark());
+        this.disk.sync(inode, path, inode.syncMark());
         return opened;
       });
       deliver(filled, done);
@@ -245,11 +245,11 @@ class ProcessDisk implements Disk {
 
   syncDirectorySync(directory: string): void {
     this.effect('sync', directory);
-    this.disk.directories.syncUpTo(directory, this.disk.directories.mark(directory));
+    this.disk.directories.syncUpTo(directory, this.disk.directories.syncMark(directory));
   }
 
   syncDirectory(directory: string, done: Done): void {
-    const mark = captureResult(() => this.disk.directories.mark(directory));
+    const mark = captureResult(() => this.disk.directories.syncMark(directory));
     this.disk.afterLatency('sync', this.process, () => {
       const synced = captureResult(() => {
         this.effect('sync', directory);
@@ -332,7 +332,7 @@ class ProcessFile implements DiskFile {
     this.checkOpen('sync');
     this.disk.onEffect();
     if (!this.process.hasEffects) return;
-    const mark = this.file.mark();
+    const mark = this.file.syncMark();
     this.disk.afterLatency('sync', this.process, () => {
       deliver(
         captureResult(() => this.disk.sync(this.file, this.path, mark)),
@@ -344,7 +344,7 @@ class ProcessFile implements DiskFile {
   syncSync(): void {
     this.checkOpen('sync');
     this.effect('sync');
-    this.disk.sync(this.file, this.path, this.file.mark());
+    this.disk.sync(this.file, this.path, this.file.syncMark());
   }
 
   closeSync(): void {

@@ -35,16 +35,16 @@ interface PendingWrite {
 export class VirtualFile {
   readonly ordinal: number;
   /** The page cache contents. Only the first `size` bytes are valid. */
-  private current = Buffer.alloc(0);
+  private cachedData = Buffer.alloc(0);
   /** The durable contents. Only the first `durableSize` bytes are valid. */
-  private durable = Buffer.alloc(0);
+  private durableData = Buffer.alloc(0);
   /** The current file size in bytes. */
   size = 0;
   private durableSize = 0;
-  /** Writes in `current` that no sync has made durable, oldest first. */
-  private pending: PendingWrite[] = [];
-  /** Writes that have left `pending` since the file was made. */
-  private settled = 0;
+  /** Writes in `cachedData` that no sync has made durable, oldest first. */
+  private pendingWrites: PendingWrite[] = [];
+  /** Writes that have left `pendingWrites` since the file was made. */
+  private settledCount = 0;
   private readonly sectors: SectorRules;
   /** The offset of the last write in each recent sync, newest first. Corruption stays below them. */
   private readonly recentSyncEnds: number[] = [];
@@ -56,26 +56,26 @@ export class VirtualFile {
 
   read(offset: number, length: number): Uint8Array {
     const end = Math.min(offset + length, this.size);
-    return offset >= end ? new Uint8Array(0) : new Uint8Array(this.current.subarray(offset, end));
+    return offset >= end ? new Uint8Array(0) : new Uint8Array(this.cachedData.subarray(offset, end));
   }
 
   /** Writes into the page cache. The bytes are copied. */
   write(offset: number, bytes: Uint8Array): void {
-    this.current = growBuffer(this.current, offset + bytes.length);
-    this.current.set(bytes, offset);
+    this.cachedData = growBuffer(this.cachedData, offset + bytes.length);
+    this.cachedData.set(bytes, offset);
     this.size = Math.max(this.size, offset + bytes.length);
-    this.pending.push({ offset, bytes: new Uint8Array(bytes) });
+    this.pendingWrites.push({ offset, bytes: new Uint8Array(bytes) });
   }
 
   /** A mark for `syncUpTo`: all writes so far. */
-  mark(): number {
-    return this.settled + this.pending.length;
+  syncMark(): number {
+    return this.settledCount + this.pendingWrites.length;
   }
 
   /** Makes the writes before `mark` durable, including the file size that they produced. */
   syncUpTo(mark: number): void {
-    const covered = this.pending.splice(0, Math.max(0, mark - this.settled));
-    this.settled += covered.length;
+    const covered = this.pendingWrites.splice(0, Math.max(0, mark - this.settledCount));
+    this.settledCount += covered.length;
     for (const { offset, bytes } of covered) this.makeDurable(offset, bytes);
     const last = covered.at(-1);
     if (last !== undefined) this.recentSyncEnds.unshift(last.offset);
@@ -84,8 +84,8 @@ export class VirtualFile {
 
   /** A sync failed: the kernel marks the pages clean, so no later sync writes them. */
   forgetPending(): void {
-    this.settled += this.pending.length;
-    this.pending = [];
+    this.settledCount += this.pendingWrites.length;
+    this.pendingWrites = [];
   }
 
   /**
@@ -97,7 +97,7 @@ export class VirtualFile {
       case 'none':
         break;
       case 'all':
-        this.syncUpTo(this.mark());
+        this.syncUpTo(this.syncMark());
         break;
       case 'prefix':
         this.keepPrefix(rng);
@@ -111,7 +111,7 @@ export class VirtualFile {
         assertNever(fate);
     }
     this.forgetPending();
-    this.current = Buffer.from(this.durableBytes());
+    this.cachedData = Buffer.from(this.durableBytes());
     this.size = this.durableSize;
   }
 
@@ -122,9 +122,9 @@ export class VirtualFile {
   }
 
   private keepPrefix(rng: HashRng): void {
-    const whole = rng.integer(0, this.pending.length);
-    const torn = this.pending[whole];
-    this.syncUpTo(this.settled + whole);
+    const whole = rng.integer(0, this.pendingWrites.length);
+    const torn = this.pendingWrites[whole];
+    this.syncUpTo(this.settledCount + whole);
     if (torn === undefined) return;
     const length = rng.integer(0, torn.bytes.length);
     const { unitBytes, tearsUnits } = this.sectors;
@@ -137,7 +137,7 @@ export class VirtualFile {
     const cutOff = new Set<number>();
     const survival = rng.fraction();
     const { unitBytes } = this.sectors;
-    for (const { offset, bytes } of this.pending) {
+    for (const { offset, bytes } of this.pendingWrites) {
       let position = 0;
       while (position < bytes.length) {
         const sector = Math.floor((offset + position) / unitBytes);
@@ -158,7 +158,7 @@ export class VirtualFile {
 
   /** Fault: flips one bit in both the page cache and the durable data. Call only while the file is closed. */
   flipBit(offset: number, bit: number): void {
-    for (const bytes of [this.current, this.durable]) {
+    for (const bytes of [this.cachedData, this.durableData]) {
       const byte = bytes[offset];
       if (byte !== undefined) bytes[offset] = byte ^ (1 << bit);
     }
@@ -166,7 +166,7 @@ export class VirtualFile {
 
   /** Fault: the sector meant for offset `from` was written at offset `to` instead. */
   misdirect(from: number, to: number, length: number): void {
-    for (const bytes of [this.current, this.durable]) {
+    for (const bytes of [this.cachedData, this.durableData]) {
       bytes.copyWithin(to, from, from + length);
       bytes.fill(0, from, from + length);
     }
@@ -178,23 +178,23 @@ export class VirtualFile {
    */
   copy(): VirtualFile {
     const copy = new VirtualFile(this.ordinal, this.sectors);
-    copy.write(0, this.current.subarray(0, this.size));
-    copy.syncUpTo(copy.mark());
+    copy.write(0, this.cachedData.subarray(0, this.size));
+    copy.syncUpTo(copy.syncMark());
     return copy;
   }
 
   private keepLength(length: number): void {
-    this.durable = growBuffer(this.durable, length);
+    this.durableData = growBuffer(this.durableData, length);
     this.durableSize = length;
   }
 
   private durableBytes(): Buffer {
-    return this.durable.subarray(0, this.durableSize);
+    return this.durableData.subarray(0, this.durableSize);
   }
 
   private makeDurable(offset: number, bytes: Uint8Array): void {
-    this.durable = growBuffer(this.durable, offset + bytes.length);
-    this.durable.set(bytes, offset);
+    this.durableData = growBuffer(this.durableData, offset + bytes.length);
+    this.durableData.set(bytes, offset);
     this.durableSize = Math.max(this.durableSize, offset + bytes.length);
   }
 }

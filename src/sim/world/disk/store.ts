@@ -18,7 +18,7 @@ import {
   type StoreRange,
   type StoreRecord,
 } from '../../../kv/store.js';
-import { SnapshotGate, SnapshotRule, type GatedOperation } from '../../../storage/leveldb/snapshot-gate.js';
+import { SnapshotGate, SnapshotOverlapChecker, type GatedOperation } from '../../../storage/leveldb/snapshot-gate.js';
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import { largestDelayUs } from './disk.js';
@@ -37,8 +37,8 @@ const historyEnd = 'V0';
 
 /** One of the two LevelDB databases of a store, as one process has opened it. */
 interface VirtualDatabase {
-  readonly gate: SnapshotGate;
-  readonly rule: SnapshotRule;
+  readonly snapshotGate: SnapshotGate;
+  readonly overlapChecker: SnapshotOverlapChecker;
 }
 
 type Databases = Readonly<Record<'main' | 'history', VirtualDatabase>>;
@@ -57,14 +57,14 @@ export class VirtualStore {
   /** The keys of `values`, ascending. */
   private readonly keys: ByteString[] = [];
   /** The highest key of history that the store has ever held. */
-  private historyFrontier: ByteString = '';
+  private highestHistoryKey: ByteString = '';
   private batch: InFlightBatch | undefined;
   /** Set while `close` waits for the batch in flight. */
   private onIdle: (() => void) | undefined;
   /** Fault: the next batch fails; it may have been written or not. */
   failNextBatch = false;
   /** Fault: work is slower by this factor, 1 or more. */
-  slowness = 1;
+  slowdownFactor = 1;
   /** Fault: nothing completes before this moment. Microseconds of virtual time. */
   stuckUntilUs = 0;
   /** Called before each batch, so that the simulator can crash a process just before one. */
@@ -177,10 +177,10 @@ export class VirtualStore {
    */
   private fetch(process: VirtualProcess, used: readonly VirtualDatabase[], read: () => () => void): void {
     awaitGates(used, 'read', (release) => {
-      for (const { rule } of used) rule.snapshotOpened();
+      for (const { overlapChecker } of used) overlapChecker.snapshotOpened();
       const deliver = read();
       this.afterLatency(process, this.times.readUsMean, () => {
-        for (const { rule } of used) rule.snapshotClosed();
+        for (const { overlapChecker } of used) overlapChecker.snapshotClosed();
         release();
         deliver();
       });
@@ -205,14 +205,14 @@ export class VirtualStore {
     const batch: InFlightBatch = { operations: [...operations], undo: undefined };
     this.batch = batch;
     const changesHistory = batch.operations.some(
-      ({ type, key }) => isHistoryKey(key) && (type === 'delete' || key <= this.historyFrontier),
+      ({ type, key }) => isHistoryKey(key) && (type === 'delete' || key <= this.highestHistoryKey),
     );
     const used = changesHistory ? [main, history] : [main];
     awaitGates(used, 'write', (release) => {
-      for (const { rule } of used) rule.writeStarted();
+      for (const { overlapChecker } of used) overlapChecker.writeStarted();
       if (this.rng.chance(0.5)) this.apply(batch);
       const finished: Done = (error) => {
-        for (const { rule } of used) rule.writeFinished();
+        for (const { overlapChecker } of used) overlapChecker.writeFinished();
         release();
         done(error);
       };
@@ -269,7 +269,7 @@ export class VirtualStore {
 
   private put(key: ByteString, value: Uint8Array | undefined): void {
     const known = this.values.has(key);
-    if (key > this.historyFrontier && isHistoryKey(key)) this.historyFrontier = key;
+    if (key > this.highestHistoryKey && isHistoryKey(key)) this.highestHistoryKey = key;
     if (value !== undefined) {
       this.values.set(key, value);
       if (!known) this.keys.splice(this.position(key), 0, key);
@@ -288,14 +288,14 @@ export class VirtualStore {
   }
 
   private afterLatency(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
-    const delayUs = (minUs - Math.log(1 - this.rng.fraction()) * meanUs) * this.slowness;
+    const delayUs = (minUs - Math.log(1 - this.rng.fraction()) * meanUs) * this.slowdownFactor;
     const stuckUs = this.stuckUntilUs - this.scheduler.nowUs;
     this.scheduler.schedule(Math.max(stuckUs, Math.min(largestDelayUs, delayUs)), 'store', process, action);
   }
 }
 
 function newDatabase(): VirtualDatabase {
-  return { gate: new SnapshotGate(), rule: new SnapshotRule() };
+  return { snapshotGate: new SnapshotGate(), overlapChecker: new SnapshotOverlapChecker() };
 }
 
 function isHistoryKey(key: ByteString): boolean {
@@ -309,7 +309,7 @@ function isHistoryKey(key: ByteString): boolean {
 function awaitGates(used: readonly VirtualDatabase[], access: 'read' | 'write', start: GatedOperation): void {
   const [first, ...others] = used;
   if (first === undefined) return start(() => undefined);
-  first.gate[access]((releaseFirst) => {
+  first.snapshotGate[access]((releaseFirst) => {
     awaitGates(others, access, (releaseOthers) => {
       start(() => {
         releaseOthers();

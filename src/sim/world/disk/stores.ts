@@ -23,13 +23,13 @@ export class VirtualStores {
   private readonly times: StoreTimes;
   private readonly rng: HashRng;
   private readonly stores = new Map<string, VirtualStore>();
-  private readonly open = new Set<string>();
+  private readonly openNames = new Set<string>();
   /** The stores that fail to open. */
   private readonly corruptStores = new Set<string>();
   /** The stores that the current process is removing. */
-  private readonly removing = new Set<string>();
-  private readonly removed = new Map<ByteString, RemovedRecord>();
-  private currentSlowness = 1;
+  private readonly removingNames = new Set<string>();
+  private readonly removedRecords = new Map<ByteString, RemovedRecord>();
+  private currentSlowdownFactor = 1;
   /** Whether `failNextBatch` was set while no store was open. */
   private failsNextStoreBatch = false;
   /** Called before each mutating operation, so that the simulator can crash a process just before one. */
@@ -45,18 +45,18 @@ export class VirtualStores {
 
   /** Fault: the next batch of an open store fails; it may have been written or not. */
   set failNextBatch(fails: boolean) {
-    this.failsNextStoreBatch = fails && this.open.size === 0;
-    for (const [name, store] of this.stores) store.failNextBatch = fails && this.open.has(name);
+    this.failsNextStoreBatch = fails && this.openNames.size === 0;
+    for (const [name, store] of this.stores) store.failNextBatch = fails && this.openNames.has(name);
   }
 
   /** Fault: work is slower by this factor, 1 or more. */
-  get slowness(): number {
-    return this.currentSlowness;
+  get slowdownFactor(): number {
+    return this.currentSlowdownFactor;
   }
 
-  set slowness(factor: number) {
-    this.currentSlowness = factor;
-    for (const store of this.stores.values()) store.slowness = factor;
+  set slowdownFactor(factor: number) {
+    this.currentSlowdownFactor = factor;
+    for (const store of this.stores.values()) store.slowdownFactor = factor;
   }
 
   /** Fault: no store completes anything before this moment. Microseconds of virtual time. */
@@ -85,7 +85,7 @@ export class VirtualStores {
 
   /** All history records ever removed, with the latest removal for each key. */
   removedHistory(): Iterable<RemovedRecord> {
-    return this.removed.values();
+    return this.removedRecords.values();
   }
 
   /** Fault: makes the store fail to open. Call only while no process runs. */
@@ -108,7 +108,7 @@ export class VirtualStores {
   /** Fault: rolls the stores back to the copy. Call only while no process runs. */
   restore(copy: ReadonlyMap<string, readonly StoreRecord[]>): void {
     this.wipe();
-    for (const [name, records] of copy) this.make(name).replace(records);
+    for (const [name, records] of copy) this.createStore(name).replace(records);
   }
 
   /** Fault: deletes all stores. Call only while no process runs. */
@@ -118,9 +118,9 @@ export class VirtualStores {
 
   /** Simulates the crash of the process that uses the stores. */
   crash(): void {
-    this.open.clear();
-    for (const name of this.removing) if (this.rng.chance(0.5)) this.forget(name);
-    this.removing.clear();
+    this.openNames.clear();
+    for (const name of this.removingNames) if (this.rng.chance(0.5)) this.forget(name);
+    this.removingNames.clear();
     for (const store of this.stores.values()) store.crash();
   }
 
@@ -131,23 +131,23 @@ export class VirtualStores {
   ): void {
     this.onEffect();
     if (!process.hasEffects) return;
-    assert(!this.open.has(name), () => `the store ${name} is open already`);
-    assert(!this.removing.has(name), () => `the store ${name} is being removed`);
-    this.open.add(name);
+    assert(!this.openNames.has(name), () => `the store ${name} is open already`);
+    assert(!this.removingNames.has(name), () => `the store ${name} is being removed`);
+    this.openNames.add(name);
     this.afterLatency(process, () => {
       if (this.corruptStores.has(name)) {
-        this.open.delete(name);
+        this.openNames.delete(name);
         const message = `the store ${name} is corrupt (injected fault)`;
         done(new KvorumError('CORRUPT', message, { details: { store: name } }), undefined);
         return;
       }
-      const virtual = this.stores.get(name) ?? this.make(name);
+      const virtual = this.stores.get(name) ?? this.createStore(name);
       if (this.failsNextStoreBatch) virtual.failNextBatch = true;
       this.failsNextStoreBatch = false;
       const store = virtual.attach(process);
       const close = (closed: Done): void => {
         store.close((error) => {
-          this.open.delete(name);
+          this.openNames.delete(name);
           closed(error);
         });
       };
@@ -155,15 +155,15 @@ export class VirtualStores {
     });
   }
 
-  private make(name: string): VirtualStore {
+  private createStore(name: string): VirtualStore {
     // The first store's random stream is named after the machine alone. Renaming the stream would change the
     // run of every seed.
     const stream = name === 'db' ? this.name : `${this.name} ${name}`;
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
-    store.slowness = this.currentSlowness;
+    store.slowdownFactor = this.currentSlowdownFactor;
     store.onEffect = () => this.onEffect();
     store.onHistoryRemoved = (record) => {
-      this.removed.set(record.key, { ...record, atUs: this.scheduler.nowUs });
+      this.removedRecords.set(record.key, { ...record, atUs: this.scheduler.nowUs });
     };
     this.stores.set(name, store);
     return store;
@@ -172,10 +172,10 @@ export class VirtualStores {
   private remove(process: VirtualProcess, name: string, done: Done): void {
     this.onEffect();
     if (!process.hasEffects) return;
-    assert(!this.open.has(name), () => `the store ${name} is removed while it is open`);
-    this.removing.add(name);
+    assert(!this.openNames.has(name), () => `the store ${name} is removed while it is open`);
+    this.removingNames.add(name);
     this.afterLatency(process, () => {
-      this.removing.delete(name);
+      this.removingNames.delete(name);
       this.forget(name);
       done(undefined);
     });
@@ -187,7 +187,7 @@ export class VirtualStores {
   }
 
   private afterLatency(process: VirtualProcess, action: () => void): void {
-    const delayUs = -Math.log(1 - this.rng.fraction()) * this.times.readUsMean * this.currentSlowness;
+    const delayUs = -Math.log(1 - this.rng.fraction()) * this.times.readUsMean * this.currentSlowdownFactor;
     this.scheduler.schedule(Math.min(3_000_000, delayUs), 'store', process, action);
   }
 }

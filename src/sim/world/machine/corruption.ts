@@ -84,7 +84,7 @@ function changeState(stores: VirtualStores): CorruptionResult | undefined {
   const record = name === undefined ? undefined : stores.records(name).find(({ key }) => key === appliedKey);
   if (name === undefined || record === undefined) return undefined;
   const applied = decodeApplied(record.value);
-  const value = encodeApplied({ ...applied, stateLow: (applied.stateLow ^ 1) >>> 0 });
+  const value = encodeApplied({ ...applied, stateHashLow: (applied.stateHashLow ^ 1) >>> 0 });
   const records = stores.records(name).map((other) => (other.key === appliedKey ? { ...other, value } : other));
   stores.restore(new Map([...stores.copy(), [name, records]]));
   return { description: `the state hash of the store ${name} is altered` };

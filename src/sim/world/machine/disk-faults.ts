@@ -33,8 +33,8 @@ export function repairDisk(disk: VirtualDisk, stores: VirtualStores): void {
   disk.failNextRead = false;
   disk.spikes = undefined;
   stores.failNextBatch = false;
-  disk.slowness = 1;
-  stores.slowness = 1;
+  disk.slowdownFactor = 1;
+  stores.slowdownFactor = 1;
   disk.stuckUntilUs = 0;
   stores.stuckUntilUs = 0;
   disk.capacityBytes = Number.POSITIVE_INFINITY;

@@ -2,14 +2,14 @@
 // because it is no longer part of the cluster, or because its software is too old. Any other exit is a bug.
 
 import { KvorumError, type ErrorCode } from '../../../base/errors.js';
-import type { Diverged } from '../../../server/replica/divergence.js';
+import type { DivergenceKind } from '../../../server/replica/divergence.js';
 
 export type ExitReason =
   | 'by a newer format'
   | 'without its identity'
   | 'as removed'
   | 'by what it read'
-  | `by another ${Diverged}`
+  | `by another ${DivergenceKind}`
   | 'by its disk';
 
 /** The injected faults that have affected the node. */
@@ -40,7 +40,8 @@ const exitReasons: {
     return isRemoved ? 'as removed' : undefined;
   },
   CORRUPT: ({ hasCorruptedRecord }) => (hasCorruptedRecord ? 'by what it read' : undefined),
-  DIVERGED: ({ mayDiverge }, { details }) => (mayDiverge ? `by another ${details['diverged'] as Diverged}` : undefined),
+  DIVERGED: ({ mayDiverge }, { details }) =>
+    mayDiverge ? `by another ${details['diverged'] as DivergenceKind}` : undefined,
   // Injected faults cause only EIO and ENOSPC. Any other disk error means that the node misused the disk.
   DISK: (_about, { details: { errno } }) => (errno === 'EIO' || errno === 'ENOSPC' ? 'by its disk' : undefined),
   // A node may report this if it shuts down while its log waits for space. Those entries were never

@@ -30,7 +30,7 @@ export interface JoiningProcess {
   readonly process: VirtualProcess;
   readonly disk: Disk;
   readonly network: VirtualNetwork;
-  readonly own: Pick<JoiningNode, 'address' | 'formatLevelMax'>;
+  readonly localNode: Pick<JoiningNode, 'address' | 'formatLevelMax'>;
   /** Called when the data directory belongs to a member. */
   joined(directory: LocalMember): void;
   refused(error: KvorumError): void;
@@ -68,14 +68,14 @@ export function joinFrom(joining: JoiningProcess, args: JoinArguments): void {
 }
 
 function requestJoin(
-  { process, disk, network, own, joined, refused }: JoiningProcess,
+  { process, disk, network, localNode, joined, refused }: JoiningProcess,
   args: JoinArguments,
   contain: (run: () => void) => void,
 ): void {
   const { name, token, isLearner, replaces } = args;
   const { clock, timers, entropy } = process;
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId: name });
-  const newcomer: JoiningNode = { name, instanceId, ...own, isLearner, replaces };
+  const newcomer: JoiningNode = { name, instanceId, ...localNode, isLearner, replaces };
   const handshake = new JoinHandshake(newcomer, readToken(token), entropy);
   const links = new VirtualClientNetwork(network, process, () => engine.handler);
   const engine: ClientEngine = new ClientEngine(

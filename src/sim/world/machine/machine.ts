@@ -4,7 +4,7 @@
 
 import type { NodeId } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
-import type { Software } from '../../../kv/format-level.js';
+import type { FormatSupport } from '../../../kv/format-level.js';
 import type { StoreRecord } from '../../../kv/store.js';
 import type { Configuration } from '../../../raft/types.js';
 import type { NodeConfig } from '../../../server/config/node-config.js';
@@ -48,7 +48,7 @@ export interface MachineContext {
   readonly topics: StreamTopics;
   readonly log: LogSink;
   /** Reports that a process started with support for levels up to `formatLevelMax`. */
-  processStarts(machine: Machine, formatLevelMax: number): void;
+  processStarted(machine: Machine, formatLevelMax: number): void;
   /** The highest format level of any state or entry so far. */
   highestLevel(): number;
   /** Reports that an injected fault altered the machine's state. */
@@ -68,11 +68,11 @@ interface DiskCopy {
   readonly disk: VirtualDirectories;
   readonly stores: ReturnType<VirtualStores['copy']>;
   /** The node's term and vote at the time of the copy. */
-  readonly promises: string;
+  readonly termAndVote: string;
 }
 
 /** The event that starts each phase that a crash can target. */
-const phaseBegins: Readonly<Record<CrashPhase, NodeEventKind>> = {
+const phaseStartEvents: Readonly<Record<CrashPhase, NodeEventKind>> = {
   install: 'snapshotArrived',
   recovery: 'repairBegins',
   // The node's own snapshot has reached a peer, which is about to install it.
@@ -114,7 +114,7 @@ export class Machine {
   /** The machine's addresses, newest first. */
   private readonly addresses: string[];
   private wallOffsetMs: number;
-  private software: Software;
+  private software: FormatSupport;
   private startEvent: ScheduledEvent | undefined;
   /**
    * For a mid-event crash, the number of effects (writes, syncs, messages and so on) still allowed before the
@@ -127,7 +127,7 @@ export class Machine {
   /** A crash that waits for the node to enter a phase. */
   private phaseCrash: CrashFault | undefined;
   /** A crash loop: the crash, and the number of effects that each of the next starts is allowed. */
-  private loop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
+  private crashLoop: { readonly fault: CrashFault; readonly nextStarts: number[] } | undefined;
   private diskCopy: DiskCopy | undefined;
   /** Whether its disk was corrupted or rolled back. */
   private wasCorrupted = false;
@@ -141,7 +141,7 @@ export class Machine {
   /** Whether the node lost its disk, and therefore its identity. */
   isWiped = false;
   /** The corrupted records in its store, with their original values. Corruption is detected on read. */
-  readonly corrupted: CorruptedRecord[] = [];
+  readonly corruptedRecords: CorruptedRecord[] = [];
   /** Whether it has stopped permanently and is never restarted. */
   isGone = false;
   /** Whether its latest exit since being wiped was caused by a disk error. */
@@ -154,7 +154,7 @@ export class Machine {
   /** `undefined` unless its node is a founding member. */
   private bootstrapOptions: BootstrapOptions | undefined;
   /** How often its node has exited because it was removed. */
-  private removedRestarts = 0;
+  private removedExitCount = 0;
 
   constructor(context: MachineContext, plan: MachinePlan, ordinal: number, address: string) {
     const { scheduler } = context;
@@ -273,7 +273,7 @@ export class Machine {
     this.hasJoined = false;
     this.wasCorrupted = false;
     this.hasLostAckedData = false;
-    this.removedRestarts = 0;
+    this.removedExitCount = 0;
   }
 
   /** Adds an address, which the node advertises from its next start. */
@@ -294,7 +294,7 @@ export class Machine {
       process,
       disk: this.disk.attach(process),
       network: context.network,
-      own: { address, formatLevelMax: software.formatLevelMax },
+      localNode: { address, formatLevelMax: software.formatLevelMax },
       joined: ({ nodeId, name }) => {
         if (!this.hasJoined) context.count('node joined');
         this.hasJoined = true;
@@ -321,7 +321,7 @@ export class Machine {
       disk: this.disk.attach(process),
       stores: this.stores.attach(process),
       software,
-      own: { nodeId: name, address },
+      localMember: { nodeId: name, address },
       members,
       restored: (store) => context.restored(store),
       done: run,
@@ -372,10 +372,10 @@ export class Machine {
     this.process = process;
     this.node = node;
     log(this.name, 'world', `starts (incarnation ${this.incarnation})`, {});
-    this.context.processStarts(this, this.software.formatLevelMax);
-    const again = this.loop?.nextStarts.shift();
-    if (again === undefined) this.loop = undefined;
-    else if (this.loop !== undefined) this.arm(this.loop.fault, again);
+    this.context.processStarted(this, this.software.formatLevelMax);
+    const again = this.crashLoop?.nextStarts.shift();
+    if (again === undefined) this.crashLoop = undefined;
+    else if (this.crashLoop !== undefined) this.armCrash(this.crashLoop.fault, again);
     node.start();
   }
 
@@ -383,10 +383,10 @@ export class Machine {
   crash(fault: CrashFault): void {
     if (this.process === undefined) return;
     const { nextStarts } = fault;
-    if (nextStarts !== undefined) this.loop = { fault: nextCrash(fault), nextStarts: [...nextStarts] };
+    if (nextStarts !== undefined) this.crashLoop = { fault: nextCrash(fault), nextStarts: [...nextStarts] };
     if (fault.during !== undefined) this.phaseCrash = fault;
     else if (fault.afterEffects === 0) this.crashNow(fault);
-    else this.arm(fault, fault.afterEffects);
+    else this.armCrash(fault, fault.afterEffects);
   }
 
   /**
@@ -408,7 +408,7 @@ export class Machine {
       this.mayDiverge = true;
       this.context.stateChanged(this);
     }
-    if (done?.corrupted !== undefined) this.corrupted.push(done.corrupted);
+    if (done?.corrupted !== undefined) this.corruptedRecords.push(done.corrupted);
     this.isWiped = corruptionOutcomes[corrupt] === 'stops';
     this.isStoppedByDisk = false;
     this.startIn(downMs);
@@ -417,15 +417,15 @@ export class Machine {
   /** Saves a copy of the disk for `rollBack`. */
   saveDiskCopy(): void {
     if (!this.wasMember) return;
-    this.diskCopy = { disk: this.disk.copy(), stores: this.stores.copy(), promises: this.promises };
+    this.diskCopy = { disk: this.disk.copy(), stores: this.stores.copy(), termAndVote: this.termAndVote };
   }
 
   /** Whether its term and vote are unchanged since `saveDiskCopy`, so that a rollback loses only entries. */
   get isHardStateUnchanged(): boolean {
-    return this.node?.raft !== undefined && this.diskCopy?.promises === this.promises;
+    return this.node?.raft !== undefined && this.diskCopy?.termAndVote === this.termAndVote;
   }
 
-  private get promises(): string {
+  private get termAndVote(): string {
     return `${this.node?.raft?.currentTerm} ${this.node?.raft?.votedFor}`;
   }
 
@@ -516,7 +516,7 @@ export class Machine {
   heal(): void {
     this.midEventCrash = undefined;
     this.phaseCrash = undefined;
-    this.loop = undefined;
+    this.crashLoop = undefined;
     repairDisk(this.disk, this.stores);
     this.slowProcessor(0);
     this.resume('messagesFirst');
@@ -537,19 +537,19 @@ export class Machine {
     this.startIn(downMs);
   }
 
-  private onStopped(process: VirtualProcess, software: Software, error: Error | undefined): void {
+  private onStopped(process: VirtualProcess, software: FormatSupport, error: Error | undefined): void {
     if (!process.hasEffects || this.process !== process || error === undefined) return;
     const { context, isWiped } = this;
     const exitReason = classifyExit(error, {
       isTooOld: software.formatLevelMax < context.highestLevel(),
       isWiped,
       isRemoved: context.isRemoved(this.nodeId),
-      hasCorruptedRecord: this.corrupted.length > 0,
+      hasCorruptedRecord: this.corruptedRecords.length > 0,
       mayDiverge: this.mayDiverge || context.isHistoryLost(),
       isStopping: this.isStopping,
     });
-    if (exitReason === 'as removed') this.removedRestarts++;
-    if (exitReason === 'without its identity' || this.removedRestarts > removedRestartsMax) this.isGone = true;
+    if (exitReason === 'as removed') this.removedExitCount++;
+    if (exitReason === 'without its identity' || this.removedExitCount > removedRestartsMax) this.isGone = true;
     this.isStoppedByDisk = KvorumError.is(error, 'DISK');
     if (exitReason === undefined) context.violations.add('unexpectedStop', this.name, error.stack ?? error.message);
     context.count(`stopped ${exitReason ?? 'by an error'}`);
@@ -589,7 +589,7 @@ export class Machine {
     this.node = undefined;
   }
 
-  private arm(fault: CrashFault, afterEffects: number): void {
+  private armCrash(fault: CrashFault, afterEffects: number): void {
     this.midEventCrash = fault;
     this.effectsLeft = afterEffects;
   }
@@ -597,7 +597,7 @@ export class Machine {
   private onEvent(event: NodeEvent): void {
     this.context.event(this, event);
     // A repair of the log keeps the store, with any corruption that is still undetected.
-    if (event.kind === 'votesAgain') this.hasLostAckedData = hasCorruptedRecord(this.records(), this.corrupted);
+    if (event.kind === 'votesAgain') this.hasLostAckedData = hasCorruptedRecord(this.records(), this.corruptedRecords);
     if (event.kind === 'damageFound' && !this.wasCorrupted) {
       // A crash alone must never cost a member its log. Report the violation here, because the repair that
       // follows would hide the bug.
@@ -609,9 +609,9 @@ export class Machine {
       );
     }
     const fault = this.phaseCrash;
-    if (fault?.during === undefined || phaseBegins[fault.during] !== event.kind) return;
+    if (fault?.during === undefined || phaseStartEvents[fault.during] !== event.kind) return;
     this.phaseCrash = undefined;
-    this.arm(fault, fault.afterEffects);
+    this.armCrash(fault, fault.afterEffects);
   }
 
   private onEffect(): void {

@@ -43,10 +43,10 @@ export class VirtualProcess {
   /** CPU time per event, in virtual microseconds. Faults change it. */
   eventCostUs: number;
   /** The period in which the monotonic clock is frozen. `lagUs` is the total of earlier freezes. */
-  private frozen: { readonly sinceUs: number; readonly untilUs: number } | undefined;
+  private clockFreeze: { readonly sinceUs: number; readonly untilUs: number } | undefined;
   private lagUs = 0;
   /** Events that came due during the pause, in order. */
-  private held: ScheduledEvent[] = [];
+  private heldEvents: ScheduledEvent[] = [];
   private readonly scheduler: Scheduler;
 
   constructor(scheduler: Scheduler, options: ProcessOptions) {
@@ -71,7 +71,7 @@ export class VirtualProcess {
     this.timers = {
       set: (delayMs, callback): TimerHandle => {
         // Rounded up: a timer that fires early by a fraction would have to be set again at once.
-        const fromUs = Math.max(this.localUs, this.frozen?.untilUs ?? 0);
+        const fromUs = Math.max(this.localUs, this.clockFreeze?.untilUs ?? 0);
         const dueUs = fromUs + Math.ceil((delayMs * 1000) / options.clockRate);
         return scheduler.scheduleAt(dueUs, 'timer', this, callback);
       },
@@ -97,12 +97,12 @@ export class VirtualProcess {
 
   /** `localUs` minus the time for which the monotonic clock was frozen. */
   private get monotonicUs(): number {
-    const { localUs, frozen } = this;
-    if (frozen === undefined) return localUs - this.lagUs;
-    const frozenUs = Math.max(0, Math.min(localUs, frozen.untilUs) - frozen.sinceUs);
-    if (localUs < frozen.untilUs) return localUs - frozenUs - this.lagUs;
-    this.lagUs += frozen.untilUs - frozen.sinceUs;
-    this.frozen = undefined;
+    const { localUs, clockFreeze } = this;
+    if (clockFreeze === undefined) return localUs - this.lagUs;
+    const frozenUs = Math.max(0, Math.min(localUs, clockFreeze.untilUs) - clockFreeze.sinceUs);
+    if (localUs < clockFreeze.untilUs) return localUs - frozenUs - this.lagUs;
+    this.lagUs += clockFreeze.untilUs - clockFreeze.sinceUs;
+    this.clockFreeze = undefined;
     return localUs - this.lagUs;
   }
 
@@ -112,8 +112,8 @@ export class VirtualProcess {
    */
   freezeClock(forUs: number): void {
     const nowUs = this.monotonicUs + this.lagUs;
-    if (this.frozen !== undefined || this.state === 'dead') return;
-    this.frozen = { sinceUs: nowUs, untilUs: nowUs + forUs };
+    if (this.clockFreeze !== undefined || this.state === 'dead') return;
+    this.clockFreeze = { sinceUs: nowUs, untilUs: nowUs + forUs };
     this.scheduler.postponeTimers(this, forUs);
   }
 
@@ -123,7 +123,7 @@ export class VirtualProcess {
   }
 
   hold(event: ScheduledEvent): void {
-    this.held.push(event);
+    this.heldEvents.push(event);
   }
 
   pause(): void {
@@ -134,8 +134,8 @@ export class VirtualProcess {
   resume(order: ResumeOrder): void {
     if (this.state !== 'paused') return;
     this.state = 'running';
-    const held = this.held;
-    this.held = [];
+    const held = this.heldEvents;
+    this.heldEvents = [];
     const timers = held.filter((event) => event.kind === 'timer');
     const deferred = held.filter((event) => event.kind === 'defer');
     const input = held.filter((event) => event.kind !== 'timer' && event.kind !== 'defer');
@@ -145,7 +145,7 @@ export class VirtualProcess {
 
   kill(): void {
     this.state = 'dead';
-    this.held = [];
+    this.heldEvents = [];
   }
 }
 

@@ -3,12 +3,12 @@
 
 import { toHex } from '../../../base/bytes.js';
 import type { Disk } from '../../../base/env.js';
-import type { Software } from '../../../kv/format-level.js';
+import type { FormatSupport } from '../../../kv/format-level.js';
 import type { Stores } from '../../../kv/store.js';
 import { restoreStore, type RestoredStore } from '../../../server/backup/restore.js';
 import { readClusterRecord, writeClusterRecord } from '../../../server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../../server/peers/secret.js';
-import { firstCurrent } from '../../../storage/data-dir/current.js';
+import { initialCurrentFile } from '../../../storage/data-dir/current.js';
 import { openDataDirectory } from '../../../storage/data-dir/identity.js';
 import type { Member } from '../../../wire/clients/responses.js';
 import { fieldLimits } from '../../../wire/limits.js';
@@ -26,8 +26,8 @@ export interface RestoringProcess {
   readonly process: VirtualProcess;
   readonly disk: Disk;
   readonly stores: Stores;
-  readonly software: Software;
-  readonly own: Member;
+  readonly software: FormatSupport;
+  readonly localMember: Member;
   /** The members of the new cluster, which replicate from this node. */
   readonly members: readonly Member[];
   /** Called when the store is restored, before the node becomes a member of the new cluster. */
@@ -48,7 +48,7 @@ export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringP
     let taken = 0;
     const options = {
       stores,
-      storeName: firstCurrent.store,
+      storeName: initialCurrentFile.store,
       software,
       wallTimeMs: Math.round(clock.wallMs()),
       read: (take: (error: undefined, piece: Uint8Array | undefined) => void) => {
@@ -64,13 +64,16 @@ export function restoreFrom(backup: readonly Uint8Array[], restoring: RestoringP
   });
 }
 
-function beginCluster({ process, disk, own, members }: RestoringProcess, { header, formatLevel }: RestoredStore): void {
+function beginCluster(
+  { process, disk, localMember, members }: RestoringProcess,
+  { header, formatLevel }: RestoredStore,
+): void {
   const { entropy } = process;
-  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: own.nodeId });
+  const { instanceId } = openDataDirectory({ disk, entropy, nodeId: localMember.nodeId });
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
-  const bootstrap = { clusterId, members: [{ ...own, instanceId }], formatLevel, earlierIds };
+  const bootstrap = { clusterId, members: [{ ...localMember, instanceId }], formatLevel, earlierIds };
   const secret = ClusterSecret.generate(entropy);
-  const admittedNodes = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== own.nodeId);
+  const admittedNodes = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== localMember.nodeId);
   writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes });
 }

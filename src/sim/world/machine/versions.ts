@@ -3,14 +3,14 @@
 // paged lease deadlines. The old version is the production code limited to the level below; the versions are
 // otherwise identical.
 
-import { commandLevels, formatLevels, currentSoftware, type Software } from '../../../kv/format-level.js';
+import { commandLevels, formatLevels, currentFormatSupport, type FormatSupport } from '../../../kv/format-level.js';
 
 /** One above the highest real format level. */
 export const newerLevel = formatLevels.max + 1;
 
 /** Returns a machine's software. `formatLevelMax` is set only in mixed-version runs. */
-export function softwareAtLevel(formatLevelMax: number | undefined): Software {
-  if (formatLevelMax === undefined) return currentSoftware;
+export function softwareAtLevel(formatLevelMax: number | undefined): FormatSupport {
+  if (formatLevelMax === undefined) return currentFormatSupport;
   const newer = {
     delete: newerLevel,
     principal: newerLevel,

@@ -14,7 +14,7 @@ export class VirtualClientNetwork implements ClientNetwork {
   private readonly handler: () => ClientNetworkHandler;
   private readonly table = new LinkTable();
   /** Links that are still connecting. Closing one removes it from this set. */
-  private readonly opening = new Set<LinkId>();
+  private readonly connectingLinks = new Set<LinkId>();
 
   constructor(world: VirtualNetwork, process: VirtualProcess, handler: () => ClientNetworkHandler) {
     this.world = world;
@@ -25,16 +25,16 @@ export class VirtualClientNetwork implements ClientNetwork {
   open(address: string): LinkId {
     const { world, process } = this;
     const link = this.table.newLink();
-    this.opening.add(link);
+    this.connectingLinks.add(link);
     world.scheduler.schedule(2 * world.latencyUs(), 'link', process, () => {
-      if (!this.opening.has(link)) return;
+      if (!this.connectingLinks.has(link)) return;
       const found = world.probe(process.name, address);
       if (found === 'silent') {
         world.scheduler.schedule(connectTimeoutUs, 'link', process, () => this.fail(link, 'ETIMEDOUT'));
       } else if (found === 'refused') {
         this.fail(link, 'ECONNREFUSED');
       } else {
-        this.opening.delete(link);
+        this.connectingLinks.delete(link);
         const endpoint = this.endpoint(link);
         this.table.add(endpoint, world.connect('tcp', endpoint, found, 'client'), false);
         this.handler().onOpen(link);
@@ -55,7 +55,7 @@ export class VirtualClientNetwork implements ClientNetwork {
   }
 
   close(link: LinkId, _reason: string): void {
-    this.opening.delete(link);
+    this.connectingLinks.delete(link);
     const entry = this.table.get(link);
     if (entry === undefined) return;
     this.table.remove(link);
@@ -77,6 +77,6 @@ export class VirtualClientNetwork implements ClientNetwork {
   }
 
   private fail(link: LinkId, reason: string): void {
-    if (this.opening.delete(link)) this.handler().onClosed(link, reason);
+    if (this.connectingLinks.delete(link)) this.handler().onClosed(link, reason);
   }
 }

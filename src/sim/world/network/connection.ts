@@ -47,16 +47,16 @@ interface Direction {
   readonly route: RouteState;
   readonly stream: number;
   /** Whether everything sent is silently dropped. */
-  silent: boolean;
+  isBlackholed: boolean;
   /** The number of messages passed to `send`. */
-  sent: number;
+  sentCount: number;
   /** No message is delivered before this. Microseconds. */
   lastDeliveryUs: number;
   undeliveredBytes: number;
   /** Whether the backlog threshold was exceeded and `onDrained` has not been called since. */
   hasBacklog: boolean;
   /** Messages held until the route reopens. `undefined` marks the end of the stream. */
-  readonly held: (Uint8Array | undefined)[];
+  readonly heldMessages: (Uint8Array | undefined)[];
 }
 
 /** The first messages in each direction are the handshake, which per-message faults do not affect. */
@@ -82,17 +82,17 @@ export class Connection {
       to,
       route: context.routeOf(from.hostName, to.hostName),
       stream: streamIdFor(`${name} ${from.hostName}>${to.hostName}`),
-      silent: false,
-      sent: 0,
+      isBlackholed: false,
+      sentCount: 0,
       lastDeliveryUs: context.scheduler.nowUs,
       undeliveredBytes: 0,
       hasBacklog: false,
-      held: [],
+      heldMessages: [],
     });
     this.directions = [direction(dialer, acceptor), direction(acceptor, dialer)];
   }
 
-  get ends(): readonly [Endpoint, Endpoint] {
+  get endpoints(): readonly [Endpoint, Endpoint] {
     return [this.directions[0].from, this.directions[0].to];
   }
 
@@ -107,9 +107,9 @@ export class Connection {
     const direction = this.directionFrom(from);
     const { route } = direction;
     if (!from.open || direction.undeliveredBytes + message.length > route.bufferBytesMax) return false;
-    const counter = direction.sent++;
+    const counter = direction.sentCount++;
     if (this.broken) return true;
-    if (direction.silent) {
+    if (direction.isBlackholed) {
       direction.undeliveredBytes += message.length;
       return true;
     }
@@ -134,8 +134,8 @@ export class Connection {
     if (!end.open) return;
     end.open = false;
     const direction = this.directionFrom(end);
-    if (direction.silent) return;
-    if (this.isHeld(direction)) direction.held.push(undefined);
+    if (direction.isBlackholed) return;
+    if (this.isHeld(direction)) direction.heldMessages.push(undefined);
     else this.notifyClosed(direction.to, this.arrivalUs(direction, 0) - this.context.scheduler.nowUs);
   }
 
@@ -156,7 +156,7 @@ export class Connection {
     if (this.broken) return;
     this.broken = true;
     for (const direction of this.directions) {
-      direction.held.length = 0;
+      direction.heldMessages.length = 0;
       direction.undeliveredBytes = 0;
       this.notifyClosed(direction.to, this.fraction() ** 3 * 500_000);
     }
@@ -167,7 +167,7 @@ export class Connection {
    * until a later `reset`.
    */
   silence(route: RouteState): void {
-    for (const direction of this.directions) if (direction.route === route) direction.silent = true;
+    for (const direction of this.directions) if (direction.route === route) direction.isBlackholed = true;
   }
 
   /** Called when a route between the ends is cut. The link breaks unless the route is restored soon. */
@@ -188,7 +188,7 @@ export class Connection {
   /** Called when a route is restored. Held messages are delivered in one burst. */
   unblocked(): void {
     const [forward, back] = this.directions;
-    if (forward.route.cuts === 0 && back.route.cuts === 0 && this.resetEvent !== undefined) {
+    if (forward.route.cutCount === 0 && back.route.cutCount === 0 && this.resetEvent !== undefined) {
       this.resetEvent.cancelled = true;
       this.resetEvent = undefined;
     }
@@ -196,9 +196,9 @@ export class Connection {
   }
 
   private flush(direction: Direction): void {
-    if (direction.route.cuts > 0 || direction.route.clogs > 0) return;
-    for (const message of direction.held.splice(0)) {
-      const arrivalUs = this.arrivalUs(direction, direction.sent, message?.length);
+    if (direction.route.cutCount > 0 || direction.route.clogCount > 0) return;
+    for (const message of direction.heldMessages.splice(0)) {
+      const arrivalUs = this.arrivalUs(direction, direction.sentCount, message?.length);
       if (message === undefined) this.notifyClosed(direction.to, arrivalUs - this.context.scheduler.nowUs);
       else this.deliver(direction, message, arrivalUs);
     }
@@ -206,14 +206,14 @@ export class Connection {
 
   private transmit(direction: Direction, message: Uint8Array, counter: number): void {
     const isHeld = this.isHeld(direction);
-    const isLost = isHeld && direction.route.cuts > 0 && this.isSubjectToFaults(message, counter);
+    const isLost = isHeld && direction.route.cutCount > 0 && this.isSubjectToFaults(message, counter);
     if (this.mode === 'datagram' && isLost) return;
     direction.undeliveredBytes += message.length;
     if (direction.undeliveredBytes > linkBacklogBytes && direction.from.onDrained !== undefined) {
       direction.hasBacklog = true;
     }
     if (isHeld) {
-      direction.held.push(message);
+      direction.heldMessages.push(message);
       return;
     }
     const isAlone = this.mode === 'datagram' && this.isSubjectToFaults(message, counter);
@@ -287,7 +287,7 @@ export class Connection {
     scheduler.scheduleAt(timeUs, 'link', end.process, () => {
       const wasOpen = end.open;
       end.open = false;
-      if (this.ends.every(({ open }) => !open)) this.context.forget(this);
+      if (this.endpoints.every(({ open }) => !open)) this.context.forget(this);
       if (!wasOpen) return;
       this.context.onReceived(this.directionFrom(end).to.hostName, end.hostName);
       end.onClosed();
@@ -295,8 +295,8 @@ export class Connection {
   }
 
   /** Whether a new message must wait, because the route is blocked or earlier messages are held. */
-  private isHeld({ held, route }: Direction): boolean {
-    return held.length > 0 || route.cuts > 0 || route.clogs > 0;
+  private isHeld({ heldMessages, route }: Direction): boolean {
+    return heldMessages.length > 0 || route.cutCount > 0 || route.clogCount > 0;
   }
 
   private directionFrom(end: Endpoint): Direction {

@@ -22,7 +22,7 @@ export interface LinkObserver {
   closed(byHost: string, toHost: string, reason: string): void;
 }
 
-type Pair = readonly [from: string, to: string];
+type HostPair = readonly [from: string, to: string];
 
 interface Listener {
   readonly hostName: string;
@@ -108,16 +108,16 @@ export class VirtualNetwork {
     this.listeners.delete(address);
     if (kind === 'power') this.unpoweredAddresses.add(address);
     for (const connection of [...this.connections]) {
-      const end = connection.ends.find((candidate) => candidate.process === process);
+      const end = connection.endpoints.find((candidate) => candidate.process === process);
       if (end === undefined) continue;
-      const other = connection.ends[0] === end ? connection.ends[1] : connection.ends[0];
+      const other = connection.endpoints[0] === end ? connection.endpoints[1] : connection.endpoints[0];
       const silent = kind === 'power' || this.isBlocked(end.hostName, other.hostName);
       connection.abandon(end, silent ? 200_000 + this.rng.fraction() * 3_000_000 : this.latencyUs());
     }
   }
 
   routeOf(fromHost: string, toHost: string): RouteState {
-    return this.routes.of(fromHost, toHost);
+    return this.routes.getOrCreate(fromHost, toHost);
   }
 
   /** Removes all per-route condition overrides. */
@@ -126,52 +126,52 @@ export class VirtualNetwork {
   }
 
   /** Cuts the routes. With `refuses`, connections that use them break immediately. */
-  block(pairs: readonly Pair[], refuses = false): void {
-    for (const route of this.routesOf(pairs)) route.cuts++;
+  block(pairs: readonly HostPair[], refuses = false): void {
+    for (const route of this.routesOf(pairs)) route.cutCount++;
     for (const connection of this.connectionsOver(pairs)) connection.blocked(refuses);
   }
 
-  unblock(pairs: readonly Pair[]): void {
-    for (const route of this.routesOf(pairs)) route.cuts = Math.max(0, route.cuts - 1);
+  unblock(pairs: readonly HostPair[]): void {
+    for (const route of this.routesOf(pairs)) route.cutCount = Math.max(0, route.cutCount - 1);
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
   /** Holds messages on the routes until `unclog`. */
-  clog(pairs: readonly Pair[]): void {
-    for (const route of this.routesOf(pairs)) route.clogs++;
+  clog(pairs: readonly HostPair[]): void {
+    for (const route of this.routesOf(pairs)) route.clogCount++;
   }
 
-  unclog(pairs: readonly Pair[]): void {
-    for (const route of this.routesOf(pairs)) route.clogs = Math.max(0, route.clogs - 1);
+  unclog(pairs: readonly HostPair[]): void {
+    for (const route of this.routesOf(pairs)) route.clogCount = Math.max(0, route.clogCount - 1);
     for (const connection of this.connectionsOver(pairs)) connection.unblocked();
   }
 
   /**
    * Makes existing connections on the routes half-open, and returns them. The caller must reset them later.
    */
-  silence(pairs: readonly Pair[]): Connection[] {
+  silence(pairs: readonly HostPair[]): Connection[] {
     const silenced = this.connectionsOver(pairs);
     for (const connection of silenced) for (const route of this.routesOf(pairs)) connection.silence(route);
     return silenced;
   }
 
   /** Breaks the connections on the routes immediately. */
-  reset(pairs: readonly Pair[]): void {
+  reset(pairs: readonly HostPair[]): void {
     for (const connection of this.connectionsOver(pairs)) connection.reset();
   }
 
   /** Flips this bit in the next term sent on each route. */
-  flipTermBit(pairs: readonly Pair[], bit: number): void {
+  flipTermBit(pairs: readonly HostPair[], bit: number): void {
     for (const route of this.routesOf(pairs)) route.wrongTermBit = bit;
   }
 
   /** Limits the routes' bandwidth and buffer size; `undefined` removes the limit. */
-  throttle(pairs: readonly Pair[], to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
+  throttle(pairs: readonly HostPair[], to: { bytesPerSecond: number; bufferBytesMax: number } | undefined): void {
     for (const route of this.routesOf(pairs)) this.routes.throttle(route, to);
   }
 
   isBlocked(fromHost: string, toHost: string): boolean {
-    return this.routes.of(fromHost, toHost).cuts > 0;
+    return this.routes.getOrCreate(fromHost, toHost).cutCount > 0;
   }
 
   forget(connection: Connection): void {
@@ -236,20 +236,20 @@ export class VirtualNetwork {
     return connection;
   }
 
-  private routesOf(pairs: readonly Pair[]): RouteState[] {
-    return pairs.map(([from, to]) => this.routes.of(from, to));
+  private routesOf(pairs: readonly HostPair[]): RouteState[] {
+    return pairs.map(([from, to]) => this.routes.getOrCreate(from, to));
   }
 
   /** The connections that use one of the routes in either direction, in creation order. */
-  private connectionsOver(pairs: readonly Pair[]): Connection[] {
+  private connectionsOver(pairs: readonly HostPair[]): Connection[] {
     const routes = new Set(pairs.map(([from, to]) => `${from}>${to}`));
-    return [...this.connections].filter(({ ends: [a, b] }) => {
+    return [...this.connections].filter(({ endpoints: [a, b] }) => {
       return routes.has(`${a.hostName}>${b.hostName}`) || routes.has(`${b.hostName}>${a.hostName}`);
     });
   }
 }
 
-interface Dialing {
+interface DialState {
   readonly address: string;
   /** The number of failed attempts since the last successful connection. */
   failures: number;
@@ -263,7 +263,7 @@ class NodeNetwork implements Network {
   private readonly handler: () => NetworkHandler;
   private readonly onEffect: () => void;
   private readonly table = new LinkTable();
-  private readonly dialings = new Map<NodeId, Dialing>();
+  private readonly dialStates = new Map<NodeId, DialState>();
 
   constructor(world: VirtualNetwork, process: VirtualProcess, handler: () => NetworkHandler, onEffect: () => void) {
     this.world = world;
@@ -273,20 +273,20 @@ class NodeNetwork implements Network {
   }
 
   dial(peerId: NodeId, address: string): void {
-    const before = this.dialings.get(peerId);
+    const before = this.dialStates.get(peerId);
     if (before?.address === address) return;
     this.stopDialing(peerId);
     if (before?.link !== undefined) this.close(before.link, 'the peer is not at this address');
-    const dialing: Dialing = { address, failures: 0, link: undefined, stopped: false };
-    this.dialings.set(peerId, dialing);
+    const dialing: DialState = { address, failures: 0, link: undefined, stopped: false };
+    this.dialStates.set(peerId, dialing);
     this.tryToConnect(peerId, dialing, 0);
   }
 
   stopDialing(peerId: NodeId): void {
-    const dialing = this.dialings.get(peerId);
+    const dialing = this.dialStates.get(peerId);
     if (dialing === undefined) return;
     dialing.stopped = true;
-    this.dialings.delete(peerId);
+    this.dialStates.delete(peerId);
   }
 
   send(link: LinkId, message: Uint8Array): boolean {
@@ -365,7 +365,7 @@ class NodeNetwork implements Network {
     this.table.add(endpoint, connection, toPeer);
   }
 
-  private tryToConnect(peerId: NodeId, dialing: Dialing, delayUs: number): void {
+  private tryToConnect(peerId: NodeId, dialing: DialState, delayUs: number): void {
     const { scheduler } = this.world;
     const { process } = this;
     scheduler.schedule(delayUs + 2 * this.world.latencyUs(), 'link', process, () => {
@@ -385,7 +385,7 @@ class NodeNetwork implements Network {
     });
   }
 
-  private unreachable(peerId: NodeId, dialing: Dialing): void {
+  private unreachable(peerId: NodeId, dialing: DialState): void {
     if (dialing.stopped) return;
     dialing.failures++;
     this.tryToConnect(peerId, dialing, this.backOffUs(dialing));
@@ -393,7 +393,7 @@ class NodeNetwork implements Network {
   }
 
   private redial(link: LinkId): void {
-    for (const [peerId, dialing] of this.dialings) {
+    for (const [peerId, dialing] of this.dialStates) {
       if (dialing.link !== link) continue;
       dialing.link = undefined;
       this.tryToConnect(peerId, dialing, this.backOffUs(dialing));
@@ -401,12 +401,12 @@ class NodeNetwork implements Network {
   }
 
   /** Doubles with each failure up to a bound; half of it is jitter. */
-  private backOffUs(dialing: Dialing): number {
+  private backOffUs(dialing: DialState): number {
     const longest = Math.min(redialUsMax, redialUsMin * 2 ** dialing.failures);
     return longest / 2 + (this.world.rng.fraction() * longest) / 2;
   }
 }
 
 function otherEnd(connection: Connection, end: Endpoint): Endpoint {
-  return connection.ends[0] === end ? connection.ends[1] : connection.ends[0];
+  return connection.endpoints[0] === end ? connection.endpoints[1] : connection.endpoints[0];
 }

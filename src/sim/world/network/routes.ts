@@ -18,9 +18,9 @@ export interface RouteState {
   readonly from: string;
   readonly to: string;
   /** The number of active cuts. Nothing passes while it is above 0. */
-  cuts: number;
+  cutCount: number;
   /** The number of active clogs. They hold messages without breaking connections. */
-  clogs: number;
+  clogCount: number;
   /** Infinite unless the route is throttled. */
   bytesPerSecond: number;
   /** The bytes that a connection may have in flight before `send` fails. */
@@ -40,11 +40,11 @@ export class Routes {
   private readonly states = new Map<string, RouteState>();
 
   /** Returns the route's shared state, creating it on first use. */
-  of(from: string, to: string): RouteState {
+  getOrCreate(from: string, to: string): RouteState {
     const name = `${from}>${to}`;
     let state = this.states.get(name);
     if (state === undefined) {
-      const open = { cuts: 0, clogs: 0, bytesPerSecond: Infinity, busyUntilUs: 0 };
+      const open = { cutCount: 0, clogCount: 0, bytesPerSecond: Infinity, busyUntilUs: 0 };
       state = { from, to, bufferBytesMax, ...open, wrongTermBit: undefined, conditions: undefined };
       this.states.set(name, state);
     }
