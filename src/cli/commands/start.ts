@@ -11,7 +11,6 @@ import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, describeLowFileLimit } from '../../server/resources/open-files.js';
-import { limitYoungGeneration } from '../../server/resources/young-generation.js';
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
@@ -165,7 +164,6 @@ async function runStart(flags: StartFlags): Promise<void> {
   // LevelDB creates its files with the process's umask. Keep the data private to this account.
   process.umask(0o077);
   limitHeapGrowth(process.execArgv);
-  limitYoungGeneration([...process.execArgv, process.env['NODE_OPTIONS'] ?? '']);
   limitBufferPool();
   const stopRequested = listenForStop();
   const stopping = new AbortController();
