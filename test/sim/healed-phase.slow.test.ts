@@ -35,6 +35,13 @@ describe('a core', () => {
     }
   });
 
+  it('gets more time while a leader with a permanently slow disk works off a backlog (seed 9910101)', () => {
+    const plan = planOf(9_910_101);
+    const { violations, virtualMs } = runSimulation(plan);
+    expect(violations).toEqual([]);
+    expect(virtualMs).toBeGreaterThan(plan.safetyMs + plan.healMs);
+  });
+
   it('of three converges while two outside nodes can send but not receive', () => {
     const plan = planFor(5, coreWithout(5, { 1: 'deaf', 3: 'flapping' }));
     const { violations, coverage } = runSimulation(plan);

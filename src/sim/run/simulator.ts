@@ -143,10 +143,16 @@ class Simulation {
 
   run(): SimulationResult {
     const { world, convergence } = this;
-    const endUs = (this.plan.safetyMs + this.plan.healMs) * 1000;
     const isOver = (): boolean =>
       convergence.isOver && this.leaseholders.isOver && this.watches.isOver && convergence.isConverged;
-    while (!world.violations.hasAny && !isOver() && this.step(endUs));
+    let endUs = this.plan.safetyMs * 1000;
+    let [backlog, earlierBacklog] = [Infinity, Infinity];
+    // A leader whose disk stays slow may need more than one healed phase for the operations that queued up.
+    do {
+      endUs += this.plan.healMs * 1000;
+      while (!world.violations.hasAny && !isOver() && this.step(endUs));
+      [earlierBacklog, backlog] = [backlog, this.clients.reduce((sum, client) => sum + client.backlog, 0)];
+    } while (backlog > 0 && backlog < earlierBacklog);
     if (!world.violations.hasAny) this.verify();
     for (const violation of world.violations.list) world.trace.addViolation(violation);
     return this.result();

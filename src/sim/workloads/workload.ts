@@ -72,6 +72,11 @@ export class ClientWorkload {
     return this.notYetDueCount === 0 && this.queuedOperations.length === 0 && this.inFlightCount === 0;
   }
 
+  /** The number of operations that are due, and wait for earlier ones to end. */
+  get backlog(): number {
+    return this.queuedOperations.length;
+  }
+
   /** Pauses the process, unless it is already paused. */
   pause(): void {
     const { process, scheduler } = this.context;
