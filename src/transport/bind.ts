@@ -31,7 +31,7 @@ function cannotListen(host: string, port: number, error: NodeJS.ErrnoException):
 }
 
 function describeBindError(error: NodeJS.ErrnoException): string {
-  switch (error.code) {
+  switch (error.code ?? '') {
     case 'EADDRINUSE':
       return 'the address is in use; stop the process that uses it or give the node another port';
     case 'EADDRNOTAVAIL':
