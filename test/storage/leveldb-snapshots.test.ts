@@ -77,9 +77,9 @@ async function stallRead(name: Name, kind: 'range' | 'many' = 'range'): Promise<
 /** Starts a small batch, and returns whether it has reached LevelDB without waiting. */
 async function startBatch(operations: StoreOperation[]): Promise<{ hasStarted: boolean; written: Promise<void> }> {
   type Chained = { _write: Method };
-  const { batches } = store as unknown as { batches: Record<string, { unchecked: Chained }> };
+  const { batches } = store as unknown as { batches: Record<string, { uncheckedBatch: Chained }> };
   let hasStarted = false;
-  for (const { unchecked } of Object.values(batches)) {
+  for (const { uncheckedBatch: unchecked } of Object.values(batches)) {
     const original = unchecked._write.bind(unchecked);
     unchecked._write = (...parameters) => ((hasStarted = true), original(...parameters));
   }
