@@ -65,7 +65,7 @@ export class EventLog {
 
   write(event: NodeEvent): void {
     const line = logMessageFor(event);
-    if (line.condition !== undefined) this.dropOutdatedSummaries(line.condition);
+    if (line.condition !== undefined) this.dropOutdatedSummaries(event, line.condition);
     const window = this.windowFor(event, line);
     if (window.writtenCount < window.limit.lines) {
       window.writtenCount++;
@@ -83,7 +83,7 @@ export class EventLog {
   }
 
   /** The summary of an earlier state would be written after the line for the current one. */
-  private dropOutdatedSummaries(condition: string): void {
+  private dropOutdatedSummaries({ kind }: NodeEvent, condition: string): void {
     for (const window of this.windows.values()) {
       if (window.lastOmittedEvent !== undefined && logMessageFor(window.lastOmittedEvent).condition === condition)
         window.lastOmittedEvent = undefined;
