@@ -85,8 +85,8 @@ export class EventLog {
   /** The summary of an earlier state would be written after the line for the current one. */
   private dropOutdatedSummaries({ kind }: NodeEvent, condition: string): void {
     for (const window of this.windows.values()) {
-      if (window.lastOmittedEvent !== undefined && logMessageFor(window.lastOmittedEvent).condition === condition)
-        window.lastOmittedEvent = undefined;
+      if (window.lastOmittedEvent === undefined || window.lastOmittedEvent.kind === kind) continue;
+      if (logMessageFor(window.lastOmittedEvent).condition === condition) window.lastOmittedEvent = undefined;
     }
   }
 
