@@ -2,7 +2,6 @@
 // unlinked as soon as it is open, so not even a killed process leaves it behind.
 
 import { randomUUID } from 'node:crypto';
-import { close, open, read, unlink, write } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -17,6 +16,9 @@ export interface SpoolOptions {
   /** Awaited before the file grows, at least once per 8 MiB. It rejects if the disk has too little space. */
   readonly checkFreeSpace?: (() => Promise<void>) | undefined;
 }
+
+/** Loaded on first use, because the client imports this file and only a large backup needs the file system. */
+const fs = () => process.getBuiltinModule('node:fs');
 
 const memoryBytesDefault = 16 * mebibyte;
 /** The limit in memory if no directory is writable, as in a container with a read-only file system. */
@@ -55,7 +57,7 @@ export class BlockSpool {
       this.uncheckedBytes = blockBytes;
       await checkFreeSpace?.();
     }
-    await this.transfer(write, block, this.fileBlockCount);
+    await this.transfer(fs().write, block, this.fileBlockCount);
     return memoryBlocks.length + this.fileBlockCount++;
   }
 
@@ -64,7 +66,7 @@ export class BlockSpool {
     const kept = this.memoryBlocks[number];
     if (kept !== undefined) return kept;
     const block = Buffer.allocUnsafe(this.blockBytes);
-    await this.transfer(read, block, number - this.memoryBlocks.length);
+    await this.transfer(fs().read, block, number - this.memoryBlocks.length);
     return block;
   }
 
@@ -73,15 +75,15 @@ export class BlockSpool {
     this.memoryBlocks = [];
     this.file = undefined;
     // The contents are no longer needed, so a failure loses nothing.
-    if (file !== undefined) await promisify(close)(file.descriptor).catch(() => undefined);
+    if (file !== undefined) await promisify(fs().close)(file.descriptor).catch(() => undefined);
   }
 
   private async createFile(): Promise<void> {
     for (const directory of new Set([this.options.directory ?? tmpdir(), tmpdir()])) {
       const path = join(directory, `kvorum-verify-${randomUUID()}.partial`);
       try {
-        this.file = { descriptor: await promisify(open)(path, 'wx+', 0o600), directory };
-        await promisify(unlink)(path);
+        this.file = { descriptor: await promisify(fs().open)(path, 'wx+', 0o600), directory };
+        await promisify(fs().unlink)(path);
       } catch (error) {
         this.openFailure = error as Error;
       }

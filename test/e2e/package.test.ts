@@ -184,6 +184,7 @@ describe('an installed package', () => {
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual([
       '@bufbuild/protobuf',
+      'classic-level',
       'level',
       'msgpackr',
       'pino',
@@ -219,7 +220,10 @@ describe('an installed package', () => {
     // The client shares the wire format, the limits, the format levels and the access model with the server.
     const allowed =
       /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level|access\/(model|encoding|validation))\.js$/;
-    expect(loaded.filter((path) => !allowed.test(path))).toEqual([]);
+    // To verify a backup, it also computes the content hash as a node does.
+    const forBackups =
+      /^kv\/(backup\/(access|integrity)|revision-gaps|state-hash|records\/(access-record|checksum|failure|schema|skip-list))\.js$/;
+    expect(loaded.filter((path) => !allowed.test(path) && !forBackups.test(path))).toEqual([]);
   });
 
   test('runs with only its dependencies, and with no native code except LevelDB', async () => {

@@ -2,7 +2,7 @@
 // INVALID_ARGUMENT with the given value and what is allowed.
 
 import type { KvorumError } from '../../base/errors.js';
-import { copyOptions, describeArgument, invalid } from '../../client/internal.js';
+import { copyOptions, describeArgument, invalid } from '../../client/arguments.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
