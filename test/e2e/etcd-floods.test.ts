@@ -82,8 +82,11 @@ const floods: Record<string, (session: ClientHttp2Session) => Promise<unknown>> 
   },
   'watches that are never read': async (session) => {
     const request = encodeFrame('WatchRequest', { create_request: { key: 'large', start_revision: 1 } });
-    times(1_000, () => open(session, 'Watch/Watch').write(request));
-    await until(() => session.destroyed, 'the node to close the connection');
+    const streams = times(1_000, () => open(session, 'Watch/Watch'));
+    for (const stream of streams) stream.write(request);
+    // The watchers share the value's bytes, so the node may have room for all of them.
+    const hasStalled = (): boolean => streams.every(({ readableLength }) => readableLength > 1_000);
+    await until(() => session.destroyed || hasStalled(), 'the event to reach every watch, or the connection to close');
   },
   'watches with huge bounds': async (session) => {
     const request = encodeFrame('WatchRequest', {

@@ -62,7 +62,7 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
     const program = `import { Supervisor } from '${built('supervisor')}';
       import { processTable } from '${built('process-table')}';
       const supervisor = new Supervisor();
-      const watchdog = processTable().find(({ parent }) => parent === process.pid).pid;
+      const watchdog = processTable().find(({ parentPid }) => parentPid === process.pid).pid;
       process.on('exit', () => process.kill(watchdog, 'SIGCONT'));
       process.kill(watchdog, 'SIGSTOP');
       for (let i = 0; i < 150; i++) supervisor.spawn('true', [], { stdio: 'ignore' });
