@@ -42,7 +42,6 @@ export const longestFiles: readonly string[] = [
   'test/sim/crash-points.slow.test.ts',
   'test/e2e/commands.test.ts',
   'test/e2e/locks.test.ts',
-  'test/integration/examples.test.ts',
   'test/integration/console.test.ts',
   'test/e2e/dev.test.ts',
   'test/e2e/snapshots.test.ts',

@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
+import { isFullRun } from '../iterations.js';
 import { caOf, issued } from '../certificates/helpers.js';
 import { TinyServer } from '../client/tiny-server.js';
 import { aWhile, until } from '../waiting.js';
@@ -86,66 +87,69 @@ async function expectEachWriteOnce(client: KvorumClient, writers: ReadonlyMap<st
   }
 }
 
-test('a cluster survives growth, replacement of every node, loss of a minority, a move and shrinking', async () => {
-  const cluster = await ChangingCluster.begin(12);
-  // The clients are given only the address of the first node.
-  const client = await connectTo(cluster.endpoints);
-  const writers = new Map<string, Writer>();
-  for (const name of ['a', 'b', 'c']) writers.set(name, new Writer(name, await connectTo(cluster.endpoints)));
-  const allWrite = async (): Promise<void> => {
-    await Promise.all([...writers.values()].map((writer) => writer.next()));
-  };
+test.runIf(isFullRun)(
+  'a cluster survives growth, replacement of every node, loss of a minority, a move and shrinking',
+  async () => {
+    const cluster = await ChangingCluster.begin(12);
+    // The clients are given only the address of the first node.
+    const client = await connectTo(cluster.endpoints);
+    const writers = new Map<string, Writer>();
+    for (const name of ['a', 'b', 'c']) writers.set(name, new Writer(name, await connectTo(cluster.endpoints)));
+    const allWrite = async (): Promise<void> => {
+      await Promise.all([...writers.values()].map((writer) => writer.next()));
+    };
 
-  await allWrite();
-  await Promise.all(['n2', 'n3', 'n4', 'n5'].map((name) => cluster.join(name)));
-  await untilVoters(client, ['n1', 'n2', 'n3', 'n4', 'n5']);
-
-  for (const number of [1, 2, 3, 4, 5]) {
-    await cluster.join(`m${number}`, ['--replace', `n${number}`]);
-    const old = await cluster.endsByItself(`n${number}`);
-    expect(old?.stderr).toContain(`node n${number} was removed from the cluster`);
     await allWrite();
-  }
-  const names = ['m1', 'm2', 'm3', 'm4', 'm5'];
-  await untilVoters(client, names);
+    await Promise.all(['n2', 'n3', 'n4', 'n5'].map((name) => cluster.join(name)));
+    await untilVoters(client, ['n1', 'n2', 'n3', 'n4', 'n5']);
 
-  const lost = ['m2', 'm4'].map((name) => cluster.seats.get(name));
-  for (const runningNode of lost) await cluster.lose(runningNode?.name ?? '');
-  await allWrite();
-  await Promise.all(
-    lost.map(async (runningNode) => {
-      const { name = '', address } = runningNode ?? {};
-      await cluster.join(name, ['--replace', name], address);
-    }),
-  );
-  await untilVoters(client, names);
+    for (const number of [1, 2, 3, 4, 5]) {
+      await cluster.join(`m${number}`, ['--replace', `n${number}`]);
+      const old = await cluster.endsByItself(`n${number}`);
+      expect(old?.stderr).toContain(`node n${number} was removed from the cluster`);
+      await allWrite();
+    }
+    const names = ['m1', 'm2', 'm3', 'm4', 'm5'];
+    await untilVoters(client, names);
 
-  const address = cluster.newAddress();
-  expect(await cluster.end('m3', 'SIGTERM')).toMatchObject({ code: 0 });
-  await cluster.mustChange('move', 'm3', address);
-  await cluster.start('m3', address, ['--address', address]);
-  await untilVoters(client, names);
-  // From here on, the address is stored in its data directory.
-  expect(await cluster.end('m3', 'SIGTERM')).toMatchObject({ code: 0 });
-  const again = await cluster.start('m3', address, []);
-  expect(again.command.stdout()).toContain(`listens on ${address}`);
-  await untilVoters(client, names);
+    const lost = ['m2', 'm4'].map((name) => cluster.seats.get(name));
+    for (const runningNode of lost) await cluster.lose(runningNode?.name ?? '');
+    await allWrite();
+    await Promise.all(
+      lost.map(async (runningNode) => {
+        const { name = '', address } = runningNode ?? {};
+        await cluster.join(name, ['--replace', name], address);
+      }),
+    );
+    await untilVoters(client, names);
 
-  for (const name of ['m1', 'm5']) {
-    await cluster.mustChange('remove', name);
-    expect((await cluster.endsByItself(name))?.stderr).toContain('was removed from the cluster');
-  }
-  await untilVoters(client, ['m2', 'm3', 'm4']);
-  await allWrite();
+    const address = cluster.newAddress();
+    expect(await cluster.end('m3', 'SIGTERM')).toMatchObject({ code: 0 });
+    await cluster.mustChange('move', 'm3', address);
+    await cluster.start('m3', address, ['--address', address]);
+    await untilVoters(client, names);
+    // From here on, the address is stored in its data directory.
+    expect(await cluster.end('m3', 'SIGTERM')).toMatchObject({ code: 0 });
+    const again = await cluster.start('m3', address, []);
+    expect(again.command.stdout()).toContain(`listens on ${address}`);
+    await untilVoters(client, names);
 
-  await Promise.all([...writers.values()].map((writer) => writer.stop()));
-  await expectEachWriteOnce(client, writers);
-  const { nodes } = await agreedStatus(client);
-  expect(nodes).toHaveLength(3);
-  expect(new Set(nodes.map(({ stateHash }) => stateHash)).size).toBe(1);
-  for (const name of ['m2', 'm3', 'm4']) expect(await cluster.end(name, 'SIGTERM')).toMatchObject({ code: 0 });
-  await untilGone(cluster.pids);
-});
+    for (const name of ['m1', 'm5']) {
+      await cluster.mustChange('remove', name);
+      expect((await cluster.endsByItself(name))?.stderr).toContain('was removed from the cluster');
+    }
+    await untilVoters(client, ['m2', 'm3', 'm4']);
+    await allWrite();
+
+    await Promise.all([...writers.values()].map((writer) => writer.stop()));
+    await expectEachWriteOnce(client, writers);
+    const { nodes } = await agreedStatus(client);
+    expect(nodes).toHaveLength(3);
+    expect(new Set(nodes.map(({ stateHash }) => stateHash)).size).toBe(1);
+    for (const name of ['m2', 'm3', 'm4']) expect(await cluster.end(name, 'SIGTERM')).toMatchObject({ code: 0 });
+    await untilGone(cluster.pids);
+  },
+);
 
 /** A node whose certificates come from one CA tries to join a cluster that uses another. */
 async function expectOtherCaRejected(cluster: ChangingCluster, address: string): Promise<void> {

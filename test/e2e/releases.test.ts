@@ -2,6 +2,7 @@
 
 import { afterEach, expect, test } from 'vitest';
 import { formatLevels } from '../../src/kv/format-level.js';
+import { isFullRun } from '../iterations.js';
 import { freePorts } from '../ports.js';
 import { buildOf, connectOf, releases } from '../upgrade/builds.js';
 import { MixedCluster } from '../upgrade/cluster.js';
@@ -12,11 +13,14 @@ import { connectTo, cleanUpAll, onCleanup } from './processes.js';
 
 afterEach(cleanUpAll);
 
-test('a cluster of 0.1.0 is upgraded under load, with its client library still connected', async () => {
-  const result = await rollingUpgrade(await buildOf(releases['0.1.0']));
-  expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
-  expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
-});
+test.runIf(isFullRun)(
+  'a cluster of 0.1.0 is upgraded under load, with its client library still connected',
+  async () => {
+    const result = await rollingUpgrade(await buildOf(releases['0.1.0']));
+    expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
+    expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
+  },
+);
 
 test('a cluster of 0.2.0 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases['0.2.0']));

@@ -3,7 +3,7 @@
 
 import { afterAll, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.js';
-import { iterations } from '../iterations.js';
+import { isFullRun, iterations } from '../iterations.js';
 import { waitTimeoutMs } from '../waiting.js';
 import { root } from './doc-examples.js';
 import { cleanUpAll, connectTo, onCleanup, pressCtrlC, startProgram, untilPrints } from './processes.js';
@@ -12,7 +12,7 @@ afterAll(cleanUpAll);
 
 const script = 'examples/shop/shop.js';
 
-test('after chaos, the audit of the shop finds three planted errors and no others', async () => {
+test.runIf(isFullRun)('after chaos, the audit of the shop finds three planted errors and no others', async () => {
   const shop = startProgram(process.execPath, [script, '--chaos', '--seconds', '3600'], {
     cwd: root,
     ownGroup: true,

@@ -7,6 +7,7 @@ import { makePlan } from '../../src/chaos/plan.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import type { Plan } from '../../src/sim/plan/plan.js';
+import { isFullRun } from '../iterations.js';
 import { commandPath, cleanUpAll, runCommand, temporaryDirectory } from './processes.js';
 
 afterAll(cleanUpAll);
@@ -36,7 +37,7 @@ describe('seeds', () => {
     expect(readdirSync(cwd)).toEqual([]);
   });
 
-  test('have enough memory for six watchers of large values', async () => {
+  test.runIf(isFullRun)('have enough memory for six watchers of large values', async () => {
     const args = ['sim', '--seeds', '1', '--seed', '9402598', '--no-shrink'];
     const { code, stdout, stderr } = await runCommand(args, { cwd: temporaryDirectory() });
     expect([code, stdout], stderr).toEqual([0, expect.stringContaining('1 passed, 0 failed')]);

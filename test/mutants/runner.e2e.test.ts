@@ -1,13 +1,14 @@
 // Runs a few mutants for real, so that the mutation runner is known to work. Needs the build.
 
 import { afterAll, describe, expect, test } from 'vitest';
+import { isFullRun } from '../iterations.js';
 import { runMutant } from './runner.js';
 import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
 import { findMissingTests } from './tests.js';
 
-test('every test that a mutant names exists', async () => {
+test.runIf(isFullRun)('every test that a mutant names exists', async () => {
   const unknown = { file: 'test/raft/quorum.test.ts', name: 'is not a title in this file' };
   const tests = mutants.flatMap((mutant) => mutant.test ?? []);
   expect(await findMissingTests([...tests, unknown])).toEqual([unknown]);

@@ -12,6 +12,7 @@ import { connect as connectClient } from '../../src/client/index.js';
 import { computeKeyFingerprint } from '../../src/certificates/verify.js';
 import { parseClusterConfig, type ClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer, type RunningServer } from '../../src/embedded/index.js';
+import { isFullRun } from '../iterations.js';
 import { caOf, issued, type TestCa, type TestLeaf } from '../certificates/helpers.js';
 import { steadyLeader } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
@@ -167,7 +168,7 @@ describe('a cluster with certificates', () => {
     await until(applied, 'all three to have what was written');
   });
 
-  test('rotates its CA in steps, without a leader change', async () => {
+  test.runIf(isFullRun)('rotates its CA in steps, without a leader change', async () => {
     const [old, next] = [caOf(), caOf()];
     const cluster = await startCluster(old, true, steadyLeader);
     const terms = termsOf(cluster);
