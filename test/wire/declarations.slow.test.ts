@@ -217,7 +217,7 @@ describe('fast paths', () => {
       'client write',
       'client get',
       'server written',
-      'server got',
+      'server getResponse',
       'server streamData',
       'server transacted',
       'watch changes',
