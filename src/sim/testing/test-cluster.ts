@@ -285,9 +285,9 @@ export class TestCluster implements AsyncDisposable {
     return this.#processes.get(host) ?? this.#machine(host).process;
   }
 
-  /** Awaits `work` with virtual time stopped, even if other calls are pending. @internal */
-  withTimeStopped<T>(work: Promise<T>): Promise<T> {
-    return this.#time.withTimeStopped(work);
+  /** Awaits `work` with virtual time stopped, even if other calls are pending. 0.2.0 has this name. @internal */
+  standStill<T>(work: Promise<T>): Promise<T> {
+    return this.#time.standStill(work);
   }
 
   /** Returns a snapshot of a node's current state. */

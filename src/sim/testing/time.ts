@@ -93,7 +93,7 @@ export class VirtualTime {
   }
 
   /** Awaits real `work` with virtual time stopped, even if other calls are pending. */
-  async withTimeStopped<T>(work: Promise<T>): Promise<T> {
+  async standStill<T>(work: Promise<T>): Promise<T> {
     this.isStopped = true;
     try {
       return await work;
