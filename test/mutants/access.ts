@@ -256,7 +256,7 @@ const rows: readonly Row[] = [
     'a repeated sequence number counts keys',
     'counts',
     'server/api/requests.ts',
-    'authorization?.isRoot === false',
+    'command.authorization?.isRoot === false',
     'false',
   ],
   [

@@ -102,7 +102,7 @@ export const memberMutants: readonly Mutant[] = [
       {
         file: 'server/lifecycle/recovery-wait.ts',
         find: 'voters: () => view.voters',
-        replace: 'voters: () => [view.memberIds]',
+        replace: 'voters: () => [(view as ClusterView).memberIds]',
       },
     ],
   },

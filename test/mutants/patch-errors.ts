@@ -55,6 +55,15 @@ function createService(): ts.LanguageService {
 /** Every file patched so far. Keeping them in the program saves parsing their imports again. */
 const roots = new Set<string>();
 
+/** A patch may add a property of its own, or remove a check that narrowed a type for the code after it. */
+function isValidAtRunTime(message: string, { edits }: Mutant): boolean {
+  const [, property] = /'(\w+)' does not exist/.exec(message) ?? [];
+  if (property === undefined) return false;
+  const added = edits.map(({ replace }) => replace).join('\n');
+  const lostNarrowing = message.endsWith("| undefined'.") && !added.includes(property);
+  return lostNarrowing || new RegExp(`this\\.${property} = |^ *${property}: `, 'm').test(added);
+}
+
 /** Returns the errors that make the patch invalid. Throws `StaleMutantError`. */
 export function findPatchErrors(mutant: Mutant): string[] {
   const version = String(++patchCount);
@@ -69,7 +78,7 @@ export function findPatchErrors(mutant: Mutant): string[] {
       [...checker.getSyntacticDiagnostics(path), ...semantic]
         .map(({ messageText }) => `src/${file}: ${ts.flattenDiagnosticMessageText(messageText, ' ')}`)
         // Code that a patch makes unreachable has the type `never`.
-        .filter((message) => !message.includes("type 'never'"))
+        .filter((message) => !message.includes("type 'never'") && !isValidAtRunTime(message, mutant))
     );
   });
 }

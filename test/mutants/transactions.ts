@@ -66,7 +66,7 @@ export const transactionMutants: readonly Mutant[] = [
       {
         file: 'kv/execute.ts',
         find: 'if (rule.cachesResult) scope',
-        replace: "if (rule.cachesResult && command.operation.success?.[0]?.how !== 'increment') scope",
+        replace: "if (rule.cachesResult && (command.operation as any).success?.[0]?.how !== 'increment') scope",
       },
     ],
   },
