@@ -38,7 +38,7 @@ export type CommandLevels = Readonly<
 >;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 9 } as const;
+export const formatLevels = { min: 1, max: 10 } as const;
 
 /**
  * Software below this level assumes that the bootstrap members never change. Membership entries themselves

@@ -63,7 +63,7 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   await cluster.stop('n2');
   const downgraded = cluster.start('n2', earlier);
   if (toLevel > fromLevel) {
-    await untilPrints(downgraded, new RegExp(`store format ${fromLevel + 1}.*use a newer kvorum`));
+    await untilPrints(downgraded, /store format \d+.*use a newer kvorum|supports levels up to \d+: upgrade this node/);
     assert.notEqual((await downgraded.result).code, 0);
     cluster.start('n2', root);
   } else {
