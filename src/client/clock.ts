@@ -10,7 +10,12 @@ import { WaitScope } from './wait-scope.js';
 
 const randomBytesMax = 65_536;
 
-export function createClientClock(engine: ClientEngine): ClientClock {
+type ClockSource = Pick<
+  ClientEngine,
+  'nowMs' | 'wallMs' | 'randomId' | 'randomBytes' | 'setDeadline' | 'beginWait' | 'endWait'
+>;
+
+export function createClientClock(engine: ClockSource): ClientClock {
   return {
     nowMs: () => engine.nowMs(),
     wallMs: () => engine.wallMs(),
@@ -40,7 +45,7 @@ function checkDelay(ms: unknown): number {
   throw check.invalid(`the delay must be 0 .. ${timeoutMsMax} ms, not ${check.describeArgument(ms)}`);
 }
 
-function sleep(engine: ClientEngine, ms: number, signal: AbortSignal | undefined): Promise<void> {
+function sleep(engine: ClockSource, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const scope = new WaitScope();
     scope.endWith(signal, (cause) => new KvorumError('ABORTED', 'sleep was aborted', { cause }));

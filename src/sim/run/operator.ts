@@ -40,13 +40,13 @@ export class Operator {
     this.client = createClient(scheduler, network, plan.seed, name, ordinal, endpoints);
   }
 
-  /** Returns `undefined` until the cluster has bootstrapped. */
-  makeToken(): string | undefined {
+  /** Returns `undefined` until the cluster has bootstrapped. `aheadMs` is how far the nodes' wall clocks were moved. */
+  makeToken(aheadMs = 0): string | undefined {
     const { scheduler, machines } = this.world;
     for (const machine of machines) this.secret ??= this.readSecret(machine);
     if (this.secret === undefined) return undefined;
     const { clock, entropy } = this.client.process;
-    const own = { ...clock, wallMs: () => wallStartMs + scheduler.nowUs / 1000 };
+    const own = { ...clock, wallMs: () => wallStartMs + aheadMs + scheduler.nowUs / 1000 };
     return makeToken(this.secret, own, entropy, tokenTtlMs);
   }
 

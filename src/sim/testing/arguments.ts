@@ -11,6 +11,8 @@ import type { TestClientOptions, TestClusterOptions } from './types.js';
 
 export const clientsMax = 100;
 const seedMax = 0xffff_ffff;
+/** Ten years. */
+const skipMsMax = 315_576_000_000;
 
 function checkInteger(value: unknown, name: string, min: number, max: number, fallback: number): number {
   if (value === undefined) return fallback;
@@ -18,9 +20,18 @@ function checkInteger(value: unknown, name: string, min: number, max: number, fa
   throw invalid(`${name} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);
 }
 
-export function checkClusterOptions(options: TestClusterOptions): { readonly nodes: number; readonly seed: number } {
-  copyOptions(options, 'testCluster', ['nodes', 'seed']);
+export function checkClusterOptions(options: TestClusterOptions): {
+  readonly nodes: number;
+  readonly seed: number;
+  readonly isRealTime: boolean;
+} {
+  copyOptions(options, 'testCluster', ['nodes', 'seed', 'time']);
+  const { time = 'virtual' } = options;
+  if (!['virtual', 'real'].includes(time)) {
+    throw invalid(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
+  }
   return {
+    isRealTime: time === 'real',
     nodes: checkInteger(options.nodes, 'nodes', 1, membersMax, 3),
     seed: checkInteger(options.seed, 'seed', 0, seedMax, 1),
   };
@@ -95,6 +106,11 @@ export function checkBackupChunks(backup: unknown): readonly Uint8Array[] {
 export function checkDuration(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= timeoutMsMax) return ms;
   throw invalid(`advance takes 0 .. ${timeoutMsMax} ms, not ${describeArgument(ms)}`);
+}
+
+export function checkSkip(ms: unknown): number {
+  if (typeof ms === 'number' && ms >= 0 && ms <= skipMsMax) return ms;
+  throw invalid(`skip takes 0 .. ${skipMsMax} ms (ten years), not ${describeArgument(ms)}`);
 }
 
 export function checkCondition(condition: unknown): void {

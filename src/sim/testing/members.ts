@@ -25,6 +25,7 @@ export class Membership {
   private readonly wait: Wait;
   private readonly removedMachines = new Set<Machine>();
   private operator: Operator | undefined;
+  private wallJumpMs = 0;
 
   constructor(world: World, wait: Wait) {
     this.world = world;
@@ -34,6 +35,12 @@ export class Membership {
   /** The machines whose nodes are members, or about to be. */
   get machines(): Machine[] {
     return this.world.machines.filter((machine) => !this.removedMachines.has(machine));
+  }
+
+  /** Moves the wall clocks of all nodes, including those that are added later. */
+  jumpWallClocks(byMs: number): void {
+    this.wallJumpMs += byMs;
+    for (const machine of this.machines) machine.jumpWallClock(byMs);
   }
 
   /** Resolves with the new machine once its node has caught up. */
@@ -51,8 +58,9 @@ export class Membership {
         `a test cluster can create at most ${machinesMax} nodes in total: start a new cluster`,
       );
     }
-    const token = this.getOperator().makeToken();
+    const token = this.getOperator().makeToken(this.wallJumpMs);
     const machine = world.addMachine(faultFreeMachine(world.machines.length));
+    machine.jumpWallClock(this.wallJumpMs);
     const endpoints = (): string[] => machines.map(({ address }) => address);
     const order = { name: machine.name, isLearner: false, replaces: replaced?.nodeId, endpoints };
     machine.join({ ...order, token: token ?? '' });

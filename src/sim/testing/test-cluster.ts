@@ -11,11 +11,13 @@ import { clientProcess } from '../world/client.js';
 import { wallStartMs } from '../world/scheduler.js';
 import type { Machine } from '../world/machine/machine.js';
 import type { VirtualProcess } from '../world/machine/process.js';
+import { ApplicationClocks } from './application-clocks.js';
 import { AwaitedEngine, createTrackedClient, type ClientContext } from './client.js';
 import { violationError, compareReplicas, toNodeView } from './check.js';
 import * as check from './arguments.js';
 import type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './types.js';
 import { Membership } from './members.js';
+import { realWallMs } from './pacer.js';
 import { faultFreePlan } from './plan.js';
 import { disposedError, OpenCalls, VirtualTime } from './time.js';
 import { firstClientOrdinal, World } from '../run/world.js';
@@ -25,6 +27,8 @@ import { showFields } from '../../client/printable.js';
 const bootstrapMs = 10_000;
 /** The polling interval for asynchronous conditions, in virtual milliseconds. */
 const pollMs = 10;
+/** How long `skip` simulates before and after its jump: enough for a few hundred consecutive calls. */
+const settleMs = 100;
 
 /**
  * Creates a cluster and waits until all nodes know its leader, which takes milliseconds of real time. Rejects
@@ -41,8 +45,10 @@ const pollMs = 10;
  * ```
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  const cluster = new TestCluster(check.checkClusterOptions(options));
+  const settings = check.checkClusterOptions(options);
+  const cluster = new TestCluster(settings);
   await cluster.waitFor(() => cluster.isReady, { timeoutMs: bootstrapMs });
+  if (settings.isRealTime) cluster.followRealTime();
   return cluster;
 }
 
@@ -65,8 +71,8 @@ function isTruthy<T>(value: T): value is Exclude<T, Falsy> {
  *
  * Nodes are named n1, n2, …, and names are never reused. A method that takes a node also accepts
  * `cluster.leader`, and throws if that is `undefined`. Faults take effect immediately, at the virtual time
- * `now`; time passes only while a client call or an asynchronous method is pending. After `close`, every
- * method except `trace`, `hash` and `check` throws CLOSED.
+ * `now`. Unless `time` is `'real'`, time passes only while a client call or an asynchronous method is pending.
+ * After `close`, every method except `trace`, `hash` and `check` throws CLOSED.
  */
 export class TestCluster implements AsyncDisposable {
   /** The seed that the cluster was created with. */
@@ -75,6 +81,9 @@ export class TestCluster implements AsyncDisposable {
   readonly #time: VirtualTime;
   readonly #calls: OpenCalls;
   readonly #members: Membership;
+  readonly #clocks = new ApplicationClocks();
+  /** The nodes' wall clocks minus the clients'. */
+  #wallEpochMs = wallStartMs;
   readonly #clients = new Map<string, KvorumClient>();
   /** The clients' processes, by name. */
   readonly #processes = new Map<string, VirtualProcess>();
@@ -94,14 +103,22 @@ export class TestCluster implements AsyncDisposable {
     this.#members = new Membership(this.#world, (condition) => this.#waitFor(condition, {}));
   }
 
+  /** @internal Use the option `time`. */
+  followRealTime(): void {
+    this.#clocks.wallOffsetMs = realWallMs() - Math.floor(this.now);
+    this.#members.jumpWallClocks(this.#clocks.wallOffsetMs - wallStartMs);
+    this.#wallEpochMs = 0;
+    this.#time.followRealTime();
+  }
+
   /** The names of all current nodes. */
   get nodes(): readonly string[] {
     return Object.freeze(this.#members.machines.map(({ name }) => name));
   }
 
-  /** Virtual milliseconds since the cluster was created. */
+  /** Virtual milliseconds since the cluster was created, including those that `skip` left out. */
   get now(): number {
-    return this.#world.scheduler.nowUs / 1000;
+    return this.#world.scheduler.nowUs / 1000 + this.#clocks.skippedMs;
   }
 
   /** The number of simulated events so far. */
@@ -150,7 +167,8 @@ export class TestCluster implements AsyncDisposable {
     const engine = new AwaitedEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
     const client = createTrackedClient(engine, timeoutMs, this.#calls);
-    setWallEpoch(client.access, wallStartMs);
+    Object.defineProperty(client, 'clock', { value: this.#clocks.create(engine) });
+    setWallEpoch(client.access, this.#wallEpochMs);
     this.#clients.set(name, client);
     this.#processes.set(name, process);
     return client;
@@ -303,6 +321,35 @@ export class TestCluster implements AsyncDisposable {
     return this.#calls.track(async () => {
       this.#assertOpen();
       await this.#time.wait(this.#microsecondsFrom(check.checkDuration(ms)));
+    });
+  }
+
+  /**
+   * Moves `now`, the nodes' wall clocks and every `kv.clock` ahead by `ms` (at most ten years). The interval is not
+   * simulated. Another 100 ms are, both before and after it, so that work in progress and work that is due can finish.
+   *
+   * Timers of `kv.clock` fire, and so do the kit's delays, schedules and time limits, including that of a handler that
+   * is still running. Tokens expire. Leases do not age, so sessions, locks and keys with a `ttlMs` remain, as do
+   * history and pending calls. Use `advance` to expire those.
+   *
+   * @example
+   * ```ts
+   * import { testCluster } from 'kvorum/testing';
+   *
+   * await using cluster = await testCluster();
+   * cluster.client().clock.setTimer(3 * 86_400_000, () => console.log('three days later'));
+   * await cluster.skip(3 * 86_400_000);
+   * ```
+   */
+  skip(ms: number): Promise<void> {
+    return this.#calls.track(async () => {
+      this.#assertOpen();
+      const jumpMs = Math.ceil(check.checkSkip(ms));
+      await this.#time.wait(this.#microsecondsFrom(settleMs));
+      this.#record(`skip ${jumpMs} ms`);
+      this.#members.jumpWallClocks(jumpMs);
+      this.#clocks.skip(jumpMs);
+      await this.#time.wait(this.#microsecondsFrom(settleMs));
     });
   }
 

@@ -1,10 +1,11 @@
 // Connects virtual time to promises. Time advances only while a call to the cluster is pending. Events run in
 // slices, between which the test's promises run. A slice ends with the event that completes a call, so the
-// caller resumes at exactly that virtual time, and a run depends only on the test and the seed. This file
-// must never read real time.
+// caller resumes at exactly that virtual time, and a run depends only on the test and the seed. With a
+// pacer, time instead advances continuously, and no faster than the real clock.
 
 import { KvorumError } from '../../base/errors.js';
 import type { World } from '../run/world.js';
+import { Pacer } from './pacer.js';
 
 /** Captured at load time, so that fake timers installed by a test cannot stop the simulation. */
 const realSetImmediate = globalThis.setImmediate;
@@ -38,6 +39,7 @@ export class VirtualTime {
   /** Whether a slice is scheduled or running. */
   private isRunning = false;
   private isStopped = false;
+  private pacer: Pacer | undefined;
 
   /** `failure` returns the error for an invariant violation, if any. Waits reject with it. */
   constructor(world: World, failure: () => Error | undefined) {
@@ -48,9 +50,13 @@ export class VirtualTime {
   /** Registers a pending call. Time advances until every `begin` has had its `end`. */
   begin(): void {
     this.pendingCallCount++;
-    if (this.isRunning) return;
-    this.isRunning = true;
-    realSetImmediate(() => this.runSlice());
+    this.run();
+  }
+
+  /** From now on, time follows the real clock, whether or not a call is pending. */
+  followRealTime(): void {
+    this.pacer = new Pacer(this.world.scheduler.nowUs);
+    this.run();
   }
 
   /** Completes a pending call. */
@@ -109,25 +115,41 @@ export class VirtualTime {
     for (const reject of this.externalWaits) reject(error);
   }
 
+  private run(): void {
+    this.pacer?.wake();
+    if (this.isRunning) return;
+    this.isRunning = true;
+    realSetImmediate(() => this.runSlice());
+  }
+
   private runSlice(): void {
+    const { scheduler } = this.world;
+    const pacer = this.abandonError === undefined ? this.pacer : undefined;
+    const limitUs = pacer?.limitUs(scheduler.nowUs) ?? Infinity;
+    const next = (): void => void realSetImmediate(() => this.runSlice());
     const completionsBefore = this.completedCallCount;
     for (
       let events = 0;
       events < sliceEvents && this.completedCallCount === completionsBefore && !this.isStopped;
       events++
     ) {
-      if (this.pendingCallCount === 0) {
+      if (this.pendingCallCount === 0 && pacer === undefined) {
         this.isRunning = false;
         return;
       }
-      this.step();
+      this.step(limitUs);
+      const waitUs = scheduler.nextEventUs - limitUs;
+      if (pacer !== undefined && scheduler.nowUs >= limitUs && waitUs > 0) {
+        pacer.sleep(waitUs, this.pendingCallCount > 0, next);
+        return;
+      }
     }
-    realSetImmediate(() => this.runSlice());
+    next();
   }
 
-  private step(): void {
+  private step(limitUs: number): void {
     const { scheduler } = this.world;
-    let untilUs = scheduler.nowUs + idleStepUs;
+    let untilUs = Math.min(scheduler.nowUs + idleStepUs, limitUs);
     for (const waiter of this.waiters) untilUs = Math.min(untilUs, waiter.untilUs);
     const isQuiet = this.world.step(untilUs) === undefined;
     for (const waiter of [...this.waiters]) this.checkWaiter(waiter, isQuiet && waiter.untilUs <= untilUs);

@@ -9,6 +9,12 @@ export interface TestClusterOptions {
   readonly nodes?: number | undefined;
   /** An integer 0 .. 2^32-1 that determines delays, election timeouts and ids. Default 1. */
   readonly seed?: number | undefined;
+  /**
+   * `'virtual'`, the default, runs as fast as possible while a call is pending, and is deterministic. Use `'real'` if
+   * the code under test does real I/O: time then passes continuously, no faster than the real clock, and the wall
+   * clocks start at `Date.now()`.
+   */
+  readonly time?: 'virtual' | 'real' | undefined;
 }
 
 /** Options of a test cluster's `client`. */

@@ -113,6 +113,11 @@ export class Scheduler {
     }
   }
 
+  /** No event is due before this time. */
+  get nextEventUs(): number {
+    return this.heap[0]?.timeUs ?? Infinity;
+  }
+
   /** Runs the next event that is due up to `untilUs` and returns it; `undefined` when there is none. */
   step(untilUs: number): ScheduledEvent | undefined {
     for (;;) {
