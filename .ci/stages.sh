@@ -70,7 +70,8 @@ install_programs() {
   # program:Debian package
   for entry in etcd:etcd-server etcdctl:etcd-client chromium:chromium nginx:nginx-light curl:curl python3:python3 \
     openssl:openssl strace:strace script:bsdutils rabbitmq-server:rabbitmq-server kcat:kcat cc:build-essential \
-    pg_lsclusters:postgresql prometheus:prometheus promtool:prometheus zsh:zsh fish:fish systemd-analyze:systemd; do
+    pg_lsclusters:postgresql prometheus:prometheus promtool:prometheus zsh:zsh fish:fish systemd-analyze:systemd \
+    age:age; do
     command -v "${entry%%:*}" >/dev/null || missing+=("${entry#*:}")
   done
   if [ "${#missing[@]}" -gt 0 ]; then
@@ -88,5 +89,5 @@ locate_programs() {
   BUN_BIN=$(echo "$programs"/bun/node_modules/@oven/*/bin)
   POSTGRES_BIN=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -1)
   export BUN_BIN POSTGRES_BIN
-  export {KUBE_APISERVER,KUBECTL,HELM}_BIN=$programs/kubernetes/bin
+  export {KUBE_APISERVER,KUBE_CONTROLLER_MANAGER,KUBECTL,HELM}_BIN=$programs/kubernetes/bin
 }
