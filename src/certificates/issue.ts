@@ -42,13 +42,14 @@ export interface LeafSpec extends Subject {
 }
 
 /**
- * The maximum length of a subject name field (RFC 5280, appendix A). Truncating is safe because only the URI
- * determines the identity.
+ * The maximum length of a subject name field (RFC 5280, appendix A). A common name may be truncated, because only
+ * the URI determines the identity. The cluster name may not: it is read back from the CA's subject.
  */
 const nameCharactersMax = 64;
 const ecdsaWithSha256 = sequence(objectId('1.2.840.10045.4.3.2'));
 const commonNameOid = objectId('2.5.4.3');
 const organizationOid = objectId('2.5.4.10');
+const organizationUnitOid = objectId('2.5.4.11');
 /** The tag of `keyIdentifier` in the authority key identifier extension. */
 const keyIdTag = 0x80;
 /** Key usage bit strings. The first byte counts the unused bits. */
@@ -75,7 +76,7 @@ export function createCa(cluster: string, key: KeyObject, validity: Validity): s
 
 /** The cluster name in a CA created by kvorum; `undefined` for an external CA. */
 export function caClusterName(ca: X509Certificate): string | undefined {
-  const [, cluster = ''] = /^O=kvorum (.+)\nCN=authority$/.exec(ca.subject) ?? [];
+  const [, cluster = ''] = /^O=kvorum(?: |\nOU=)(.+)\nCN=authority$/.exec(ca.subject) ?? [];
   if (!isName(cluster)) return undefined;
   // Compare the bytes, because different subjects can have the same text form.
   return Buffer.from(encodeName(cluster, 'authority')).equals(rawSubject(ca)) ? cluster : undefined;
@@ -150,7 +151,12 @@ function extension(id: string, content: Uint8Array, isCritical = false): Uint8Ar
 function encodeName(cluster: string, own: string): Uint8Array {
   const part = (kind: Uint8Array, text: string): Uint8Array =>
     element(tags.set, sequence(kind, element(tags.utf8String, Buffer.from(text.slice(0, nameCharactersMax)))));
-  return sequence(part(organizationOid, `kvorum ${cluster}`), part(commonNameOid, own));
+  const organization = `kvorum ${cluster}`;
+  const owner =
+    organization.length <= nameCharactersMax
+      ? [part(organizationOid, organization)]
+      : [part(organizationOid, 'kvorum'), part(organizationUnitOid, cluster)];
+  return sequence(...owner, part(commonNameOid, own));
 }
 
 /** RFC 5280 §4.1.2.5: two digits for the year until 2049. */
