@@ -2,7 +2,7 @@
 // in flight at a time, and reading continues meanwhile. If the source has compacted changes that are still
 // needed, the follower fails rather than skip them.
 
-import type { Kvorum, RangeSelection, Watch, WatchStatus } from '../client/index.js';
+import type { Kvorum, RangeSelection, Watch, WatchBatch, WatchStatus } from '../client/index.js';
 import { Backlog, type BacklogStep } from './backlog.js';
 import type { MirrorEnv } from './outages.js';
 
@@ -20,6 +20,8 @@ export interface FollowOptions {
    * (record.ts).
    */
   readonly write: (step: BacklogStep) => Promise<void>;
+  /** Sees each batch before it is merged into a step. An exception stops the follower. */
+  readonly onBatch?: (batch: WatchBatch) => void;
 }
 
 const pollMs = 200;
@@ -70,6 +72,7 @@ export class Follower {
     const stopPolling = env.setInterval(pollMs, () => this.poll());
     try {
       for await (const batch of this.watch) {
+        this.options.onBatch?.(batch);
         this.backlog.add(batch, env.nowMs());
         this.writeNext();
         while (this.backlog.isFull && this.isWriting) await this.writeInFlight;

@@ -18,6 +18,7 @@ import {
   releasedError,
   type MirrorRecord,
 } from './record.js';
+import { expectNoSourceWrites } from './source-writes.js';
 import { MirrorTarget } from './target.js';
 
 export interface MirrorOptions {
@@ -27,10 +28,10 @@ export interface MirrorOptions {
   readonly range: RangeSelection | undefined;
   /** Copy everything again, even if the target has data. */
   readonly overwrite: boolean;
-  /**
-   * Stop once the target has everything that the source had at the start, and make the target independent.
-   */
+  /** Copy the remaining changes and make the target independent. Fails if the source is still being written. */
   readonly switchOver: boolean;
+  /** How long the source must be without writes before a switch-over. Default: `quietMsDefault`. */
+  readonly quietMs?: number | undefined;
   /** A random ID of this mirror process. */
   readonly writer: string;
   readonly env: MirrorEnv;
@@ -53,6 +54,10 @@ export interface MirrorProgress {
   readonly written: number;
   readonly trouble: string | undefined;
 }
+
+/** The source cannot be fenced, so a switch-over waits this long for a forgotten writer to show itself. */
+const quietMsDefault = 5_000;
+const quietPollMs = 250;
 
 export class Mirror {
   /** The warning to show if the switch-over could not raise the target's revision. */
@@ -92,25 +97,58 @@ export class Mirror {
   /** Runs until an error occurs or the switch-over completes. */
   async run(): Promise<void> {
     const { switchOver } = this.options;
+    if (switchOver && (await this.isSwitchedOver())) return;
     const record = await this.begin();
     try {
       if (record.phase === 'copying') await this.copy(record);
       await this.follow(switchOver ? await this.newestRevision() : undefined);
+      if (switchOver) await this.switchOver();
     } catch (error) {
       throw await this.explainCompaction(error);
     }
-    if (switchOver) await this.switchOver();
   }
 
   /**
    * Makes the target independent. The revision is raised before the mirror record is deleted, because without
-   * the record a repeated command could not know that the raise is still needed.
+   * the record a repeated command could not know that the raise is still needed. The record also
+   * stays if the source is written, so that the command can be repeated.
    */
   private async switchOver(): Promise<void> {
-    const { target, signal } = this.options;
-    const revision = takeoverRevision((this.record as MirrorRecord).revision);
+    const { target, env, signal, quietMs = quietMsDefault } = this.options;
+    let quietRevision = (this.record as MirrorRecord).revision;
+    // Pauses are counted instead of the time, because no writer can show itself while the source is unavailable.
+    for (let leftMs = quietMs; leftMs > 0; leftMs -= quietPollMs) {
+      await env.pause(Math.min(leftMs, quietPollMs));
+      quietRevision = await this.expectQuietSince(quietRevision, stillWrittenError);
+    }
+    const revision = takeoverRevision(quietRevision);
     this.warning = await this.outages.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
+    await this.expectQuietSince(quietRevision, stillWrittenError);
     await this.target.release();
+  }
+
+  /** Returns the source's newest revision. Throws if a mirrored key was written after `revision`. */
+  private async expectQuietSince(revision: number, createError: (key: Uint8Array) => Error): Promise<number> {
+    const newest = await this.newestRevision();
+    await expectNoSourceWrites({ ...this.options, outages: this.outages, createError }, revision, newest);
+    return Math.max(newest, revision);
+  }
+
+  /** Whether an earlier command has completed this switch-over. Throws `CONFLICT` if the source was written since. */
+  private async isSwitchedOver(): Promise<boolean> {
+    const { range, overwrite } = this.options;
+    const record = overwrite ? undefined : await this.target.readSwitchedOver();
+    if (record === undefined) return false;
+    const wanted = { source: await this.sourceId(), range: rangeText(range) };
+    if (findResumeError(record, wanted) !== undefined) return false;
+    try {
+      await this.expectQuietSince(record.revision, (key) => lateWriteError(key, record));
+    } catch (error) {
+      if (KvorumError.is(error, 'COMPACTED')) return false;
+      throw error;
+    }
+    this.record = record;
+    return true;
   }
 
   private async begin(): Promise<MirrorRecord> {
@@ -260,4 +298,18 @@ export class Mirror {
       { cause: error },
     );
   }
+}
+
+function stillWrittenError(key: Uint8Array): KvorumError {
+  return new KvorumError(
+    'CONFLICT',
+    `the source is still being written (${escapeKey(key)} has just changed), so the target remains a mirror: stop every writer of the source, and repeat the switch-over`,
+  );
+}
+
+function lateWriteError(key: Uint8Array, { revision }: MirrorRecord): KvorumError {
+  return new KvorumError(
+    'CONFLICT',
+    `the target was switched over at source revision ${revision}, and lacks a later write of ${escapeKey(key)} to the source: stop that writer, and list its changes with "kvorum diff ${revision}" on the source`,
+  );
 }

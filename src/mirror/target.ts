@@ -4,7 +4,8 @@
 
 import { KvorumError, type Kvorum, type TransactionResult, type WriteStep } from '../client/index.js';
 import type { Outages } from './outages.js';
-import { encodeRecord, recordKey, type MirrorRecord } from './record.js';
+import { revisionMarginMin } from '../kv/revision-gaps.js';
+import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
 export class MirrorTarget {
   /** The record's `modRevision` in the target, or 0 if there is no record. */
@@ -48,6 +49,16 @@ export class MirrorTarget {
   async release(): Promise<void> {
     const { succeeded } = await this.commit([{ delete: recordKey }]);
     if (!succeeded && (await this.fetchRecord()) !== undefined) throw recordChangedError();
+  }
+
+  /** The record that a switch-over has deleted, while it is still in the target's history. */
+  async readSwitchedOver(): Promise<MirrorRecord | undefined> {
+    const { client, signal } = this;
+    const [deletion, last] = await this.outages.retry('target', () => client.history(recordKey, { limit: 2, signal }));
+    const record = last?.entry && parseRecord(last.entry.value);
+    if (deletion === undefined || deletion.entry !== undefined || record?.phase !== 'following') return undefined;
+    // A record that was deleted by hand is not preceded by a raise of the revision.
+    return deletion.revision >= record.revision + revisionMarginMin ? record : undefined;
   }
 
   private commit(success: readonly WriteStep[]): Promise<TransactionResult> {

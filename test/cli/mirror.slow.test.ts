@@ -544,6 +544,60 @@ test('a switch-over copies the remaining changes and ends the mirror permanently
   expect(await stateOf(source)).toEqual(await stateOf(target));
 });
 
+const writers: Record<string, (source: Kvorum) => Promise<unknown>> = {
+  'puts a key': (source) => source.put('k/new', '1'),
+  'deletes a key': (source) => source.delete('k/old'),
+  'attaches a key to a lease': (source) => source.put('k/old', '2', { ttlMs: 600_000 }),
+  'puts a key and deletes it again': (source) => Promise.all([source.put('k/job', '1'), source.delete('k/job')]),
+};
+
+test.each(Object.keys(writers))('a switch-over fails and can be repeated if a client %s', async (name) => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  const running = pair.mirror({ switchOver: true });
+  await pair.reached(running, (await source.put('k/old', '1')).revision);
+  await envOf(pair.from).pause(3_000);
+  await writers[name]?.(source);
+  expect(await running.ended).toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringContaining('the source is still being written (k/') as string,
+  });
+  expect(await pair.mirror({ switchOver: true }).ended).toBeUndefined();
+  const unleased = (await source.range().all()).filter(({ leaseId }) => leaseId === 0);
+  expect(await stateOf(target)).toEqual(unleased.map((entry) => [entry.keyText, entry.text()]));
+});
+
+test('locks and keys outside the range do not prevent a switch-over', async () => {
+  await using pair = await Pair.start();
+  const { source } = pair;
+  await source.put('k/a', '1');
+  let isOver = false;
+  const ended = pair.mirror({ switchOver: true, range: { prefix: 'k/' } }).ended.finally(() => (isOver = true));
+  while (!isOver) {
+    await source.put('other', '1');
+    await source.put('k/leased', '1', { ttlMs: 60_000 });
+    await source.delete('k/leased');
+    await envOf(pair.from).pause(100);
+  }
+  expect(await ended).toBeUndefined();
+  expect(await stateOf(pair.target)).toEqual([['k/a', '1']]);
+});
+
+test('a completed switch-over can be repeated, and then reports later writes to the source', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await source.put('a', '1');
+  expect(await pair.mirror({ switchOver: true }).ended).toBeUndefined();
+  const { revision } = await target.put('a', '2');
+  expect(await pair.mirror({ switchOver: true }).ended).toBeUndefined();
+  await source.put('late', '1');
+  expect(await pair.mirror({ switchOver: true }).ended).toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringContaining('lacks a later write of late') as string,
+  });
+  expect((await target.getWithRevision('a')).revision).toBe(revision);
+});
+
 test('the backlog returns whole revisions in bounded steps, with each key once', () => {
   const backlog = new Backlog();
   const put = (key: string, revision: number, size = 1): WatchEvent => {

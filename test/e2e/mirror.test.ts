@@ -91,7 +91,7 @@ test('a mirror killed under write load resumes from its position, with clusters 
   isOver = true;
   await writing;
   expect(count).toBeGreaterThan(0);
-  const { code, stderr } = await runCommand([...command, '--switch-over'], { environment });
+  const { code, stderr } = await runCommand([...command, '--switch-over', '--quiet-period', '1ms'], { environment });
   expect([code, stderr]).toEqual([0, expect.anything()]);
   expect(await stateOf(target.client, 'k/')).toEqual(await stateOf(source.client, 'k/'));
 });

@@ -130,6 +130,8 @@ export class Mirroring implements MirrorControl {
         range,
         overwrite,
         switchOver,
+        // The workload has ended.
+        quietMs: 0,
         writer,
         signal,
         env: systemEnv,

@@ -9,8 +9,16 @@ import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
 import { loadNamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
+import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
-import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
+import {
+  addClientFlags,
+  fileOption,
+  parseNonEmpty,
+  timeOption,
+  withClient,
+  type ClientFlags,
+} from '../terminal/options.js';
 import { printMessage, writeJson } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
 import { addRangeFlags, rangeFromFlags, type RangeFlags } from './keys.js';
@@ -23,6 +31,8 @@ interface MirrorFlags extends ClientFlags, RangeFlags {
   readonly toKey?: string;
   readonly overwrite?: boolean;
   readonly switchOver?: boolean;
+  /** Milliseconds. */
+  readonly quietPeriod?: number;
   readonly sourceLost?: boolean;
 }
 
@@ -49,7 +59,13 @@ export function addMirrorCommand(program: Command): void {
     )
     .option(
       '--switch-over',
-      'wait until the target has every write made before this command, then end the mirroring so that clients can use the target',
+      'copy the remaining changes, then end the mirroring so that clients can use the target; fails if the source is still being written',
+    )
+    .addOption(
+      timeOption(
+        '--quiet-period <time>',
+        'how long --switch-over watches the source for writes (default: 5s)',
+      ).conflicts('sourceLost'),
     )
     .addOption(
       new Option(
@@ -65,11 +81,12 @@ export function addMirrorCommand(program: Command): void {
 async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const { Mirror }: typeof MirrorModule = await import('../../mirror/mirror.js');
   const [range, targetFlags] = [rangeFromFlags(flags), targetClientFlags(flags)];
-  const { overwrite = false, switchOver = false } = flags;
+  const { overwrite = false, switchOver = false, quietPeriod: quietMs } = flags;
+  if (quietMs !== undefined && !switchOver) throw new UsageError('--quiet-period can be used only with --switch-over');
   const reached = { source: false };
   const run = (source: Kvorum): Promise<void> => {
     reached.source = true;
-    const options = { source, range, overwrite, switchOver, signal, writer: randomUUID(), env: systemEnv };
+    const options = { source, range, overwrite, switchOver, quietMs, signal, writer: randomUUID(), env: systemEnv };
     const mirrorTo = async (target: Kvorum): Promise<void> => {
       const warning = await accessWarning(source, target);
       if (warning !== undefined) printMessage(warning);
