@@ -26,6 +26,39 @@ tests:
     alert_rule_test:
       - { alertname: KvorumMemberDown, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumTargetsMissing fires
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1"}
+        values: 1+0x10 stale
+      - series: up{job="kvorum-b", instance="n1"}
+        values: 1+0x30 stale
+    alert_rule_test:
+      - { alertname: KvorumTargetsMissing, eval_time: 12m, exp_alerts: [] }
+      - alertname: KvorumTargetsMissing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: Prometheus has no targets for kvorum.
+              runbook: docs/operations/runbook.md#kvorumtargetsmissing
+      - alertname: KvorumTargetsMissing
+        eval_time: 25h
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: Prometheus has no targets for any kvorum cluster.
+              runbook: docs/operations/runbook.md#kvorumtargetsmissing
+  - name: KvorumTargetsMissing stays quiet
+    interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="n1"}
+        values: 1+0x10 stale
+      - series: up{job="kvorum", instance="n2"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumTargetsMissing, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumMemberUnavailable fires
     interval: 1m
     input_series:
@@ -77,6 +110,58 @@ tests:
         values: 1+0x30
     alert_rule_test:
       - { alertname: KvorumNoFailureTolerance, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumRestoreIncomplete fires
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_not_joined{job="kvorum", instance="n1"}
+        values: 2+0x30
+      - series: kvorum_cluster_voters{job="kvorum", instance="n1"}
+        values: 3+0x30
+      - series: kvorum_cluster_voters{job="kvorum-b", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_cluster_learners{job="kvorum-b", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_cluster_voters{job="kvorum-c", instance="n1"}
+        values: 1+0x30
+      - series: up{job="kvorum-c", instance="n1"}
+        values: 1+0x30
+      - series: up{job="kvorum-c", instance="n2"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumRestoreIncomplete, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumRestoreIncomplete
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: Nodes of kvorum have not become voters.
+              runbook: docs/operations/runbook.md#kvorumrestoreincomplete
+          - exp_labels: { severity: critical, job: kvorum-b }
+            exp_annotations:
+              summary: Nodes of kvorum-b have not become voters.
+              runbook: docs/operations/runbook.md#kvorumrestoreincomplete
+          - exp_labels: { severity: critical, job: kvorum-c }
+            exp_annotations:
+              summary: Nodes of kvorum-c have not become voters.
+              runbook: docs/operations/runbook.md#kvorumrestoreincomplete
+  - name: KvorumRestoreIncomplete stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_not_joined{job="kvorum", instance="n1"}
+        values: 2+0x5 0+0x25
+      - series: kvorum_cluster_voters{job="kvorum", instance="n1"}
+        values: 1+0x5 3+0x25
+      - series: kvorum_cluster_learners{job="kvorum", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_cluster_voters{job="kvorum-b", instance="n1"}
+        values: 1+0x30
+      - series: kvorum_cluster_learners{job="kvorum-b", instance="n1"}
+        values: 0+0x30
+      - series: up{job="kvorum-b", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumRestoreIncomplete, eval_time: 20m, exp_alerts: [] }
 
   - name: KvorumNoLeader fires
     interval: 1m
@@ -378,6 +463,42 @@ tests:
         values: 3600+0x30
     alert_rule_test:
       - { alertname: KvorumBackupTooOld, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumScrubOverdue fires
+    interval: 1m
+    input_series:
+      - series: kvorum_scrub_age_seconds{job="kvorum", instance="n1"}
+        values: 7300+60x30
+      - series: kvorum_scrub_interval_seconds{job="kvorum", instance="n1"}
+        values: 3600+0x30
+      - series: kvorum_scrub_age_seconds{job="kvorum", instance="n2"}
+        values: 180000+60x30
+    alert_rule_test:
+      - { alertname: KvorumScrubOverdue, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumScrubOverdue
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 has completed no scrub for two intervals.
+              runbook: docs/operations/runbook.md#kvorumscruboverdue
+          - exp_labels: { severity: warning, job: kvorum, instance: n2 }
+            exp_annotations:
+              summary: n2 has completed no scrub for two intervals.
+              runbook: docs/operations/runbook.md#kvorumscruboverdue
+  - name: KvorumScrubOverdue stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_scrub_age_seconds{job="kvorum", instance="n1"}
+        values: 864000+60x30
+      - series: kvorum_scrub_interval_seconds{job="kvorum", instance="n1"}
+        values: 604800+0x30
+      - series: kvorum_scrub_age_seconds{job="kvorum", instance="n2"}
+        values: 864000+60x30
+      - series: kvorum_scrub_interval_seconds{job="kvorum", instance="n2"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumScrubOverdue, eval_time: 20m, exp_alerts: [] }
 
   - name: KvorumCertificateExpiring fires
     interval: 1m

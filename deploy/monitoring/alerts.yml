@@ -12,6 +12,19 @@ groups:
           summary: '{{ $labels.instance }} cannot be scraped.'
           runbook: docs/operations/runbook.md#kvorummemberdown
 
+      # The first part finds one cluster among several for a day. The second finds the absence of all for good.
+      - alert: KvorumTargetsMissing
+        expr: >-
+          (group by (job, namespace) (last_over_time(up{job=~".*kvorum.*"}[1d]))
+          unless group by (job, namespace) (up{job=~".*kvorum.*"}))
+          or on () absent(up{job=~".*kvorum.*"})
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus has no targets for {{ or $labels.job "any kvorum cluster" }}.
+          runbook: docs/operations/runbook.md#kvorumtargetsmissing
+
       - alert: KvorumMemberUnavailable
         expr: max by (job, namespace, peer) (kvorum_raft_follower_silence_seconds) > 10
         for: 1m
@@ -31,6 +44,19 @@ groups:
         annotations:
           summary: One more failure stops the cluster {{ $labels.job }}.
           runbook: docs/operations/runbook.md#kvorumnofailuretolerance
+
+      # Nodes that have joined wait as learners until a pair can be promoted.
+      - alert: KvorumRestoreIncomplete
+        expr: >-
+          max by (job, namespace) (kvorum_cluster_not_joined) > 0
+          or (max by (job, namespace) (kvorum_cluster_voters) == 1 and
+          (max by (job, namespace) (kvorum_cluster_learners) > 0 or count by (job, namespace) (up{job=~".*kvorum.*"}) > 1))
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: Nodes of {{ $labels.job }} have not become voters.
+          runbook: docs/operations/runbook.md#kvorumrestoreincomplete
 
       - alert: KvorumNoLeader
         expr: max by (job, namespace) (kvorum_raft_has_leader or 0 * up{job=~".*kvorum.*"}) == 0
@@ -141,6 +167,18 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has had no good backup for two intervals.'
           runbook: docs/operations/runbook.md#kvorumbackuptooold
+
+      # Release 0.2.0 does not report its interval, so the default is assumed.
+      - alert: KvorumScrubOverdue
+        expr: >-
+          kvorum_scrub_age_seconds > 2 * (kvorum_scrub_interval_seconds > 0)
+          or (kvorum_scrub_age_seconds > 2 * 86400 unless kvorum_scrub_interval_seconds)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has completed no scrub for two intervals.'
+          runbook: docs/operations/runbook.md#kvorumscruboverdue
 
       - alert: KvorumCertificateExpiring
         expr: kvorum_certificate_left_seconds < 14 * 86400 >= 3 * 86400

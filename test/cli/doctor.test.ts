@@ -56,6 +56,7 @@ function observationWith({ metrics, node, all, status, rest }: Changes): Observa
       process_open_fds: 50,
       process_max_fds: 65_536,
       ...left('node', 14),
+      ...(id === 'n3' && { kvorum_backup_interval_seconds: 3_600 }),
       ...(id === 'n1' ? metrics : {}),
     }),
     ...all,
@@ -236,4 +237,13 @@ test('Date headers bound the clock offset, even if one is stale', () => {
   });
   expect(estimateClockOffset(samples)).toEqual({ minMs: 7_398, maxMs: 7_500 });
   expect(estimateClockOffset([{ sentMs: 0, dateMs: NaN, receivedMs: 1 }])).toBeUndefined();
+});
+
+test('a cluster without scheduled backups gets a warning that leaves the status ok', () => {
+  const diagnosis = diagnose(observationWith({ all: { metrics: samplesOf(syncs(1e6 + 20, 1_000.02)) } }));
+  expect(diagnosis).toMatchObject({
+    status: 'ok',
+    findings: [{ check: 'backups', severity: 'warning', node: null, advisory: true }],
+  });
+  expect(diagnosisLines(diagnosis)).toContain('warning: backups: no backup is scheduled on any node');
 });

@@ -45,17 +45,18 @@ export function diagnose(observation: Observation): Diagnosis {
   const results = Object.entries(checks).map(([name, check]) => ({ name, ...check(observation) }));
   const findings = results
     .flatMap(({ name, problems }) =>
-      problems.map(({ severity, node = null, message, advice }) => ({
+      problems.map(({ severity, node = null, message, advice, advisory }) => ({
         check: name,
         severity,
         node,
         message,
         advice,
+        ...(advisory && { advisory }),
       })),
     )
     .sort((one, other) => Number(other.severity === 'critical') - Number(one.severity === 'critical'));
   return {
-    status: worstSeverity(findings),
+    status: worstSeverity(findings.filter(({ advisory }) => advisory !== true)),
     clusterId: observation.status.clusterId ?? null,
     checks: results.map(({ name, summary, problems }) => ({
       name,

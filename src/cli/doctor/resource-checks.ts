@@ -146,6 +146,16 @@ export function checkQuota({ nodes }: Observation): CheckResult {
 }
 
 export function checkBackups({ nodes }: Observation): CheckResult {
+  const result = checkScheduledBackups(nodes);
+  // One node with a schedule is enough.
+  const isScheduled = nodes.some(({ metrics }) => (metrics?.value('kvorum_backup_interval_seconds') ?? 0) > 0);
+  if (isScheduled || result.summary === undefined) return result;
+  const where = nodes.every(({ metrics }) => metrics !== undefined) ? 'any node' : 'the nodes that responded';
+  const advice = 'Set backup.directory in the cluster file, unless another job runs kvorum backup save.';
+  return { ...result, problems: [{ ...warning(`no backup is scheduled on ${where}`, advice), advisory: true }] };
+}
+
+function checkScheduledBackups(nodes: readonly NodeObservation[]): CheckResult {
   return checkEach(nodes, ({ metrics }) => {
     if (metrics === undefined) return undefined;
     const intervalMs = 1_000 * (metrics.value('kvorum_backup_interval_seconds') ?? 0);

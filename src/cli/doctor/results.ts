@@ -9,6 +9,8 @@ export interface Problem {
   readonly node?: string;
   readonly message: string;
   readonly advice: string;
+  /** A warning about what may be deliberate. It changes neither the overall status nor the exit code. */
+  readonly advisory?: true;
 }
 
 export interface CheckResult {

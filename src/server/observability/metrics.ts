@@ -22,7 +22,7 @@ export interface MetricSource {
   readonly clock: Clock;
   readonly followerLag: FollowerLag;
   /** Absent if the node does not run on real files. */
-  readonly scrubber?: Pick<Scrubber, 'stats'>;
+  readonly scrubber?: Pick<Scrubber, 'stats' | 'intervalMs'>;
   /** Absent if scheduled backups are off. */
   readonly backups?: Pick<BackupScheduler, 'stats'> | undefined;
   /** The responses of the HTTP API, by status. */
@@ -176,6 +176,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/observability',
     read: ({ node }) => selectMembers(node, false).length,
+  },
+  kvorum_cluster_not_joined: {
+    type: 'gauge',
+    help: 'Nodes in the cluster file of a restore that have not joined. Only the restoring node counts them.',
+    unit: '1',
+    from: 'server/observability',
+    read: ({ node }) => node.health?.notJoined.length ?? 0,
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
@@ -422,6 +429,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/scrub',
     read: ({ scrubber }) => Number(scrubber?.stats.isRunning ?? false),
+  },
+  kvorum_scrub_interval_seconds: {
+    type: 'gauge',
+    help: 'Time between background scrubs; 0 if they are off.',
+    unit: 'seconds',
+    from: 'server/scrub',
+    read: ({ scrubber }) => (scrubber?.intervalMs ?? 0) / 1_000,
   },
   kvorum_scrub_age_seconds: {
     type: 'gauge',

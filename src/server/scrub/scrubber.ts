@@ -94,6 +94,11 @@ export class Scrubber implements StreamTopic {
     this.completedMs = options.clock.nowMs();
   }
 
+  /** 0 if background scrubs are off. */
+  get intervalMs(): Millis {
+    return this.options.config.intervalMs;
+  }
+
   get stats(): ScrubStats {
     const ageMs = this.options.clock.nowMs() - this.completedMs;
     return { isRunning: this.subscribers !== undefined, verifiedBytes: this.totalBytes, ageMs };
