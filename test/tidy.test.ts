@@ -45,7 +45,10 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     types: ['raft', 'kv'],
     modules: ['node:child_process', 'node:fs', 'node:os', 'node:path', 'node:zlib', 'level', 'classic-level'],
   },
-  certificates: { code: ['base'], modules: ['node:crypto', 'node:net', 'node:path'] },
+  certificates: {
+    code: ['base'],
+    modules: ['node:crypto', 'node:net', 'node:path'],
+  },
   backup: {
     code: ['base'],
     types: ['kv'],
@@ -71,7 +74,11 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: [storeLimits, formatLevels, ...accessFormat],
     modules: ['node:async_hooks', 'node:crypto', 'node:diagnostics_channel', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
   },
-  kit: { code: ['base'], files: clientEntries, modules: ['node:crypto'] },
+  kit: {
+    code: ['base'],
+    files: clientEntries,
+    modules: ['node:crypto', 'croner'],
+  },
   gateway: {
     code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'kit'],
     files: clientEntries,
@@ -85,7 +92,11 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:crypto', 'node:timers'],
   },
   local: { code: ['base'], modules: ['node:*'] },
-  console: { code: [], files: ['src/base/assert.ts'], modules: ['preact', '@preact/signals', 'uplot'] },
+  console: {
+    code: [],
+    files: ['src/base/assert.ts'],
+    modules: ['preact', '@preact/signals', 'uplot'],
+  },
   sim: {
     code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'gateway'],
     modules: [],
@@ -305,9 +316,10 @@ function violationsIn(sources: readonly Source[]): string[] {
 /** All files and directories that hold documentation or sources, relative to the root. */
 function repositoryPaths(): string[] {
   const below = ['bench', 'bin', 'scripts', 'src', 'test'].flatMap((directory) =>
-    readdirSync(posix.join(root, directory), { recursive: true, encoding: 'utf8' }).map(
-      (path) => `${directory}/${path}`,
-    ),
+    readdirSync(posix.join(root, directory), {
+      recursive: true,
+      encoding: 'utf8',
+    }).map((path) => `${directory}/${path}`),
   );
   return [...readdirSync(root), ...below];
 }
@@ -315,7 +327,10 @@ function repositoryPaths(): string[] {
 function repositoryPages(): Page[] {
   return repositoryPaths()
     .filter((path) => path.endsWith('.md'))
-    .map((path) => ({ path, text: readFileSync(posix.join(root, path), 'utf8') }));
+    .map((path) => ({
+      path,
+      text: readFileSync(posix.join(root, path), 'utf8'),
+    }));
 }
 
 describe('the repository', () => {

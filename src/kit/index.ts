@@ -39,6 +39,13 @@ export type {
 } from './service/types.js';
 export { Retry, TaskError, type RetryErrorOptions } from './task/errors.js';
 export { once, type Once, type OnceOptions } from './task/once.js';
+export type {
+  ScheduleOptions,
+  SchedulePage,
+  SchedulePageOptions,
+  ScheduleStatus,
+  ScheduleTiming,
+} from './task/schedule-types.js';
 export { task } from './task/task.js';
 export type {
   ConfirmContext,

@@ -81,6 +81,8 @@ describe('parsing', () => {
       'task discard',
       'task retry-dead',
       'task discard-dead',
+      'task schedules',
+      'task unschedule',
       'service list',
       'migration status',
       'status',

@@ -169,3 +169,13 @@ test('kvorum service list and kvorum migration status show the stored state', as
     { id: 'b', state: 'failed', error: { message: 'broken' } },
   ]);
 });
+
+test('kvorum task lists and removes schedules', async () => {
+  const reports = task(running.client, 'reports/', { input: z.number() });
+  await reports.schedule('daily', { cron: '0 9 * * *', timeZone: 'Europe/Oslo', input: 1 });
+  expect(await linesOf('task schedules reports/')).toEqual([
+    expect.stringMatching(/^daily\t0 9 \* \* \*\tEurope\/Oslo\t\S+T0[78]:00:00.000Z\t-\t0$/),
+  ]);
+  expect(await jsonOf('task unschedule reports/ daily')).toEqual([{ name: 'daily', removed: true }]);
+  expect(await run('task unschedule reports/ daily')).toMatchObject({ code: 3 });
+});

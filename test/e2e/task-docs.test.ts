@@ -29,3 +29,7 @@ test('the example of the guide to sagas confirms one order and undoes the other'
     'captured,released 1',
   ]);
 });
+
+test('the example of the guide to schedules fires on each of three days', async () => {
+  expect(await runExamples('guides/schedules.md', endpoints)).toEqual(['3']);
+});

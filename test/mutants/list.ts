@@ -39,6 +39,7 @@ import { replicaOrderMutants } from './replica-order.js';
 import { replicationMutants } from './replication.js';
 import { restoreMutants } from './restores.js';
 import { scanMutants } from './scans.js';
+import { scheduleMutants } from './schedules.js';
 import { scrubMutants } from './scrubs.js';
 import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
@@ -90,6 +91,7 @@ export const mutants: readonly Mutant[] = [
   ...recoveryMutants,
   ...etcdApiMutants,
   ...taskMutants,
+  ...scheduleMutants,
   ...taskDeploymentMutants,
   ...httpMutants,
   ...etcdStateMutants,

@@ -11,6 +11,8 @@
 //   h/<id>\0<tag>/<n>    its history: the steps as they were when it became a dead letter
 //   cancel/<id>          a cancellation request
 //   k/<key>              the number of tasks that hold or wait for an ordering key
+//   cron/<name>          a schedule: its definition, next time and input
+//   ct/<time><name>      the timer of a schedule
 //   w/<worker>           a live worker; the only key with a lease
 //
 // A task is under exactly one of the six keys from q/ to x/. It moves by a transaction that compares the key
@@ -58,7 +60,10 @@ export function timedKey(directory: string, timeMs: number, id = ''): string {
 
 export function parseTimedKey(directory: string, key: string): { timeMs: number; id: string } {
   const idAt = directory.length + timeDigits;
-  return { timeMs: parseInt(key.slice(directory.length, idAt), 16) || 0, id: key.slice(idAt) };
+  return {
+    timeMs: parseInt(key.slice(directory.length, idAt), 16) || 0,
+    id: key.slice(idAt),
+  };
 }
 
 /** The fields are directories: an id, key or worker id completes them. */
@@ -74,6 +79,8 @@ export class Layout {
   readonly allHistoriesPrefix: string;
   readonly cancelPrefix: string;
   readonly orderingKeyPrefix: string;
+  readonly schedules: string;
+  readonly scheduleTimers: string;
   readonly workers: string;
 
   constructor(prefix: string) {
@@ -88,6 +95,8 @@ export class Layout {
     this.allHistoriesPrefix = `${prefix}h/`;
     this.cancelPrefix = `${prefix}cancel/`;
     this.orderingKeyPrefix = `${prefix}k/`;
+    this.schedules = `${prefix}cron/`;
+    this.scheduleTimers = `${prefix}ct/`;
     this.workers = `${prefix}w/`;
   }
 

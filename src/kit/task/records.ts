@@ -3,6 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { ErrorDetails } from '../common/errors.js';
+import type { ScheduleTiming } from './schedule-types.js';
 
 /**
  * A ticket is the value of the key that holds an unfinished task in its current state. It is copied to the
@@ -90,6 +91,18 @@ export interface HistoryEntry {
   readonly round: number;
 }
 
+/** The header of a schedule. The payload that follows it is the input of every run. */
+export interface ScheduleRecord {
+  readonly format: number;
+  readonly timing: ScheduleTiming;
+  /** The fingerprint of the input. */
+  readonly hash: string;
+  readonly code: number;
+  readonly nextMs: number;
+  readonly lastTaskId?: string | undefined;
+  readonly skipped: number;
+}
+
 export interface StoredRecord<Header> {
   readonly header: Header;
   readonly payload: Uint8Array;
@@ -112,7 +125,7 @@ export function encodeTicket(ticket: Ticket): string {
 }
 
 export function encodeStored(
-  header: TaskRecord | JournalEntry | HistoryEntry,
+  header: TaskRecord | JournalEntry | HistoryEntry | ScheduleRecord,
   payload: Uint8Array,
 ): string | Uint8Array {
   const json = JSON.stringify(header);
@@ -141,6 +154,10 @@ export function parseHistoryEntry(entry: StoredEntry): StoredRecord<HistoryEntry
   return parse(entry, 'state');
 }
 
+export function parseSchedule(entry: StoredEntry): StoredRecord<ScheduleRecord> {
+  return parse(entry, 'hash');
+}
+
 function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): StoredRecord<Header> {
   const end = value.indexOf(newline);
   let cause: unknown;
@@ -152,5 +169,8 @@ function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header)
     cause = error;
   }
   const message = `the value of ${JSON.stringify(keyText)} is not a task record; store nothing else below a task's prefix`;
-  throw new KvorumError('INVALID_VALUE', message, { details: { key: keyText }, cause });
+  throw new KvorumError('INVALID_VALUE', message, {
+    details: { key: keyText },
+    cause,
+  });
 }

@@ -1,8 +1,8 @@
-// Moves delayed tasks to the ready queue when they are due. It reads from the earliest time that can have a
-// task, so it does not scan the keys that it has already deleted.
+// Handles keys that sort by time when they are due: delayed tasks, and the timers of schedules. It reads from the
+// earliest time that can have a key, so it does not scan those that it has already deleted.
 
 import type { Entry, Step } from '../../client/index.js';
-import { prefixRangeEnd, parseTimedKey, timedKey } from './layout.js';
+import { prefixRangeEnd, parseTimedKey, timedKey, type Layout } from './layout.js';
 import { batchMax } from './moves.js';
 import { parseTicket } from './records.js';
 import type { Queue } from './settings.js';
@@ -10,18 +10,25 @@ import type { Queue } from './settings.js';
 /** The longest wait between two checks. It limits how late a task is if the wall clock jumps forward. */
 const waitMsMax = 10_000;
 
+/** Must delete all of the keys, or fail. */
+type DueHandler = (due: readonly Entry[], nowMs: number) => Promise<void>;
+
 export class Scheduler {
   readonly #queue: Queue;
+  readonly #directory: string;
+  readonly #onDue: DueHandler;
   /** No entry is due before this time. Infinity if there is none. */
   #earliestMs = 0;
 
-  constructor(queue: Queue) {
+  constructor(queue: Queue, directory: string, onDue: DueHandler) {
     this.#queue = queue;
+    this.#directory = directory;
+    this.#onDue = onDue;
   }
 
   /** Notes that a key was added or, without a key, that any may have been. */
   noteAdded(key?: string): void {
-    const dueMs = key === undefined ? 0 : parseTimedKey(this.#queue.layout.delayed, key).timeMs;
+    const dueMs = key === undefined ? 0 : parseTimedKey(this.#directory, key).timeMs;
     this.#earliestMs = Math.min(this.#earliestMs, dueMs);
   }
 
@@ -44,29 +51,32 @@ export class Scheduler {
 
   /** Returns the earliest time at which an entry may remain. */
   async #move(fromMs: number, nowMs: number): Promise<number> {
-    const { kv, layout } = this.#queue;
-    const start = timedKey(layout.delayed, fromMs);
-    const entries = await kv.range({ start, end: prefixRangeEnd(layout.delayed), limit: batchMax }).all();
-    const times = entries.map(({ keyText }) => parseTimedKey(layout.delayed, keyText).timeMs);
+    const { kv } = this.#queue;
+    const start = timedKey(this.#directory, fromMs);
+    const entries = await kv.range({ start, end: prefixRangeEnd(this.#directory), limit: batchMax }).all();
+    const times = entries.map(({ keyText }) => parseTimedKey(this.#directory, keyText).timeMs);
     const due = entries.filter((_, at) => (times[at] ?? 0) <= nowMs);
-    if (due.length > 0) await kv.txn({ success: due.map((entry) => this.#buildMoveStep(entry)) });
+    if (due.length > 0) await this.#onDue(due, nowMs);
     return times[Math.min(due.length, batchMax - 1)] ?? Infinity;
   }
+}
 
-  #buildMoveStep(entry: Entry): Step {
+/** Moves delayed tasks to the ready queue. */
+export async function makeReady({ kv, layout }: Queue, due: readonly Entry[]): Promise<void> {
+  const buildMoveStep = (entry: Entry): Step => {
     const { keyText: key, modRevision, value } = entry;
-    const success = [{ delete: key }, { putStamped: this.#laneOf(entry), value }];
+    const success = [{ delete: key }, { putStamped: findLane(layout, entry), value }];
     return { transaction: { compare: [{ key, modRevision }], success } };
-  }
+  };
+  await kv.txn({ success: due.map(buildMoveStep) });
+}
 
-  #laneOf(entry: Entry): string {
-    const { layout } = this.#queue;
-    try {
-      return layout.laneOf(parseTicket(entry));
-    } catch {
-      // An entry that cannot be parsed must not block those after it, so it goes to the first partition
-      // (lane) of the ready queue. Workers report it when they read that lane.
-      return layout.lane(0);
-    }
+function findLane(layout: Layout, entry: Entry): string {
+  try {
+    return layout.laneOf(parseTicket(entry));
+  } catch {
+    // An entry that cannot be parsed must not block those after it, so it goes to the first partition
+    // (lane) of the ready queue. Workers report it when they read that lane.
+    return layout.lane(0);
   }
 }

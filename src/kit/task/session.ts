@@ -18,7 +18,8 @@ import { sweepHistories } from './history.js';
 import { Members, readWorkers, type Registration } from './members.js';
 import { watchKeys } from './notifications.js';
 import { releaseUnknownClaims, requeueOrphans } from './recovery.js';
-import { Scheduler } from './scheduler.js';
+import { makeReady, Scheduler } from './scheduler.js';
+import { fireSchedules } from './schedules.js';
 import type { Slots } from './slots.js';
 import { StallDetector } from './stalls.js';
 import { Sweeper } from './sweeper.js';
@@ -40,8 +41,11 @@ export class Session {
   readonly #lease: Lease;
   readonly #members: Members;
   readonly #claimer: Claimer;
-  readonly #scheduler: Scheduler;
-  readonly #wakeups: Readonly<Record<'claim' | 'members' | 'schedule' | 'sweep' | 'histories' | 'clock', Wakeup>>;
+  readonly #delayedTasks: Scheduler;
+  readonly #scheduleTimers: Scheduler;
+  readonly #wakeups: Readonly<
+    Record<'claim' | 'members' | 'delayed' | 'schedules' | 'sweep' | 'histories' | 'clock', Wakeup>
+  >;
   /** Aborts when the session stops claiming. */
   readonly #drainController = new AbortController();
   /** Aborts when the session begins to end. */
@@ -67,12 +71,16 @@ export class Session {
     this.#lease = lease;
     this.#members = members;
     this.#recoverAtMs = queue.kv.clock.nowMs() + recoveryDelayMs;
-    this.#scheduler = new Scheduler(queue);
+    this.#delayedTasks = new Scheduler(queue, queue.layout.delayed, (due) => makeReady(queue, due));
+    this.#scheduleTimers = new Scheduler(queue, queue.layout.scheduleTimers, (due, nowMs) =>
+      fireSchedules(queue, due, nowMs, report),
+    );
     const wakeup = (): Wakeup => new Wakeup(queue.kv.clock);
     this.#wakeups = {
       claim: wakeup(),
       members: wakeup(),
-      schedule: wakeup(),
+      delayed: wakeup(),
+      schedules: wakeup(),
       sweep: wakeup(),
       histories: wakeup(),
       clock: wakeup(),
@@ -152,16 +160,19 @@ export class Session {
       keepMs,
       isClosing: isClosing || undefined,
     };
-    const options = { lease: this.#lease, signal: this.#endingController.signal };
+    const options = {
+      lease: this.#lease,
+      signal: this.#endingController.signal,
+    };
     await kv.put(layout.workers + this.#members.ownId, JSON.stringify(registration), options);
   }
 
   #startLoops(): void {
     const { kv, layout, keepMs, clusterClock } = this.#host.queue;
-    const { claim, members, schedule, sweep, histories, clock } = this.#wakeups;
+    const { claim, members, delayed, schedules, sweep, histories, clock } = this.#wakeups;
     const watches = [
       {
-        prefixes: [layout.ready, layout.delayed, layout.cancelPrefix],
+        prefixes: [layout.ready, layout.delayed, layout.scheduleTimers, layout.cancelPrefix],
         filter: 'puts' as const,
         onStart: () => this.#onQueueGap(),
         onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
@@ -183,8 +194,12 @@ export class Session {
     void this.#repeat(members, () => this.#updateMembers());
     void this.#repeat(clock, () => clusterClock.sync().then(() => clockSyncIntervalMs));
     void this.#repeat(
-      schedule,
-      ifFirst(() => this.#scheduler.moveDue()),
+      delayed,
+      ifFirst(() => this.#delayedTasks.moveDue()),
+    );
+    void this.#repeat(
+      schedules,
+      ifFirst(() => this.#scheduleTimers.moveDue()),
     );
     void this.#repeat(
       sweep,
@@ -216,21 +231,26 @@ export class Session {
   #onQueueGap(): void {
     this.#watchStartCount++;
     this.#claimer.lanes.noteAdded();
-    this.#scheduler.noteAdded();
+    this.#delayedTasks.noteAdded();
+    this.#scheduleTimers.noteAdded();
     this.#wakeups.claim.notify();
-    this.#wakeups.schedule.notify();
+    this.#wakeups.delayed.notify();
+    this.#wakeups.schedules.notify();
   }
 
   #onQueueEvent({ keyText, revision }: WatchEvent): void {
-    const { ready, delayed, cancelPrefix } = this.#host.queue.layout;
+    const { ready, delayed, scheduleTimers, cancelPrefix } = this.#host.queue.layout;
     if (keyText.startsWith(ready)) {
       this.#claimer.lanes.noteAdded(keyText);
       this.#wakeups.claim.notify();
     } else if (keyText.startsWith(delayed)) {
-      this.#scheduler.noteAdded(keyText);
-      this.#wakeups.schedule.notify();
+      this.#delayedTasks.noteAdded(keyText);
+      this.#wakeups.delayed.notify();
       this.#claimer.deferredTasks.onDelayed(keyText);
       if (!this.#claimer.deferredTasks.isEmpty) this.#wakeups.claim.notify();
+    } else if (keyText.startsWith(scheduleTimers)) {
+      this.#scheduleTimers.noteAdded(keyText);
+      this.#wakeups.schedules.notify();
     } else {
       this.#onCancel(keyText.slice(cancelPrefix.length), revision);
     }
@@ -272,7 +292,7 @@ export class Session {
     const wasFirst = this.#members.isFirst;
     this.#members.update(workers);
     this.#claimer.noteMembers();
-    for (const name of ['claim', 'schedule', 'sweep'] as const) this.#wakeups[name].notify();
+    for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();
     if (!wasFirst) this.#wakeups.histories.notify();
     if (!this.#needsRecovery) return undefined;
     const waitMs = this.#recoverAtMs - queue.kv.clock.nowMs();

@@ -10,6 +10,9 @@ import { unwrap } from './envelope.js';
 import { Layout } from './layout.js';
 import { parseRecord } from './records.js';
 import { Results } from './results.js';
+import { readSchedules, removeSchedule } from './schedule-records.js';
+import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './schedule-types.js';
+import { defineSchedule } from './schedules.js';
 import {
   checkCodeVersion,
   retryOptionNames,
@@ -150,6 +153,18 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
   work(handler: TaskHandler<Value, Output>, options: WorkOptions = {}): Running<WorkerStatus> {
     const settings = parseWorkOptions(checkOptions(options, 'work', workOptionNames));
     return new Worker(this.#queue, checkFunction(handler, 'the handler') as TaskHandler<unknown, unknown>, settings);
+  }
+
+  schedule(name: string, options: ScheduleOptions<Input>): Promise<boolean> {
+    return defineSchedule(this.#queue, name, options);
+  }
+
+  unschedule(name: string): Promise<boolean> {
+    return removeSchedule(this.#queue.kv, this.#queue.layout, name);
+  }
+
+  schedules(options: SchedulePageOptions = {}): Promise<SchedulePage> {
+    return readSchedules(this.#queue.kv, this.#queue.layout, options);
   }
 
   list(state: TaskState): TaskList {

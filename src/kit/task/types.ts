@@ -5,6 +5,7 @@ import type { HandlerContext } from '../common/context.js';
 import type { ErrorDetails, ErrorRecord } from '../common/errors.js';
 import type { Running } from '../common/running.js';
 import type { ValueSpec } from '../common/values.js';
+import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './schedule-types.js';
 
 /** How many times and how long a task's handler may run. The workers' values apply. */
 export interface RetryOptions {
@@ -185,7 +186,10 @@ export interface DeadLetterChanges {
   /** How many stay dead because `retry` refused them. */
   readonly refused: number;
   /** The first 100 of those, with the reason. */
-  readonly refusals: readonly { readonly id: string; readonly message: string }[];
+  readonly refusals: readonly {
+    readonly id: string;
+    readonly message: string;
+  }[];
   /** The `after` with which to continue; `undefined` unless `limit` ended the call. */
   readonly next: string | undefined;
 }
@@ -283,7 +287,10 @@ export interface WorkerStatus {
   /** The slots of this worker that are taken. */
   readonly running: number;
   /** Handlers of this worker that ignored their aborted signal and still take a slot, and since when. */
-  readonly overdue: readonly { readonly id: string; readonly sinceMs: number }[];
+  readonly overdue: readonly {
+    readonly id: string;
+    readonly sinceMs: number;
+  }[];
   /** Why it is `connecting`, and since when. */
   readonly blocked?: { readonly error: ErrorRecord; readonly sinceMs: number } | undefined;
 }
@@ -315,6 +322,21 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
   handle(id: string): Handle<Result, Value>;
   /** Starts a worker in this process. */
   work(handler: TaskHandler<Value, Output>, options?: WorkOptions): Running<WorkerStatus>;
+  /**
+   * Creates or replaces a schedule, which starts a task with the id `<name>@<ISO time>` at each of its times. Every
+   * process may call it at start-up. Returns false, and changes nothing, if the stored schedule is identical or has
+   * a higher `code`. Fails with INVALID_ARGUMENT for an invalid expression, time zone or input.
+   *
+   * @example
+   * ```ts
+   * await emails.schedule('digest', { cron: '0 9 * * *', timeZone: 'Europe/Oslo', input: { to: 'ada@example.com' } });
+   * ```
+   */
+  schedule(name: string, options: ScheduleOptions<Input>): Promise<boolean>;
+  /** Removes a schedule, whatever its `code`. Tasks that it has started go on. Returns whether it existed. */
+  unschedule(name: string): Promise<boolean>;
+  /** Reads one page of schedules. */
+  schedules(options?: SchedulePageOptions): Promise<SchedulePage>;
   /** Lists the tasks in a state. A task that moves meanwhile may be missed. */
   list(state: TaskState): TaskList;
   /** Reads one page of dead letters. */

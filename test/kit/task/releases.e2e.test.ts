@@ -134,3 +134,23 @@ test('newer input reaches the current worker beside two of 0.2.0, and gets its c
   for (let n = 0; n < 12; n++) results.push(await (await queue.start('x')).result());
   expect(results).toEqual(Array(12).fill(2));
 });
+
+test('a worker of 0.2.0 leaves a due schedule alone, and runs the task that a current worker starts for it', async () => {
+  const queue = current('scheduled/');
+  await queue.schedule('tick', { everyMs: 1_000, input: 'x' });
+  const before = await queue.schedules();
+  const ran: string[] = [];
+  work(old('scheduled/'), (input) => void ran.push(input));
+  await (await queue.start('later', { at: before.schedules[0]!.nextMs + 1 })).result();
+  expect([await queue.schedules(), ran]).toEqual([before, ['later']]);
+  // This worker fires the schedule, but never finishes a task.
+  const { schedules } = before;
+  const holder = current('scheduled/')
+    .work(never, { ttlMs: waitTimeoutMs })
+    .on('error', () => undefined);
+  await until(async () => (await queue.schedules()).schedules[0]?.lastTaskId !== undefined, 'the schedule to fire');
+  await holder.close({ graceMs: 0 });
+  await queue.handle(`tick@${new Date(schedules[0]!.nextMs).toISOString()}`).result();
+  expect(ran).toContain('x');
+  await queue.unschedule('tick');
+});

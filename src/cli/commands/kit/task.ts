@@ -9,6 +9,7 @@ import type { RetryTaskOptions, TaskState, TaskStatus } from '../../../kit/task/
 import { ResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
+import { addScheduleCommands } from './schedules.js';
 import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
 import { formatTaskDetails } from './task-details.js';
 
@@ -75,6 +76,7 @@ export function addTaskCommands(program: Command): void {
       .action((prefix: string, flags: BulkFlags) => changeDeadLetters(name, prefix, flags));
     if (name === 'retry') bulk.addOption(stepsOption());
   }
+  addScheduleCommands(command);
 }
 
 function stepsOption(): Option {
@@ -122,7 +124,9 @@ async function showTask(
   flags: ClientFlags & { readonly maxLength?: number },
 ): Promise<void> {
   const details = await withClient(flags, (client) =>
-    new TaskAdmin(client, prefix).inspect(id, { charactersMax: flags.maxLength }),
+    new TaskAdmin(client, prefix).inspect(id, {
+      charactersMax: flags.maxLength,
+    }),
   );
   if (details === undefined) throw notFound(prefix, id);
   await (flags.json ? writeJson(details) : writeLine(formatTaskDetails(details).join('\n')));

@@ -1,0 +1,144 @@
+// Defines and fires schedules. One transaction compares a schedule, advances it and starts an ordinary task, so
+// each time fires once, and no run depends on the previous one to start the next (bullmq#1345).
+
+import { KvorumError } from '../../base/errors.js';
+import type { Entry } from '../../client/index.js';
+import { checkOptions } from '../common/arguments.js';
+import { isTransient, retryUntilKnown } from '../common/commit.js';
+import { fingerprint } from '../common/ids.js';
+import { splitVersion } from '../common/values.js';
+import { nextTimeMs, parseTiming } from './cron.js';
+import { parseTimedKey, timedKey } from './layout.js';
+import { toReady, type TaskTransition } from './moves.js';
+import { encodeStored, parseRecord, parseSchedule, type ScheduleRecord, type StoredRecord } from './records.js';
+import { buildScheduleSteps, checkScheduleName, scheduleFormat } from './schedule-records.js';
+import type { ScheduleOptions } from './schedule-types.js';
+import type { Queue } from './settings.js';
+import { checkStamps } from './stamps.js';
+
+type Schedule = StoredRecord<ScheduleRecord>;
+
+/** How long a schedule that this worker cannot fire waits for the next try. */
+const retryDelayMs = 60_000;
+
+/** Creates or replaces a schedule. Returns whether that changed anything. */
+export async function defineSchedule(queue: Queue, name: string, options: ScheduleOptions): Promise<boolean> {
+  const { kv, layout, code, clusterClock } = queue;
+  const key = layout.schedules + checkScheduleName(name);
+  const given = checkOptions(options, 'schedule', ['cron', 'timeZone', 'everyMs', 'input']);
+  const timing = parseTiming(given);
+  const payload = queue.input.encode('schedule', key, given.input);
+  const definition = {
+    format: scheduleFormat,
+    timing,
+    hash: fingerprint(given.input),
+    code,
+  };
+  await Promise.all([checkStamps(queue), clusterClock.sync()]);
+  for (let mayHaveChanged = false; ;) {
+    const entry = await kv.get(key);
+    const stored = entry && parseSchedule(entry);
+    const old = stored?.header;
+    if (old !== undefined && (old.code > code || old.format > scheduleFormat)) return false;
+    const keepsTiming = old !== undefined && fingerprint(old.timing) === fingerprint(timing);
+    const keepsInput = old?.hash === definition.hash && hasSameVersion(stored?.payload, payload);
+    if (keepsTiming && keepsInput && old.code === code) return mayHaveChanged;
+    // A deployment that only changes the input must not skip a time that is due.
+    const nextMs = keepsTiming ? old.nextMs : nextTimeMs(timing, clusterClock.wallMs());
+    const header = {
+      ...definition,
+      nextMs,
+      lastTaskId: old?.lastTaskId,
+      skipped: old?.skipped ?? 0,
+    };
+    const isTimerMoved = old !== undefined && old.nextMs !== nextMs;
+    const transaction = {
+      compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
+      success: [
+        ...(isTimerMoved ? [{ delete: timedKey(layout.scheduleTimers, old.nextMs, name) }] : []),
+        ...buildScheduleSteps(layout, name, { header, payload }),
+      ],
+    };
+    const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn(transaction));
+    if (response.succeeded) return true;
+    mayHaveChanged ||= isRepeat;
+  }
+}
+
+function hasSameVersion(stored: Uint8Array | undefined, given: Uint8Array): boolean {
+  return stored !== undefined && splitVersion(stored).version === splitVersion(given).version;
+}
+
+/** Removes these due timers, and fires their schedules. One that fails is reported and delays no other. */
+export async function fireSchedules(
+  queue: Queue,
+  timers: readonly Entry[],
+  nowMs: number,
+  report: (error: unknown) => void,
+): Promise<void> {
+  const { kv, layout } = queue;
+  const fireOrPostpone = async ({ keyText: timer }: Entry): Promise<void> => {
+    const name = parseTimedKey(layout.scheduleTimers, timer).id;
+    try {
+      await fire(queue, name, timer, nowMs);
+    } catch (cause) {
+      if (isTransient(cause) || KvorumError.is(cause, 'CLOSED')) throw cause;
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      report(
+        new Error(`schedule ${layout.prefix}${name} cannot fire, and is retried in a minute: ${reason}`, { cause }),
+      );
+      const later = timedKey(layout.scheduleTimers, nowMs + retryDelayMs, name);
+      await kv.txn({
+        compare: [{ key: timer, exists: true }],
+        success: [{ delete: timer }, { put: later, value: '' }],
+      });
+    }
+  };
+  await Promise.all(timers.map(fireOrPostpone));
+}
+
+/** A timer is only a hint: the schedule's own `nextMs` decides. */
+async function fire(queue: Queue, name: string, timer: string, nowMs: number): Promise<void> {
+  const { kv, layout } = queue;
+  const key = layout.schedules + name;
+  for (;;) {
+    const entry = await kv.get(key);
+    const schedule = entry && parseSchedule(entry);
+    const isDue = schedule !== undefined && schedule.header.nextMs <= nowMs;
+    const run = isDue ? await planRun(queue, name, schedule, nowMs) : { compare: [], success: [] };
+    const { succeeded } = await kv.txn({
+      compare: [{ key, modRevision: entry?.modRevision ?? 0 }, ...run.compare],
+      success: [{ delete: timer }, ...run.success],
+    });
+    if (succeeded) return;
+  }
+}
+
+/** Plans one run for all the times that are due, or skips them while the previous run is unfinished. */
+async function planRun(queue: Queue, name: string, schedule: Schedule, nowMs: number): Promise<TaskTransition> {
+  const { kv, layout } = queue;
+  const { header, payload } = schedule;
+  if (header.format > scheduleFormat) throw new Error(`it has format ${header.format}; upgrade the workers`);
+  const nextMs = nextTimeMs(header.timing, nowMs);
+  const advance = (changes: Partial<ScheduleRecord>): TaskTransition['success'] =>
+    buildScheduleSteps(layout, name, {
+      header: { ...header, nextMs, ...changes },
+      payload,
+    });
+  const id = `${name}@${new Date(header.nextMs).toISOString()}`;
+  const recordKey = layout.recordPrefix + id;
+  const [existing, previous] = await Promise.all([
+    kv.get(recordKey),
+    header.lastTaskId === undefined ? undefined : kv.get(layout.recordPrefix + header.lastTaskId),
+  ]);
+  // This time has fired before if the schedule was defined again after the leader's clock went back.
+  if (existing !== undefined) return { compare: [], success: advance({ lastTaskId: id }) };
+  if (previous !== undefined && parseRecord(previous).header.outcome === undefined) {
+    return { compare: [], success: advance({ skipped: header.skipped + 1 }) };
+  }
+  const record = encodeStored({ hash: header.hash, createdMs: nowMs }, payload);
+  return {
+    compare: [{ key: recordKey, exists: false }],
+    success: [...advance({ lastTaskId: id }), { put: recordKey, value: record }, toReady(layout, { id })],
+  };
+}
