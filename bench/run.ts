@@ -21,6 +21,7 @@ const benchmarks = new Map([
   ['memory', "a node's memory under each kind of request, with stalled clients, and with many watchers"],
   ['mirror', 'the lag of a mirror cluster'],
   ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
+  ['orders', 'simultaneous transactions on one key, compared with the same ones in sequence'],
   ['peers', 'throughput compared with etcd, NATS or Redis'],
   ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
   ['scale', 'ten million keys compared with one million: rates, memory and restart time'],

@@ -205,10 +205,12 @@ export interface Keys {
 export interface Transactions {
   /**
    * Runs `fn` as an optimistic, serializable transaction and returns its result. Its writes are committed
-   * atomically if nothing that it read has changed; otherwise `fn` runs again on the latest data.
+   * atomically if nothing that it read has changed; otherwise `fn` runs again on the latest data. One client's
+   * transactions that conflict on a key retry one at a time.
    *
-   * An exception in `fn` fails the call and changes nothing. Fails with CONFLICT after `attemptsMax`
-   * conflicts, with the keys and their revisions in `details`; with INVALID_ARGUMENT, without committing, if
+   * An exception in `fn` fails the call and changes nothing. Fails with CONFLICT if conflicts use up
+   * `timeoutMs` or `attemptsMax`, with the keys and their revisions in `details.changed`; with INVALID_ARGUMENT,
+   * without committing, if
    * `fn` returns while one of its reads is pending; and as `get` and `txn` do. If the outcome of the commit
    * is unknown, `fn` is not run again and the error's `outcome` is `unknown`.
    *
@@ -266,6 +268,7 @@ export interface Transactions {
    * @example
    * ```ts
    * const { value } = await kv.increment('visits');
+   * const { value: thisMinute } = await kv.increment('requests/ada', 1, { ttlMs: 60_000 });
    * ```
    */
   increment(key: BytesLike, by?: number | bigint, options?: IncrementOptions): Promise<IncrementResult>;

@@ -357,7 +357,7 @@ export function checkDeleteRange(given: RangeSelection): { start: ByteString; en
 
 /** Validates `attemptsMax`, the maximum number of runs of a transaction function. */
 export function checkAttempts(value: unknown): number {
-  if (value === undefined) return 16;
+  if (value === undefined) return Infinity;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 1 && value <= 1_000) return value;
   throw invalid(`attemptsMax must be an integer 1 .. 1000, not ${describeArgument(value)}`);
 }

@@ -78,6 +78,8 @@ import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
 import { requireLeaderAddress, readStatus } from './status.js';
 import type { TransactCalls } from './transactions/attempt.js';
+import { ConflictQueues } from './transactions/conflict-queues.js';
+import { buildIncrement } from './transactions/increment.js';
 import { transact } from './transactions/transact.js';
 import { collectTtls, withLeases } from './transactions/ttl-steps.js';
 import type {
@@ -110,6 +112,7 @@ export class KvorumClient implements Kvorum {
   readonly access: Access;
   readonly clock: ClientClock;
   readonly #engine: ClientEngine;
+  readonly #conflictQueues: ConflictQueues;
   readonly #release: (done: () => void) => void;
   readonly #timeoutMs: number;
   readonly #requester: Requester;
@@ -131,6 +134,7 @@ export class KvorumClient implements Kvorum {
     this.#timeoutMs = timeoutMs;
     this.#release = release;
     this.clock = createClientClock(engine);
+    this.#conflictQueues = new ConflictQueues(engine);
     this.#requester = {
       timeoutMs,
       nowMs: () => engine.nowMs(),
@@ -298,9 +302,9 @@ export class KvorumClient implements Kvorum {
   ): Promise<IncrementResult> {
     const given = check.checkOptions(options, 'increment');
     const previous = check.checkFlag(given.previous, 'previous');
-    const operation = toTransactionOperation({ success: [{ increment: key, by, previous }] }, 'the increment');
+    const operation = buildIncrement(key, by, previous, given.ttlMs);
     const response = await this.#commit(operation, given);
-    const [result] = buildOutcome(operation, response).results;
+    const result = buildOutcome(operation, response).results.at(-1);
     const entry = defined(result?.entry, 'the number that was incremented');
     const done = { revision: response.revision, value: Number(entry.text()), entry };
     return previous ? { ...done, previous: result?.previous } : done;
@@ -609,7 +613,7 @@ export class KvorumClient implements Kvorum {
       commitDetached: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
     const run = check.checkTransactionFunction<T>(fn);
-    return transact(run, this.#engine, calls, { timeoutMs, attemptsMax, signal });
+    return transact(run, this.#engine, this.#conflictQueues, calls, { timeoutMs, attemptsMax, signal });
   }
 
   #count(given: CountOptions): Promise<CountResponse> {

@@ -149,6 +149,11 @@ export interface WriteOptions extends CallOptions {
 
 /** Options of `increment`. */
 export interface IncrementOptions extends WriteOptions {
+  /**
+   * If this call creates the counter, it is deleted after this time, as with `put`. Later increments do not extend the
+   * time, and an existing counter keeps its lease or lack of one. 1,000 ms to 30 days.
+   */
+  readonly ttlMs?: number | undefined;
   /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
@@ -256,8 +261,8 @@ export interface CountOptions extends RangeSelection, ReadOptions {}
 /** Options of `transact`. */
 export interface TransactOptions extends WriteOptions {
   /**
-   * The maximum number of times the function runs before the call fails with CONFLICT. 1 to 1,000; default
-   * 16.
+   * The maximum number of times the function runs before the call fails with CONFLICT. 1 to 1,000. By default
+   * it is retried until `timeoutMs` has passed.
    */
   readonly attemptsMax?: number | undefined;
 }
@@ -520,7 +525,7 @@ export const optionNames = {
   countWithRevision: fieldNames<CountOptions>({ ...rangeSelectionNames, ...readOptionNames }),
   txn: fieldNames<WriteOptions>(writeOptionNames),
   batch: fieldNames<WriteOptions>(writeOptionNames),
-  increment: fieldNames<IncrementOptions>({ previous: true, ...writeOptionNames }),
+  increment: fieldNames<IncrementOptions>({ previous: true, ttlMs: true, ...writeOptionNames }),
   transact: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
   transactWithRevision: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
   scopePut: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),

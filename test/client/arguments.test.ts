@@ -126,7 +126,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       ['k', 'bytes'],
       [5, 'integer'],
     ],
-    options: { previous: 'flag', ...ofWrite },
+    options: { previous: 'flag', ttlMs: 'other', ...ofWrite },
   },
   history: { given: [['k', 'bytes']], options: { limit: 'count', revision: 'count', ...ofCall } },
   diff: {

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../src/client/index.js';
+import { ConflictQueues } from '../../src/client/transactions/conflict-queues.js';
 import { transact } from '../../src/client/transactions/transact.js';
 import { errorOf, nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
 import { Harness } from './harness.js';
@@ -170,7 +171,9 @@ test('a function that blocks the event loop beyond the deadline commits nothing'
     scope.put('a', '1');
     world.nowMs += 2_000;
   };
-  const error = await errorOf(transact(block, engine, calls, { timeoutMs: 1_000, attemptsMax: 1, signal: undefined }));
+  const error = await errorOf(
+    transact(block, engine, new ConflictQueues(engine), calls, { timeoutMs: 1_000, attemptsMax: 1, signal: undefined }),
+  );
   expect([error.code, error.outcome, commits]).toEqual(['TIMEOUT', 'none', 0]);
 });
 
@@ -185,6 +188,8 @@ test('a commit whose outcome is unknown is not retried', async () => {
   };
   const calls = { get: unused, range: unused, commit, commitDetached: unused };
   const bounds = { timeoutMs: 1_000, attemptsMax: 16, signal: undefined };
-  const error = await errorOf(transact((scope) => scope.put('a', '1'), engine, calls, bounds));
+  const error = await errorOf(
+    transact((scope) => scope.put('a', '1'), engine, new ConflictQueues(engine), calls, bounds),
+  );
   expect([error.code, error.outcome, commits]).toEqual(['TIMEOUT', 'unknown', 1]);
 });

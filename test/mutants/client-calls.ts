@@ -78,8 +78,8 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/transactions/transact.ts',
-        find: 'await attempt.commit(isLast)',
-        replace: 'await waitScope.race(attempt.commit(isLast))',
+        find: 'await attempt.commit()',
+        replace: 'await this.waitScope.race(attempt.commit())',
       },
     ],
   },

@@ -7,6 +7,7 @@ import { consoleMutants } from './console.js';
 import { bufferPoolMutants } from './buffer-pool.js';
 import { certificateMutants } from './certificates.js';
 import { clientCallMutants } from './client-calls.js';
+import { conflictQueueMutants } from './conflict-queues.js';
 import { compactionMutants } from './compaction.js';
 import { deploymentMutants } from './deployment.js';
 import { dataProtectionMutants } from './data-protection.js';
@@ -60,6 +61,7 @@ export const mutants: readonly Mutant[] = [
   ...serviceMutants,
   ...readLevelMutants,
   ...clientCallMutants,
+  ...conflictQueueMutants,
   ...transactionMutants,
   ...compactionMutants,
   ...watchMutants,

@@ -48,7 +48,7 @@ export interface TransactCalls {
 type PageQuery = Omit<RangeOperation, 'kind'>;
 
 /** The state shared by all attempts of one `transact` call. */
-interface TransactContext {
+export interface TransactContext {
   readonly engine: ClientEngine;
   readonly calls: TransactCalls;
   /** Ends when the signal aborts, the deadline passes or the client is closed. */
@@ -58,20 +58,19 @@ interface TransactContext {
 }
 
 /** A key that changed after it was read. */
-export interface ChangedKey {
+interface ChangedKey {
   readonly key: string;
   readonly readRevision: Revision;
   /** The key's current `modRevision`, or 0 if the key no longer exists. */
   readonly revision: Revision;
 }
 
-/**
- * The result of a commit: `revision` on success, or on a conflict the `changed` keys that could be
- * identified.
- */
-interface CommitResult {
-  readonly revision?: Revision;
-  readonly changed?: readonly ChangedKey[];
+/** Why a commit failed. */
+export interface Conflict {
+  /** The changed keys that could be identified. */
+  readonly changed: readonly ChangedKey[];
+  /** The keys to queue for: the changed ones, or else the start of a range or the first key that was read. */
+  readonly contendedKeys: readonly ByteString[];
 }
 
 /**
@@ -129,6 +128,16 @@ export class Attempt implements TransactionScope {
 
   get isReading(): boolean {
     return this.pendingReadCount > 0;
+  }
+
+  /** Whether `commit` sends a request. A read-only attempt saw one snapshot and needs no validation. */
+  get hasCommit(): boolean {
+    return this.buffer.operationCount > 0 && !this.isDetached;
+  }
+
+  /** The keys that were both read and written. */
+  modifiedKeys(): ByteString[] {
+    return [...this.keysRead.keys()].filter((key) => this.buffer.writes.has(key));
   }
 
   /**
@@ -256,16 +265,12 @@ export class Attempt implements TransactionScope {
     this.buffer.expectations.push(...parseCompares(compare, 'the compare of expect'));
   }
 
-  /**
-   * Commits the buffered writes. If `isLast` is set, a conflict will be reported to the caller, so the
-   * transaction also reads which keys have changed.
-   */
-  async commit(isLast: boolean): Promise<CommitResult> {
+  /** Commits the buffered writes. On a conflict, the transaction instead reads which keys have changed. */
+  async commit(): Promise<{ readonly revision: Revision } | Conflict> {
     const timeLeftMs = this.timeLeftMs();
-    // A read-only attempt saw one snapshot and needs no validation.
-    if (this.buffer.operationCount === 0 || this.isDetached) return { revision: this.pinnedRevision ?? 0 };
+    if (!this.hasCommit) return { revision: this.pinnedRevision ?? 0 };
     const plain = this.buildCommit(emptyTransaction);
-    const candidates = isLast ? [...this.keysRead].slice(0, namedKeysMax) : [];
+    const candidates = [...this.keysRead].slice(0, namedKeysMax);
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
     const named = candidates.length > 0 && findTransactionLimitError(withKeyReads) === undefined ? candidates : [];
@@ -276,9 +281,13 @@ export class Attempt implements TransactionScope {
     if (failedExpectation) throw expectationFailedError();
     const changed = named.flatMap(([key, readRevision], at) => {
       const revision = revisionReadAt(response, at);
-      return revision === readRevision ? [] : [{ key: formatKey(key), readRevision, revision }];
+      return revision === readRevision ? [] : [{ key, readRevision, revision }];
     });
-    return { changed };
+    const fallback = this.spansRead[0]?.start ?? candidates[0]?.[0] ?? '';
+    return {
+      changed: changed.map((change) => ({ ...change, key: formatKey(change.key) })),
+      contendedKeys: changed.length > 0 ? changed.map(({ key }) => key) : [fallback],
+    };
   }
 
   /**
@@ -429,7 +438,7 @@ function neverSettles(): Promise<never> {
   return new Promise(() => undefined);
 }
 
-function isTransient(error: unknown): error is KvorumError {
+export function isTransient(error: unknown): error is KvorumError {
   return KvorumError.is(error) && ['TIMEOUT', 'UNAVAILABLE', 'OVERLOADED'].includes(error.code);
 }
 

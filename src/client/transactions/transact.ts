@@ -6,60 +6,155 @@ import { randomPause } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from '../wait-scope.js';
-import { Attempt, type ChangedKey, type TransactCalls } from './attempt.js';
+import { Attempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
+import type { ConflictQueues, Turn } from './conflict-queues.js';
 import type { TransactionFunction, TransactResult } from './types.js';
 
 export interface TransactBounds {
   readonly timeoutMs: number;
+  /** Infinity retries until the deadline. */
   readonly attemptsMax: number;
   readonly signal: AbortSignal | undefined;
 }
 
-export async function transact<T>(
+const backoffMsMax = 200;
+
+export function transact<T>(
   fn: TransactionFunction<T>,
   engine: ClientEngine,
+  queues: ConflictQueues,
   calls: TransactCalls,
-  { timeoutMs, attemptsMax, signal }: TransactBounds,
+  bounds: TransactBounds,
 ): Promise<TransactResult<T>> {
-  const deadlineMs = engine.nowMs() + timeoutMs;
-  const waitScope = new WaitScope();
-  waitScope.endWith(signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
-  const timeoutError = (): KvorumError => uncommittedError('TIMEOUT', `it did not finish within ${timeoutMs} ms`);
-  const call = { engine, calls, waitScope, deadlineMs, timeoutError };
-  let attempt = new Attempt(call);
-  const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) => {
-    if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
-    // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
-    // did not respond.
-    else if (!attempt.isReading) waitScope.stop(timeoutError());
-    else attempt.expireWithNextRead();
-  });
-  try {
-    for (let attempts = 1; ; attempts++) {
-      const isLast = attempts >= attemptsMax;
-      const done = await attempt.run(fn, isLast);
-      // The commit is not raced against the deadline, because only the request's own error shows whether the
-      // commit may have taken effect.
-      const { revision, changed = [] } = done === undefined ? {} : await attempt.commit(isLast);
-      if (done !== undefined && revision !== undefined) return { result: done.result, revision };
-      if (isLast) throw tooManyConflicts(attemptsMax, changed);
-      await waitScope.race(randomPause(engine, 0, Math.min(2 ** attempts, 200)));
-      attempt = new Attempt(call);
+  return new TransactCall(fn, engine, queues, calls, bounds).run();
+}
+
+class TransactCall<T> implements TransactContext {
+  readonly engine: ClientEngine;
+  readonly calls: TransactCalls;
+  readonly waitScope = new WaitScope();
+  readonly deadlineMs: number;
+  readonly #fn: TransactionFunction<T>;
+  readonly #queues: ConflictQueues;
+  readonly #bounds: TransactBounds;
+  #attempt: Attempt | undefined;
+  #turn: Turn | undefined;
+  #conflict: Conflict | undefined;
+  #conflictCount = 0;
+  /** The durations of the latest attempt and of the latest commit. */
+  #attemptMs = 0;
+  #commitMs = 0;
+
+  constructor(
+    fn: TransactionFunction<T>,
+    engine: ClientEngine,
+    queues: ConflictQueues,
+    calls: TransactCalls,
+    bounds: TransactBounds,
+  ) {
+    this.#fn = fn;
+    this.engine = engine;
+    this.#queues = queues;
+    this.calls = calls;
+    this.#bounds = bounds;
+    this.deadlineMs = engine.nowMs() + bounds.timeoutMs;
+  }
+
+  timeoutError(): KvorumError {
+    return uncommittedError('TIMEOUT', `it did not finish within ${this.#bounds.timeoutMs} ms`);
+  }
+
+  async run(): Promise<TransactResult<T>> {
+    const { engine, waitScope, deadlineMs } = this;
+    waitScope.endWith(this.#bounds.signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
+    const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) => {
+      if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
+      // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
+      // did not respond.
+      else if (this.#attempt?.isReading === true) this.#attempt.expireWithNextRead();
+      else waitScope.stop(this.timeoutError());
+    });
+    try {
+      return await this.#retry();
+    } catch (error) {
+      const isExpired = isTransient(error) && error.outcome === 'none' && engine.nowMs() >= deadlineMs - 1;
+      if (!isExpired || this.#conflict === undefined) throw error;
+      throw this.#conflictError(this.#conflictCount, error);
+    } finally {
+      this.#turn?.release();
+      cancelDeadline();
+      waitScope.close();
     }
-  } finally {
-    cancelDeadline();
-    waitScope.close();
+  }
+
+  async #retry(): Promise<TransactResult<T>> {
+    for (let attempts = 1; ; attempts++) {
+      const isLast = attempts >= this.#bounds.attemptsMax;
+      const startMs = this.engine.nowMs();
+      const done = await (this.#turn?.run(this.#attemptMs, () => this.#runAttempt(isLast)) ?? this.#runAttempt(isLast));
+      this.#attemptMs = this.engine.nowMs() - startMs;
+      if (done !== undefined) {
+        this.#turn?.releaseAfterCommit(this.#attemptMs);
+        return done;
+      }
+      if (isLast) throw this.#conflictError(attempts);
+      await this.#waitToRetry(attempts);
+    }
+  }
+
+  /** Returns `undefined` after a conflict, or if the revision that the attempt read was compacted. */
+  async #runAttempt(isLast: boolean): Promise<TransactResult<T> | undefined> {
+    const attempt = (this.#attempt = new Attempt(this));
+    const done = await attempt.run(this.#fn, isLast);
+    if (done === undefined) return undefined;
+    const delay = attempt.hasCommit ? this.#findCommitDelay(attempt, isLast) : undefined;
+    if (delay !== undefined) await this.waitScope.race(delay);
+    const sentMs = this.engine.nowMs();
+    // The commit is not raced against the deadline, because only the request's own error shows whether the
+    // commit may have taken effect.
+    const outcome = await attempt.commit();
+    if ('revision' in outcome) return { result: done.result, revision: outcome.revision };
+    this.#commitMs = this.engine.nowMs() - sentMs;
+    this.#conflict = outcome;
+    this.#conflictCount++;
+    return undefined;
+  }
+
+  #findCommitDelay(attempt: Attempt, isLast: boolean): Promise<void> | undefined {
+    if (this.#conflict !== undefined) {
+      // A commit that the deadline would cut off has an unknown outcome. Let the deadline pass instead.
+      const leftMs = this.deadlineMs - this.engine.nowMs();
+      const neededMs = Math.min(2 * this.#commitMs, this.#bounds.timeoutMs / 20);
+      if (leftMs > 0 && leftMs < neededMs) return randomPause(this.engine, leftMs + 1, leftMs + 1);
+    }
+    if (this.#turn !== undefined || isLast) return undefined;
+    const attemptEnd = this.#queues.findAttemptEnd(() => attempt.modifiedKeys());
+    if (attemptEnd === undefined) return undefined;
+    this.engine.beginWait();
+    return this.waitScope.race(attemptEnd).finally(() => this.engine.endWait());
+  }
+
+  async #waitToRetry(attempts: number): Promise<void> {
+    const keys = this.#conflict?.contendedKeys ?? [];
+    if (this.#turn?.keepAfterConflict(keys) !== true) this.#turn = await this.#queues.acquire(keys, this.waitScope);
+    const failures = this.#turn?.queueConflictCount ?? attempts;
+    if (failures === 0) return;
+    await this.waitScope.race(randomPause(this.engine, 0, Math.min(2 ** failures, backoffMsMax)));
+  }
+
+  /** `timeout` is the error with which the deadline ended the call. */
+  #conflictError(attempts: number, timeout?: KvorumError): KvorumError {
+    const changed = this.#conflict?.changed ?? [];
+    const names = changed.map(({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`);
+    const what = names.length === 0 ? 'a range that it read' : names.join(', ');
+    const late = timeout === undefined ? '' : `, and did not finish within ${this.#bounds.timeoutMs} ms`;
+    const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}${late}; nothing was changed`;
+    const details = { operation: 'transact', attempts, changed };
+    return new KvorumError('CONFLICT', message, { details, cause: timeout });
   }
 }
 
 function uncommittedError(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string, cause?: unknown): KvorumError {
   const details = { operation: 'transact' };
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
-}
-
-function tooManyConflicts(attempts: number, changed: readonly ChangedKey[]): KvorumError {
-  const names = changed.map(({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`);
-  const what = names.length === 0 ? 'a range that it read' : names.join(', ');
-  const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}; nothing was changed`;
-  return new KvorumError('CONFLICT', message, { details: { operation: 'transact', attempts, changed } });
 }

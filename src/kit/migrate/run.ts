@@ -22,6 +22,8 @@ import {
 import type { Migration, MigrationContext } from './types.js';
 
 const pageEntriesMax = 128;
+/** A migration has no deadline, so this ends one that keeps conflicting. */
+const attemptsMax = 16;
 const pageOperationsMax = 5_000;
 const pageBytesMax = 1_024 * 1_024;
 
@@ -55,7 +57,7 @@ export class MigrationRun {
     this.#kv = kv;
     this.#keys = keys;
     this.#migration = migration;
-    this.#options = { guard, signal, timeoutMs: kitLimits.delayMsMax };
+    this.#options = { guard, signal, timeoutMs: kitLimits.delayMsMax, attemptsMax };
   }
 
   /** Applies the migration as the one at `index`. */

@@ -1,0 +1,180 @@
+// Lets one client's conflicting transactions take turns. Of several transactions that change the same key only one can
+// commit, so after a conflict they queue for that key and retry one at a time. A turn only saves work: the commit's
+// compares alone keep a transaction correct, so a turn may be skipped or taken away at any time.
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { ByteString } from '../../base/bytes.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { WaitScope } from '../wait-scope.js';
+
+/** Further transactions retry without a turn. */
+const waitersMax = 10_000;
+/** After this many commits in a row the queue pauses, or other clients would rarely get a commit in. */
+const burstCommitsMax = 16;
+/** A transaction that conflicts this often in one turn goes to the back, because it may never succeed. */
+const turnConflictsMax = 8;
+/** An attempt loses its turn if it takes this much longer than twice the previous attempt. */
+const attemptSlackMs = 100;
+const pauseMsMax = 200;
+
+interface Queue {
+  readonly key: ByteString;
+  /** In arrival order. */
+  readonly waiters: Set<() => void>;
+  /** Resolves when the running attempt of the turn's holder ends. */
+  attemptEnd: Promise<void> | undefined;
+  /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
+  commitCount: number;
+  conflictCount: number;
+}
+
+/** The attempt, if any, within whose function the current code runs while that attempt holds a turn. */
+const enclosingAttempt = new AsyncLocalStorage<{ isRunning: boolean }>();
+/** The queues of all clients. Before Node 24 an enabled storage slows every promise, so it is disabled at 0. */
+let queueCount = 0;
+
+/** The queues of one client, by key. A queue exists while a transaction holds its turn. */
+export class ConflictQueues {
+  readonly #engine: ClientEngine;
+  readonly #queues = new Map<ByteString, Queue>();
+  #waiterCount = 0;
+
+  constructor(engine: ClientEngine) {
+    this.#engine = engine;
+  }
+
+  /**
+   * Waits for the turn of one of `keys`, preferring a key that has a queue. Rejects if `scope` ends first. Returns
+   * `undefined` if the caller must retry without a turn.
+   */
+  async acquire(keys: readonly ByteString[], scope: WaitScope): Promise<Turn | undefined> {
+    const key = keys.find((candidate) => this.#queues.has(candidate)) ?? keys[0];
+    if (key === undefined || isNested() || this.#waiterCount >= waitersMax) return undefined;
+    const existing = this.#queues.get(key);
+    const queue = existing ?? { key, waiters: new Set(), attemptEnd: undefined, commitCount: 0, conflictCount: 0 };
+    if (existing === undefined) {
+      this.#queues.set(key, queue);
+      queueCount++;
+    } else {
+      await this.#wait(queue, scope);
+    }
+    return new Turn(this.#engine, queue, () => this.#handOver(queue));
+  }
+
+  /**
+   * The end of a running attempt that holds the turn of one of `keys`. A transaction without a turn commits only after
+   * it, or a stream of new transactions could starve the queue.
+   */
+  findAttemptEnd(keys: () => readonly ByteString[]): Promise<void> | undefined {
+    if (this.#queues.size === 0 || isNested()) return undefined;
+    return keys()
+      .map((key) => this.#queues.get(key)?.attemptEnd)
+      .find((end) => end !== undefined);
+  }
+
+  #wait({ waiters }: Queue, scope: WaitScope): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const leave = (): boolean => {
+        if (!waiters.delete(start)) return false;
+        this.#waiterCount--;
+        this.#engine.endWait();
+        return true;
+      };
+      const start = (): void => {
+        leave();
+        resolve();
+      };
+      waiters.add(start);
+      this.#waiterCount++;
+      this.#engine.beginWait();
+      scope.onEnd((error) => {
+        if (leave()) reject(error);
+      });
+    });
+  }
+
+  #handOver(queue: Queue): void {
+    const [next] = queue.waiters;
+    if (next !== undefined) return next();
+    this.#queues.delete(queue.key);
+    if (--queueCount === 0) enclosingAttempt.disable();
+  }
+}
+
+/** A transaction inside one that holds a turn never waits for a turn: the two could wait for each other. */
+function isNested(): boolean {
+  return enclosingAttempt.getStore()?.isRunning === true;
+}
+
+/** The right to be this client's only retrying transaction on a key. */
+export class Turn {
+  readonly #engine: ClientEngine;
+  readonly #queue: Queue;
+  readonly #handOver: () => void;
+  #isHeld = true;
+  #conflictCount = 0;
+
+  constructor(engine: ClientEngine, queue: Queue, handOver: () => void) {
+    this.#engine = engine;
+    this.#queue = queue;
+    this.#handOver = handOver;
+  }
+
+  /** The queue's conflicts since its last commit, which determine the backoff. */
+  get queueConflictCount(): number {
+    return this.#queue.conflictCount;
+  }
+
+  /** Runs one attempt. If it takes much longer than `expectedMs`, the turn passes on while the attempt continues. */
+  async run<T>(expectedMs: number, attempt: () => Promise<T>): Promise<T> {
+    const context = { isRunning: true };
+    let notify = (): void => undefined;
+    this.#queue.attemptEnd = new Promise((resolve) => (notify = resolve));
+    const end = (): void => {
+      if (!context.isRunning) return;
+      context.isRunning = false;
+      this.#queue.attemptEnd = undefined;
+      timer.clear();
+      notify();
+    };
+    const timer = this.#engine.createTimer(() => {
+      // In `kvorum/testing`, the end of a wait lets the promises that are settled here run before time moves on.
+      this.#engine.beginWait();
+      end();
+      this.release();
+      this.#engine.endWait();
+    });
+    timer.set(this.#engine.nowMs() + 2 * expectedMs + attemptSlackMs);
+    try {
+      return await enclosingAttempt.run(context, attempt);
+    } finally {
+      end();
+    }
+  }
+
+  /** Records a conflict on `keys`, and returns whether the transaction still holds the turn. */
+  keepAfterConflict(keys: readonly ByteString[]): boolean {
+    if (!this.#isHeld) return false;
+    this.#queue.commitCount = 0;
+    this.#queue.conflictCount++;
+    if (++this.#conflictCount >= turnConflictsMax || !keys.includes(this.#queue.key)) this.release();
+    return this.#isHeld;
+  }
+
+  /** Passes the turn on after an attempt that took `attemptMs` and committed. */
+  releaseAfterCommit(attemptMs: number): void {
+    if (!this.#isHeld) return;
+    const queue = this.#queue;
+    queue.conflictCount = 0;
+    if (++queue.commitCount % burstCommitsMax !== 0 || queue.waiters.size === 0) return this.release();
+    this.#isHeld = false;
+    const pauseMs = Math.min(2 * attemptMs, pauseMsMax);
+    this.#engine.pause(pauseMs, 2 * pauseMs, this.#handOver);
+  }
+
+  release(): void {
+    if (!this.#isHeld) return;
+    this.#isHeld = false;
+    this.#handOver();
+  }
+}

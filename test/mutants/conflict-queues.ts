@@ -1,0 +1,27 @@
+// Mutants of the rules that keep conflicting transactions from blocking or starving each other.
+
+import type { Mutant } from './mutant.js';
+
+const queues = 'client/transactions/conflict-queues.ts';
+const file = 'test/client/transact-contention.slow.test.ts';
+
+export const conflictQueueMutants: readonly Mutant[] = [
+  {
+    id: 'US1',
+    name: 'a nested transaction waits for a turn',
+    test: { file, name: 'a nested transaction does not wait for the turn of the one around it' },
+    edits: [{ file: queues, find: 'enclosingAttempt.getStore()?.isRunning === true', replace: 'false' }],
+  },
+  {
+    id: 'US2',
+    name: 'a transaction that hangs keeps its turn',
+    test: { file, name: 'a transaction that hangs, throws or always conflicts passes its turn on' },
+    edits: [{ file: queues, find: 'const attemptSlackMs = 100;', replace: 'const attemptSlackMs = 100_000;' }],
+  },
+  {
+    id: 'US3',
+    name: 'new transactions commit ahead of the queue',
+    test: { file, name: 'a new transaction does not overtake the queue' },
+    edits: [{ file: queues, find: 'this.#queues.size === 0 || isNested()', replace: 'this.#queues.size >= 0' }],
+  },
+];
