@@ -94,6 +94,7 @@ describe('parsing', () => {
       'member remove',
       'member transfer',
       'member move',
+      'member check-rollout',
       'upgrade',
       'raise-revision',
       'scrub',

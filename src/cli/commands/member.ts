@@ -7,6 +7,7 @@ import { resolveMemberId, findMemberByName, resolveReplacedId } from '../../clie
 import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, writeJson, writeLine } from '../terminal/output.js';
+import { addCheckRolloutCommand } from './member-rollout.js';
 
 /**
  * The minimum timeout of a membership change, which waits for earlier changes and for the newest member to
@@ -25,6 +26,7 @@ export function addMemberCommands(program: Command): void {
   addChangeCommand(member, 'remove', 'remove a member permanently; the node stops, and its data can no longer be used');
   addChangeCommand(member, 'transfer', 'transfer leadership to another member');
   addMoveCommand(member);
+  addCheckRolloutCommand(member);
 }
 
 function addList(member: Command): void {
