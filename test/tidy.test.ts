@@ -53,7 +53,16 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     code: ['base'],
     types: ['kv'],
     files: [storeLimits, formatLevels, ...restoreRules],
-    modules: ['node:crypto', 'node:fs', 'node:os', 'node:path', 'node:util', 'node:zlib'],
+    modules: [
+      'node:crypto',
+      'node:fs',
+      'node:os',
+      'node:path',
+      'node:timers',
+      'node:util',
+      'node:zlib',
+      'age-encryption',
+    ],
   },
   legacy: {
     code: ['base', 'kv', 'storage', 'backup'],

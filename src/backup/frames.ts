@@ -16,6 +16,7 @@
 import { crc32 } from '../base/crc32.js';
 import { asBuffer, concatBytes } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
+import { isEncrypted } from './age-header.js';
 
 /** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
 const formatVersionMax = 3;
@@ -167,6 +168,7 @@ export class FrameReader {
 
 /** Validates magic and version, and returns the seed of the first frame's checksum. */
 function checkPreamble(bytes: Buffer): number {
+  if (isEncrypted(bytes)) throw new KvorumError('FORMAT', 'the backup is encrypted: decrypt it with age first');
   if (!bytes.subarray(0, magic.length).equals(magic)) {
     throw corruptBackup(0, 'the file is not a kvorum backup');
   }

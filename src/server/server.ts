@@ -21,7 +21,7 @@ import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { createBurstHasher } from './access/low-priority-hasher.js';
 import { addressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
-import { resolveBackupSchedule, type BackupConfig } from './config/backup.js';
+import { checkBackupSchedule, type BackupConfig } from './config/backup.js';
 import type { ClusterConfig } from './config/cluster-file.js';
 import { completeCluster, type ClusterOptions } from './config/cluster-options.js';
 import { etcdListenAddress } from './config/etcd.js';
@@ -167,7 +167,7 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   rejectLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   // Reject invalid settings before anything is opened.
-  resolveBackupSchedule(options.backup, cluster.backup);
+  await checkBackupSchedule(options.backup, cluster.backup);
   const listen = resolveListenAddress(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
   const extraListenAddress = etcdListenAddress(cluster.etcd, listen);

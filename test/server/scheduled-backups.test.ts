@@ -1,14 +1,19 @@
 // Scheduled backups: what may be deleted from their directory, and how the scheduler handles time and failures.
 
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setImmediate as nextTick } from 'node:timers/promises';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { BackupHeader } from '../../src/backup/header.js';
-import { BackupDirectory, type StoredBackup } from '../../src/server/backup/backup-directory.js';
+import {
+  BackupDirectory,
+  type BackupDirectoryOptions,
+  type StoredBackup,
+} from '../../src/server/backup/backup-directory.js';
 import { BackupScheduler } from '../../src/server/backup/scheduler.js';
 import { resolveBackupSchedule } from '../../src/server/config/backup.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
@@ -25,11 +30,47 @@ function framesOf(fields: Partial<BackupHeader>): Uint8Array[] {
   return [encoder.begin({ ...header, ...fields }), encoder.end()];
 }
 
-function directoryAt(directory: string, { clusterId = header.clusterId, nodeName = 'n1', reservedBytes = 0 } = {}) {
-  const backups = new BackupDirectory({ directory, clusterId, nodeName, dataDirectory: root, reservedBytes });
+function directoryAt(directory: string, given: Partial<BackupDirectoryOptions> = {}) {
+  const { clusterId = header.clusterId } = given;
+  const backups = new BackupDirectory({
+    directory,
+    clusterId,
+    nodeName: 'n1',
+    dataDirectory: root,
+    reservedBytes: 0,
+    ...given,
+  });
   const save = (savedMs: number) => backups.save(Readable.from(framesOf({ clusterId, savedMs })), step);
   return { backups, save };
 }
+
+describe('encrypted backups', async () => {
+  const recipients = [await identityToRecipient(await generateIdentity())];
+
+  test('an invalid backup is detected without the private key, and gets no name', async () => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { backups } = directoryAt(path, { recipients });
+    await expect(backups.save(Readable.from(framesOf({}).slice(0, 1)), step)).rejects.toThrow('truncated');
+    const withoutKeys = Readable.from(framesOf({ contentHash: '1'.repeat(16) }));
+    await expect(backups.save(withoutKeys, step)).rejects.toThrow('content hash');
+    expect(readdirSync(path)).toEqual([]);
+  });
+
+  test('retention counts only intact encrypted backups, and spares those of other clusters', async () => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { backups, save } = directoryAt(path, { recipients });
+    const plain = await directoryAt(path).save(1_000);
+    expect(await backups.newest(9_000, step)).toBeUndefined();
+    await directoryAt(path, { recipients, clusterId: `${header.clusterId.slice(0, -1)}0` }).save(1_500);
+    const [oldest, good, bad] = [await save(2_000), await save(3_000), await save(4_000)];
+    truncateSync(bad.file, readFileSync(bad.file).length - 1);
+    expect(await backups.newest(9_000, step)).toMatchObject({ file: good.file, header: { savedMs: 3_000 } });
+    const newest = await save(5_000);
+    const before = readdirSync(path).map((name) => join(path, name));
+    await backups.prune(newest, 2, step);
+    expect(before.filter((file) => !existsSync(file))).toEqual([plain.file, oldest.file]);
+  });
+});
 
 describe('the directory', () => {
   test('retention deletes only older backups of the same node and cluster', async () => {

@@ -11,6 +11,7 @@ export interface InspectedBackup {
   /** The file size. */
   readonly bytes: number;
   readonly header: BackupHeader;
+  readonly isEncrypted?: boolean;
   /** `undefined` if only the header was read. */
   readonly totals: BackupTotals | undefined;
 }
@@ -22,7 +23,7 @@ export function describeCluster({ clusterName, clusterId }: BackupHeader): strin
 }
 
 /** The backup's metadata as a two-column table. */
-export function metadataLines({ bytes, header, totals }: InspectedBackup, nowMs: number): string[] {
+export function metadataLines({ bytes, header, totals, isEncrypted }: InspectedBackup, nowMs: number): string[] {
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
   const from = source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
   const history = currentOnly
@@ -44,6 +45,7 @@ export function metadataLines({ bytes, header, totals }: InspectedBackup, nowMs:
     ...uncommittedRows(header),
     ['format level', String(formatLevel)],
     ['size', formatBytes(bytes)],
+    ...(isEncrypted === true ? [['encryption', 'age']] : []),
   ];
   rows.push(['holds', totals === undefined ? 'not read (run kvorum backup verify)' : describeContents(totals)]);
   return alignColumns(rows);
@@ -73,10 +75,11 @@ export function describeContents({ versions, deletions, bytes }: BackupTotals): 
   return `${counts}, ${formatBytes(bytes)}`;
 }
 
-export function backupToJson({ file, bytes, header, totals }: InspectedBackup): Record<string, unknown> {
-  if (totals === undefined) return { file, bytes, ...header };
+export function backupToJson({ file, bytes, header, totals, isEncrypted }: InspectedBackup): Record<string, unknown> {
+  const metadata = { file, bytes, ...(isEncrypted === true && { encrypted: true }), ...header };
+  if (totals === undefined) return metadata;
   const { versions, deletions, revisionTimes: moments } = totals;
-  return { file, bytes, ...header, holds: { versions, deletions, moments, bytes: totals.bytes } };
+  return { ...metadata, holds: { versions, deletions, moments, bytes: totals.bytes } };
 }
 
 /** Formats a time as ISO 8601, with a precision of seconds. */

@@ -4,17 +4,20 @@
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { BackupDecoder } from '../../backup/decoder.js';
+import { decryptBackup } from '../../backup/encryption.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../client/index.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
+import type { IdentityFlags } from './key-options.js';
+import { readIdentities } from './keys.js';
 import { rankingLines } from './ranking.js';
 import { rankBackups } from '../../backup/ranking.js';
 import { backupToJson, metadataLines, salvageWarning, type InspectedBackup } from './description.js';
 
-export interface InspectFlags {
+export interface InspectFlags extends IdentityFlags {
   readonly json?: boolean;
 }
 
@@ -28,11 +31,12 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
   if (dryRun !== undefined && !existsSync(dryRun)) {
     throw new UsageError(`--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`);
   }
+  const identities = await readIdentities(flags);
   const whole: InspectedBackup[] = [];
   for (const file of files) {
     try {
-      const backup = await verifyFile(file, dryRun, !json);
-      if (dryRun !== undefined && !(await dryRunRestoreIn(dryRun, file, json))) return;
+      const backup = await verifyFile(file, identities, dryRun, !json);
+      if (dryRun !== undefined && !(await dryRunRestoreIn(dryRun, file, identities, json))) return;
       whole.push(backup);
     } catch (error) {
       // Continue with the other files: one of them may be the backup that is needed.
@@ -56,7 +60,12 @@ export async function verify(files: readonly string[], flags: VerifyFlags): Prom
 }
 
 /** Returns false if the user interrupted the restore. */
-async function dryRunRestoreIn(directory: string, file: string, json: boolean): Promise<boolean> {
+async function dryRunRestoreIn(
+  directory: string,
+  file: string,
+  identities: readonly string[],
+  json: boolean,
+): Promise<boolean> {
   const { dryRunRestore } = await import('../../server/backup/dry-run.js');
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
@@ -72,7 +81,7 @@ async function dryRunRestoreIn(directory: string, file: string, json: boolean): 
         yield chunk;
       }
     };
-    await dryRunRestore(pieces(), directory);
+    await dryRunRestore(decryptBackup(pieces(), identities), directory);
     isDone = true;
   })
     .catch((error: unknown) => {
@@ -87,10 +96,11 @@ function streamFile(file: string): AsyncIterable<Uint8Array> {
 }
 
 /** Reads only the header of each file. */
-export async function inspect(files: readonly string[], { json = false }: InspectFlags): Promise<void> {
+export async function inspect(files: readonly string[], flags: InspectFlags): Promise<void> {
+  const identities = await readIdentities(flags);
   const backups: InspectedBackup[] = [];
-  for (const file of files) backups.push(await readHeader(file));
-  await printBackups(backups, json);
+  for (const file of files) backups.push(await readHeader(file, identities));
+  await printBackups(backups, flags.json ?? false);
 }
 
 async function printBackups(backups: readonly InspectedBackup[], json: boolean): Promise<void> {
@@ -105,14 +115,15 @@ async function printBackups(backups: readonly InspectedBackup[], json: boolean):
   }
 }
 
-/** Throws `CORRUPT` or `FORMAT` with the file name. */
-async function readHeader(file: string): Promise<InspectedBackup> {
+/** Throws `CORRUPT`, `FORMAT` or, without the right key, `CONFIG`, with the file name. */
+async function readHeader(file: string, identities: readonly string[]): Promise<InspectedBackup> {
   const bytes = await fileSize(file);
   const decoder = new BackupDecoder();
+  let isEncrypted = false;
   try {
-    for await (const chunk of streamFile(file)) {
+    for await (const chunk of decryptBackup(streamFile(file), identities, () => (isEncrypted = true))) {
       const [part] = decoder.push(chunk);
-      if (part?.kind === 'header') return { file, bytes, header: part.header, totals: undefined };
+      if (part?.kind === 'header') return { file, bytes, header: part.header, totals: undefined, isEncrypted };
     }
     decoder.end();
   } catch (error) {
@@ -122,15 +133,22 @@ async function readHeader(file: string): Promise<InspectedBackup> {
 }
 
 /** Throws like `readHeader`. `directory` holds the temporary file of a large backup. */
-async function verifyFile(file: string, directory: string | undefined, isShown: boolean): Promise<InspectedBackup> {
+async function verifyFile(
+  file: string,
+  identities: readonly string[],
+  directory: string | undefined,
+  isShown: boolean,
+): Promise<InspectedBackup> {
   const bytes = await fileSize(file);
   const verifier = new BackupVerifier({ directory, checksFormatLevel: true });
   const read = verifier.progress;
   const detail = (): string => `${progressBar(read.bytesRead, bytes)} ${formatBytes(read.bytesRead)}`;
   const progress = isShown ? new Progress(`reading ${file}`, detail) : undefined;
+  let isEncrypted = false;
   try {
-    for await (const chunk of streamFile(file)) await verifier.push(chunk);
-    return { file, bytes, header: verifier.end(), totals: read.totalsRead };
+    const chunks = decryptBackup(streamFile(file), identities, () => (isEncrypted = true));
+    for await (const chunk of chunks) await verifier.push(chunk);
+    return { file, bytes, header: verifier.end(), totals: read.totalsRead, isEncrypted };
   } catch (error) {
     throw withFileName(file, error);
   } finally {

@@ -22,8 +22,9 @@ export async function salvageDataDirectory(
   options: SaveOptions,
 ): Promise<void> {
   const { file = 'kvorum', json } = options;
-  const scratchDirectory = scratchDirectoryFor(file, dataDirectory);
+  const scratchDirectory = scratchDirectoryFor(options, dataDirectory);
   await checkOutsideDataDirectory(dirname(scratchDirectory), dataDirectory);
+  if (file !== '-') await checkOutsideDataDirectory(dirname(file), dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) printMessage(`salvaging ${dataDirectory}`);

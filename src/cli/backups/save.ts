@@ -5,8 +5,8 @@ import { createHash, randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
-import type { BackupTotals } from '../../backup/bodies.js';
 import { BackupCompressor } from '../../backup/compressor.js';
+import { encryptBackup } from '../../backup/encryption.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError, type BackupHeader } from '../../client/index.js';
 import { toJsonLine } from '../../base/escapes.js';
@@ -26,6 +26,8 @@ export interface SaveOptions {
   readonly file: string | undefined;
   /** Maximum bytes per second to read from the node. */
   readonly rateLimit: number | undefined;
+  /** The age public keys to encrypt to. */
+  readonly recipients?: readonly string[] | undefined;
   readonly json: boolean;
   readonly signal: AbortSignal;
 }
@@ -38,25 +40,34 @@ export function checkTarget(file: string | undefined): void {
 }
 
 export async function save(source: BackupSource, options: SaveOptions): Promise<void> {
-  const { json } = options;
-  const path = options.file ?? defaultName(source.header);
+  const { json, recipients, signal } = options;
+  const isEncrypted = recipients !== undefined;
+  const path = options.file ?? `${defaultName(source.header)}${isEncrypted ? '.age' : ''}`;
   const isFile = path !== '-';
   const target = isFile ? await AtomicFile.create(path) : undefined;
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
-  let saved: SavedBackup;
+  const directory = isFile ? dirname(path) : undefined;
+  const verifier = new BackupVerifier({ directory, step: () => nextTick(undefined, { signal }) });
+  let bytes = 0;
   try {
-    saved = await copyToFile(source, write, isFile ? dirname(path) : undefined, options);
+    const backup = verifyAndCompress(source, verifier, options);
+    for await (const chunk of isEncrypted ? encryptBackup(backup, recipients) : backup) {
+      await write(chunk);
+      bytes += chunk.length;
+    }
     await target?.finish();
   } catch (error) {
     await target?.discard();
     throw error;
+  } finally {
+    await verifier.close();
   }
   const { header } = source;
-  const { bytes, totals } = saved;
-  const report = backupToJson({ file: isFile ? resolve(path) : '-', bytes, header, totals });
+  const totals = verifier.progress.totalsRead;
+  const report = backupToJson({ file: isFile ? resolve(path) : '-', bytes, header, totals, isEncrypted });
   const message =
     `${isFile ? path : 'stdout'}: revision ${header.revision} from node ${header.nodeId}, ` +
-    `${describeContents(totals)}; the file has ${formatBytes(bytes)}`;
+    `${describeContents(totals)}; the ${isEncrypted ? 'encrypted ' : ''}file has ${formatBytes(bytes)}`;
   // The backup itself is on stdout, so report on stderr.
   if (!isFile) return printMessage(json ? toJsonLine(report) : message);
   await (json ? writeJson(report) : writeLine(message)).catch((error: unknown) => {
@@ -72,8 +83,8 @@ export async function saveDataDirectory(
   options: SaveOptions,
 ): Promise<void> {
   const { openOfflineBackup: openDirectoryBackup } = await import('../../server/backup/offline.js');
-  const { file = 'kvorum', json } = options;
-  const scratchDirectory = scratchDirectoryFor(file, dataDirectory);
+  const { json } = options;
+  const scratchDirectory = scratchDirectoryFor(options, dataDirectory);
   // LevelDB creates its files with the process's umask.
   process.umask(0o077);
   if (!json) printMessage(`reading ${dataDirectory} to the end of its log`);
@@ -91,43 +102,30 @@ export async function saveDataDirectory(
  * The directory for the temporary copy of the store. The copy may lie next to the output file. Its name is
  * derived from the data directory, which only one backup command can lock at a time. Backups of other data
  * directories therefore never touch the copy, and the next backup of the same data directory removes what a
- * killed command left behind.
+ * killed command left behind. The copy is not encrypted, so it is kept away from an encrypted backup.
  */
-export function scratchDirectoryFor(file: string, dataDirectory: string): string {
-  if (file === '-') return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
+export function scratchDirectoryFor({ file = 'kvorum', recipients }: SaveOptions, dataDirectory: string): string {
+  if (file === '-' || recipients !== undefined) return join(tmpdir(), `kvorum-backup-${randomUUID()}`);
   return `${file}.partial.${createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 8)}`;
 }
 
-interface SavedBackup {
-  /** Bytes written. */
-  readonly bytes: number;
-  readonly totals: BackupTotals;
-}
-
-async function copyToFile(
+/** Yields the compressed backup. It rejects before the last frame if the backup cannot be restored. */
+async function* verifyAndCompress(
   source: BackupSource,
-  write: (bytes: Uint8Array) => Promise<void>,
-  directory: string | undefined,
+  verifier: BackupVerifier,
   { rateLimit, json, signal }: SaveOptions,
-): Promise<SavedBackup> {
-  const verifier = new BackupVerifier({ directory, step: () => nextTick(undefined, { signal }) });
+): AsyncGenerator<Uint8Array, void> {
   const read = verifier.progress;
   const packer = new BackupCompressor();
   const startedMs = performance.now();
   const { header } = source;
-  let bytes = 0;
   const detail = (): string => `${progressBar(read.revisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
   const progress = json ? undefined : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
   try {
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.
       signal.throwIfAborted();
-      for await (const frame of verifier.check(given)) {
-        for (const packed of await packer.pack(frame)) {
-          await write(packed);
-          bytes += packed.length;
-        }
-      }
+      for await (const frame of verifier.check(given)) yield* await packer.pack(frame);
       if (rateLimit === undefined) continue;
       const aheadMs = (1_000 * read.bytesRead) / rateLimit - (performance.now() - startedMs);
       if (aheadMs > 1) await sleep(aheadMs, undefined, { signal });
@@ -135,9 +133,7 @@ async function copyToFile(
     verifier.end();
   } finally {
     progress?.end();
-    await verifier.close();
   }
-  return { bytes, totals: read.totalsRead };
 }
 
 /**

@@ -1,22 +1,26 @@
-// Defines the `kvorum backup` commands: save, verify and inspect. Their implementation is loaded only when
+// Defines the `kvorum backup` commands: save, verify, inspect and restore. Their implementation is loaded only when
 // one runs.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type * as Inspection from '../backups/inspection.js';
+import { identityOption, recipientOption } from '../backups/key-options.js';
+import type { RecipientFlags } from '../backups/keys.js';
+import type { RestoreFlags } from '../backups/restore.js';
 import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
-import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
+import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { requireCompleteOutput } from '../terminal/output.js';
 
 export function addBackupCommands(program: Command): void {
-  const backup = program.command('backup').description('save, verify and inspect backups');
+  const backup = program.command('backup').description('save, verify, inspect and restore backups');
   addSaveCommand(backup);
   addVerifyCommand(backup);
   addInspectCommand(backup);
+  addRestoreCommand(backup);
 }
 
-interface SaveFlags extends ClientFlags {
+interface SaveFlags extends ClientFlags, RecipientFlags {
   readonly salvage?: boolean;
   readonly withoutAccessControl?: boolean;
   readonly from?: string;
@@ -45,6 +49,8 @@ function addSaveCommand(backup: Command): void {
         parseRate,
       ),
     )
+    .addOption(recipientOption('--recipient <key>', 'encrypt the backup to this age public key'))
+    .option('--recipients-file <file>', 'encrypt the backup to the age public keys in this file', parseNonEmpty)
     .action(runSave);
 }
 
@@ -61,9 +67,10 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
     throw new UsageError('--without-access-control can be used only with --salvage');
   }
   checkTarget(file);
+  const recipients = await (await import('../backups/keys.js')).readRecipients(flags);
   requireCompleteOutput();
   await interruptible(async ({ signal }) => {
-    const options = { file, rateLimit, json, signal };
+    const options = { file, rateLimit, recipients, json, signal };
     if (dataDir !== undefined && flags.salvage === true) {
       return (await import('../backups/salvage.js')).salvageDataDirectory(dataDir, flags, options);
     }
@@ -87,6 +94,7 @@ function addVerifyCommand(backup: Command): void {
       '--rehearse <directory>',
       'also test a restore of each backup in this directory, which needs space for all the data, and delete the result',
     )
+    .addOption(identityOption())
     .option('--json', 'print JSON: one line per intact backup')
     .action(async (names: string[], flags: Inspection.VerifyFlags) => {
       const { verify }: typeof Inspection = await import('../backups/inspection.js');
@@ -99,10 +107,36 @@ function addInspectCommand(backup: Command): void {
     .command('inspect')
     .description('show the metadata of backups; reads only their headers')
     .argument('<files...>', filesHelp)
+    .addOption(identityOption())
     .option('--json', 'print JSON: one line per backup')
     .action(async (names: string[], flags: Inspection.InspectFlags) => {
       const { inspect }: typeof Inspection = await import('../backups/inspection.js');
       await inspect(names, flags);
+    });
+}
+
+function addRestoreCommand(backup: Command): void {
+  backup
+    .command('restore')
+    .description('restore a backup as `kvorum start --restore` does, but without starting the node')
+    .argument('<file>', 'the backup')
+    .requiredOption('--cluster <file>', 'the cluster file of the new cluster', parseNonEmpty)
+    .requiredOption('--node <id>', 'ID of this node, the smallest in the cluster file', parseNonEmpty)
+    .requiredOption('--data-dir <directory>', 'empty data directory of this node', parseNonEmpty)
+    .addOption(identityOption('decrypt the backup'))
+    .option('--accept-data-loss', 'accept a salvaged backup, which is incomplete')
+    .option(
+      '--once <record-file>',
+      'for use before every start of every node: restore only on the first node, while this file is missing and all other nodes run empty; then create the file',
+      parseNonEmpty,
+    )
+    .option('--join-token-file <file>', 'with --once: do nothing if this file holds a join token', parseNonEmpty)
+    .addOption(fileOption('--ca <file>', 'with --once: the CA certificates of the other nodes', 'KVORUM_CA'))
+    .addOption(fileOption('--cert <file>', 'with --once: a client certificate for the other nodes', 'KVORUM_CERT'))
+    .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
+    .action(async (file: string, flags: RestoreFlags) => {
+      const { restore } = await import('../backups/restore.js');
+      await interruptible(({ signal }) => restore(file, flags, signal));
     });
 }
 

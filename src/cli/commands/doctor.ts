@@ -37,7 +37,7 @@ async function runDoctor(flags: DoctorFlags): Promise<void> {
   throw new ResultError(diagnosis.status, `${diagnosis.status} findings in: ${failed.join(', ')}`);
 }
 
-async function httpOptionsFromFlags({
+export async function httpOptionsFromFlags({
   endpoints,
   ca,
   cert,

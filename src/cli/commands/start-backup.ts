@@ -1,14 +1,16 @@
-// The flags of `kvorum start` for scheduled backups, and for restoring a salvaged backup.
+// The flags of `kvorum start` for scheduled backups, and for restoring a salvaged or encrypted backup.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { BackupConfig } from '../../server/config/backup.js';
+import { identityOption, recipientOption, type IdentityFlags } from '../backups/key-options.js';
 import { parseDuration } from '../terminal/options.js';
 
-export interface BackupFlags {
+export interface BackupFlags extends IdentityFlags {
   readonly backupDir?: string;
   /** Milliseconds. */
   readonly backupInterval?: number;
   readonly backupKeep?: number;
+  readonly backupRecipient?: readonly string[];
   readonly acceptDataLoss?: boolean;
 }
 
@@ -23,13 +25,15 @@ export function addBackupFlags(command: Command): void {
       new Option('--backup-interval <duration>', interval).env('KVORUM_BACKUP_INTERVAL').argParser(parseDuration),
     )
     .addOption(new Option('--backup-keep <count>', keep).env('KVORUM_BACKUP_KEEP').argParser(parseKeep))
+    .addOption(recipientOption('--backup-recipient <key>', 'encrypt scheduled backups to this age public key'))
+    .addOption(identityOption('with --restore: decrypt the backup'))
     .option('--accept-data-loss', 'with --restore: accept a salvaged backup, which is incomplete');
 }
 
 /** The options of `startServer` that these flags set. The server checks their bounds. */
 export function backupConfigFromFlags(flags: BackupFlags): { backup: BackupConfig; acceptDataLoss: boolean } {
   const { backupDir: directory, backupInterval: intervalMs, backupKeep: keep, acceptDataLoss = false } = flags;
-  return { backup: { directory, intervalMs, keep }, acceptDataLoss };
+  return { backup: { directory, intervalMs, keep, recipients: flags.backupRecipient }, acceptDataLoss };
 }
 
 function parseKeep(text: string): number {

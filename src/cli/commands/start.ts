@@ -146,18 +146,20 @@ function auditFileOption(): Option {
 
 /** Opens the file of `--restore`, if the flag is given and this node may restore it. */
 async function openRestore(
-  { restore, acceptDataLoss }: StartFlags,
+  flags: StartFlags,
   name: string,
   { members }: Pick<ClusterConfig, 'members'>,
   dataDirectory: string,
   signal: AbortSignal,
 ): Promise<BackupFile | undefined> {
+  const { restore, acceptDataLoss } = flags;
   if (restore === undefined) return undefined;
   // Check before reading what may be a large file.
   (await import('../../server/backup/restore-node.js')).checkMayRestore(name, members);
   (await import('../../server/local-data-dir.js')).checkNoMemberAt(dataDirectory);
   const { openBackupToRestore } = await import('../../server/backup/file.js');
-  return openBackupToRestore(restore, dataDirectory, signal, acceptDataLoss);
+  const identities = await (await import('../backups/keys.js')).readIdentities(flags);
+  return openBackupToRestore(restore, dataDirectory, signal, { acceptDataLoss, identities });
 }
 
 async function runStart(flags: StartFlags): Promise<void> {

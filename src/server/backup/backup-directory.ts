@@ -9,11 +9,13 @@ import { mkdir, open, readdir, rename, rm, stat, statfs, utimes } from 'node:fs/
 import { join } from 'node:path';
 import { BackupCompressor } from '../../backup/compressor.js';
 import { BackupDecoder } from '../../backup/decoder.js';
+import { encryptBackup } from '../../backup/encryption.js';
 import { FrameReader } from '../../backup/frames.js';
 import type { BackupHeader } from '../../backup/header.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../base/errors.js';
 import { mebibyte } from '../../base/settings.js';
+import { checkDigest, FileDigest, isEncryptedName, readEncryptedOrigin, type BackupOrigin } from './encrypted-file.js';
 
 export interface BackupDirectoryOptions {
   readonly directory: string;
@@ -23,10 +25,17 @@ export interface BackupDirectoryOptions {
   readonly dataDirectory: string;
   /** The space to leave free if the directory is on the file system of the data directory. */
   readonly reservedBytes: number;
+  /** The age public keys that new backups are encrypted to. */
+  readonly recipients?: readonly string[] | undefined;
 }
 
-export interface StoredBackup {
+export interface StoredBackup<Header extends BackupOrigin = BackupHeader> {
   readonly file: string;
+  readonly header: Header;
+}
+
+interface WrittenFile {
+  readonly name: string;
   readonly header: BackupHeader;
 }
 
@@ -38,7 +47,7 @@ export type YieldPoint = () => Promise<void>;
  * the Raft log.
  */
 const checkpointBytes = 8 * mebibyte;
-const nameSuffixPattern = /^\d{8}T\d{9}Z\.backup$/;
+const nameSuffixPattern = /^\d{8}T\d{9}Z(\.backup|-[0-9a-f]{16}\.backup\.age)$/;
 
 export class BackupDirectory {
   private readonly options: BackupDirectoryOptions;
@@ -49,9 +58,13 @@ export class BackupDirectory {
     this.fileNamePrefix = `scheduled-${options.clusterId.slice(0, 8)}-${options.nodeName}-`;
   }
 
-  /** The newest backup that was saved by `untilMs` and is still intact. */
-  async newest(untilMs: number, step: YieldPoint): Promise<StoredBackup | undefined> {
-    for (const name of await this.listNamesUpTo(this.fileNameFor(untilMs))) {
+  /**
+   * The newest backup that was saved by `untilMs` and is still intact. After encryption is turned on or off,
+   * earlier backups do not count, so that the change takes effect at once.
+   */
+  async newest(untilMs: number, step: YieldPoint): Promise<StoredBackup<BackupOrigin> | undefined> {
+    for (const name of await this.listNamesUpTo(untilMs)) {
+      if (isEncryptedName(name) !== (this.options.recipients !== undefined)) continue;
       const file = join(this.options.directory, name);
       const header = await this.verify(file, step).catch(ignoreInvalid);
       if (header !== undefined && this.isOwnBackup(name, header)) return { file, header };
@@ -61,15 +74,18 @@ export class BackupDirectory {
 
   /** Saves and verifies a backup. After a failure the directory holds the same backups as before. */
   async save(source: AsyncIterable<Uint8Array>, step: YieldPoint): Promise<StoredBackup> {
-    const { directory } = this.options;
+    const { directory, recipients } = this.options;
     const partial = join(directory, `${this.fileNamePrefix}next.partial`);
     await mkdir(directory, { recursive: true, mode: 0o700 });
     await rm(partial, { force: true });
     try {
-      await this.write(partial, source, step);
-      const header = await this.verify(partial, step);
+      const backup = compress(source, step);
+      const { name, header } =
+        recipients === undefined
+          ? await this.writePlain(partial, backup, step)
+          : await this.writeEncrypted(partial, backup, recipients, step);
       await markVerified(partial, header);
-      const file = join(directory, this.fileNameFor(header.savedMs));
+      const file = join(directory, name);
       await rename(partial, file);
       await syncDirectory(directory);
       return { file, header };
@@ -87,13 +103,13 @@ export class BackupDirectory {
    * neither count nor are deleted.
    */
   async prune(newest: StoredBackup, keep: number, step: YieldPoint): Promise<void> {
-    const names = await this.listNamesUpTo(this.fileNameFor(newest.header.savedMs));
+    const names = await this.listNamesUpTo(newest.header.savedMs);
     if (names.length <= keep) return;
     let count = 0;
     for (const name of names) {
       const file = join(this.options.directory, name);
       await step();
-      const header = await readHeader(file).catch(ignoreInvalid);
+      const header = await (isEncryptedName(name) ? readEncryptedOrigin(file) : readHeader(file)).catch(ignoreInvalid);
       if (header === undefined || !this.isOwnBackup(name, header)) continue;
       if (count >= keep) await rm(file, { force: true });
       else if (file === newest.file || (await this.isRestorable(file, header, step))) count++;
@@ -101,7 +117,7 @@ export class BackupDirectory {
   }
 
   /** Reads the file only if it has changed since it was verified, or an older release has saved it. */
-  private async isRestorable(file: string, header: BackupHeader, step: YieldPoint): Promise<boolean> {
+  private async isRestorable(file: string, header: BackupOrigin, step: YieldPoint): Promise<boolean> {
     const stats = await stat(file).catch(ignoreInvalid);
     if (stats?.mtimeMs === verifiedMarkMs(header)) return true;
     if ((await this.verify(file, step).catch(ignoreInvalid)) === undefined) return false;
@@ -109,10 +125,17 @@ export class BackupDirectory {
     return true;
   }
 
-  /** Verifies the file as `kvorum backup verify` does. Rejects with `CORRUPT` or `FORMAT` if it is invalid. */
-  private async verify(path: string, step: YieldPoint): Promise<BackupHeader> {
-    const { directory } = this.options;
-    const verifier = new BackupVerifier({ directory, step, checkFreeSpace: () => this.checkFreeSpace() });
+  /** Rejects with `CORRUPT` or `FORMAT`, or resolves with `undefined`, if the file is not a valid backup. */
+  private async verify(path: string, step: YieldPoint): Promise<BackupOrigin | undefined> {
+    if (!isEncryptedName(path)) return this.verifyPlain(path, step);
+    const origin = await readEncryptedOrigin(path);
+    if (origin !== undefined) await checkDigest(path, path, origin.savedMs, step);
+    return origin;
+  }
+
+  /** Verifies the file as `kvorum backup verify` does. */
+  private async verifyPlain(path: string, step: YieldPoint): Promise<BackupHeader> {
+    const verifier = this.createVerifier(step);
     try {
       for await (const chunk of createReadStream(path) as AsyncIterable<Buffer>) await verifier.push(chunk);
       return verifier.end();
@@ -121,20 +144,51 @@ export class BackupDirectory {
     }
   }
 
-  private async write(path: string, source: AsyncIterable<Uint8Array>, step: YieldPoint): Promise<void> {
+  private createVerifier(step: YieldPoint): BackupVerifier {
+    const { directory } = this.options;
+    return new BackupVerifier({ directory, step, checkFreeSpace: () => this.checkFreeSpace() });
+  }
+
+  private async writePlain(path: string, backup: AsyncIterable<Uint8Array>, step: YieldPoint): Promise<WrittenFile> {
+    await this.write(path, backup);
+    const header = await this.verifyPlain(path, step);
+    return { name: `${this.nameStemFor(header.savedMs)}.backup`, header };
+  }
+
+  /** Verifies the bytes on their way into the cipher, and reads the file back to compare it with what came out. */
+  private async writeEncrypted(
+    path: string,
+    backup: AsyncIterable<Uint8Array>,
+    recipients: readonly string[],
+    step: YieldPoint,
+  ): Promise<WrittenFile> {
+    const verifier = this.createVerifier(step);
+    const verified = async function* (): AsyncGenerator<Uint8Array, void> {
+      for await (const chunk of backup) {
+        await verifier.push(chunk);
+        yield chunk;
+      }
+    };
+    try {
+      const digest = new FileDigest();
+      await this.write(path, digest.add(encryptBackup(verified(), recipients, this.options.clusterId)));
+      const header = verifier.end();
+      const name = this.nameStemFor(header.savedMs) + digest.nameSuffix(header.savedMs);
+      await checkDigest(path, name, header.savedMs, step);
+      return { name, header };
+    } finally {
+      await verifier.close();
+    }
+  }
+
+  private async write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     await this.checkFreeSpace();
     const file = await open(path, 'wx', 0o600);
     try {
-      const frames = new FrameReader();
-      const compressor = new BackupCompressor(0);
       let unsyncedBytes = 0;
-      for await (const chunk of source) {
-        for (const frame of frames.push(chunk)) {
-          const bytes = Buffer.concat(await compressor.pack(frame));
-          await file.writeFile(bytes);
-          unsyncedBytes += bytes.length;
-        }
-        await step();
+      for await (const bytes of chunks) {
+        await file.writeFile(bytes);
+        unsyncedBytes += bytes.length;
         if (unsyncedBytes < checkpointBytes) continue;
         unsyncedBytes = 0;
         await file.datasync();
@@ -157,8 +211,9 @@ export class BackupDirectory {
     );
   }
 
-  /** The names of this node's backups up to `last`, newest first. */
-  private async listNamesUpTo(last: string): Promise<string[]> {
+  /** The names of this node's backups saved by `untilMs`, newest first. */
+  private async listNamesUpTo(untilMs: number): Promise<string[]> {
+    const last = this.nameStemFor(untilMs);
     const entries = await readdir(this.options.directory, { withFileTypes: true }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
       throw error;
@@ -170,17 +225,26 @@ export class BackupDirectory {
         (name) =>
           name.startsWith(this.fileNamePrefix) && nameSuffixPattern.test(name.slice(this.fileNamePrefix.length)),
       )
-      .filter((name) => name <= last)
+      .filter((name) => name.slice(0, last.length) <= last)
       .sort()
       .reverse();
   }
 
-  private fileNameFor(savedMs: number): string {
-    return `${this.fileNamePrefix}${new Date(savedMs).toISOString().replace(/[-:.]/g, '')}.backup`;
+  private nameStemFor(savedMs: number): string {
+    return `${this.fileNamePrefix}${new Date(savedMs).toISOString().replace(/[-:.]/g, '')}`;
   }
 
-  private isOwnBackup(name: string, { clusterId, savedMs }: BackupHeader): boolean {
-    return clusterId === this.options.clusterId && name === this.fileNameFor(savedMs);
+  private isOwnBackup(name: string, { clusterId, savedMs }: BackupOrigin): boolean {
+    return clusterId === this.options.clusterId && name.startsWith(this.nameStemFor(savedMs));
+  }
+}
+
+async function* compress(source: AsyncIterable<Uint8Array>, step: YieldPoint): AsyncGenerator<Uint8Array, void> {
+  const frames = new FrameReader();
+  const compressor = new BackupCompressor(0);
+  for await (const chunk of source) {
+    for (const frame of frames.push(chunk)) yield Buffer.concat(await compressor.pack(frame));
+    await step();
   }
 }
 
@@ -198,11 +262,11 @@ async function readHeader(path: string): Promise<BackupHeader | undefined> {
  * The modification time that marks a file as verified. It lies just before the backup began, so any write
  * removes the mark. It is a whole number of two seconds, which every file system can store.
  */
-function verifiedMarkMs({ savedMs }: BackupHeader): number {
+function verifiedMarkMs({ savedMs }: BackupOrigin): number {
   return Math.max(0, savedMs - (savedMs % 2_000) - 2_000);
 }
 
-async function markVerified(path: string, header: BackupHeader): Promise<void> {
+async function markVerified(path: string, header: BackupOrigin): Promise<void> {
   const time = new Date(verifiedMarkMs(header));
   // A file without the mark is only verified again.
   await utimes(path, time, time).catch(() => undefined);

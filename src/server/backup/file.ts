@@ -3,6 +3,7 @@
 
 import { existsSync, rmdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
+import { decryptBackup } from '../../backup/encryption.js';
 import { corruptBackup, FrameReader } from '../../backup/frames.js';
 import { decodeHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
@@ -13,6 +14,13 @@ import { markRestore, unmarkRestore } from './restore-marker.js';
 import { checkComplete } from './restore.js';
 
 const chunkBytes = 262_144;
+
+export interface BackupFileOptions {
+  /** Allows a salvaged backup. Default `false`. */
+  readonly acceptDataLoss?: boolean | undefined;
+  /** The age private keys for an encrypted backup. */
+  readonly identities?: readonly string[];
+}
 
 /** Can be iterated once, and must always be closed. */
 export interface BackupFile extends AsyncIterable<Uint8Array> {
@@ -27,14 +35,14 @@ export async function openBackupToRestore(
   path: string,
   dataDirectory: string,
   signal: AbortSignal,
-  acceptDataLoss = false,
+  options: BackupFileOptions = {},
 ): Promise<BackupFile> {
   const isNewDirectory = !existsSync(dataDirectory);
   if (isNewDirectory) makePrivateDirectory(dataDirectory, () => undefined);
   const disk = new NodeDisk(dataDirectory);
   const isNewMarker = markRestore(disk);
   try {
-    return await openBackupFile(path, signal, acceptDataLoss);
+    return await openBackupFile(path, signal, options);
   } catch (error) {
     if (isNewMarker && !signal.aborted) {
       unmarkRestore(disk);
@@ -46,16 +54,21 @@ export async function openBackupToRestore(
 
 /**
  * Verifies the file, and rejects with `CORRUPT` or `FORMAT`. A pipe can be read only once, so its consumer
- * verifies it instead. Opening and reading both reject with `CONFIG` if the file is unreadable, and with
- * `ABORTED` at the first chunk after the signal fires.
+ * verifies it instead. Opening and reading both reject with `CONFIG` if the file is unreadable or no
+ * identity decrypts it, and with `ABORTED` at the first chunk after the signal fires.
  */
-export async function openBackupFile(path: string, signal: AbortSignal, acceptDataLoss = false): Promise<BackupFile> {
+export async function openBackupFile(
+  path: string,
+  signal: AbortSignal,
+  { acceptDataLoss = false, identities = [] }: BackupFileOptions = {},
+): Promise<BackupFile> {
   const file = await open(path).catch(throwUnreadable(path));
   try {
     const stats = await file.stat().catch(throwUnreadable(path));
     // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
-    const chunks = (): AsyncGenerator<Uint8Array, void> => readChunks(file, path, isPipe, signal);
+    const chunks = (): AsyncGenerator<Uint8Array, void> =>
+      decryptBackup(readChunks(file, path, isPipe, signal), identities);
     if (!isPipe) await checkFrames(chunks(), acceptDataLoss);
     return { [Symbol.asyncIterator]: chunks, close: () => file.close() };
   } catch (error) {

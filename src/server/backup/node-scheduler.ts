@@ -32,7 +32,8 @@ export function nodeBackupScheduler(
   const schedule = resolveBackupSchedule(backup, cluster.backup);
   if (schedule === undefined) return undefined;
   const reservedBytes = reservedSegments * cluster.node.wal.segmentBytes;
-  const options = { directory: schedule.directory, nodeName, dataDirectory, reservedBytes };
+  const { directory, recipients } = schedule;
+  const options = { directory, recipients, nodeName, dataDirectory, reservedBytes };
   return new BackupScheduler({
     clock: systemClock,
     timers: systemTimers,

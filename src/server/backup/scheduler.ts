@@ -6,6 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { BackupSchedule } from '../config/backup.js';
 import type { NodeEvent } from '../events.js';
 import type { BackupDirectory, YieldPoint, StoredBackup } from './backup-directory.js';
+import type { BackupOrigin } from './encrypted-file.js';
 
 type Directory = Pick<BackupDirectory, 'newest' | 'save' | 'prune'>;
 
@@ -155,7 +156,7 @@ export class BackupScheduler {
     };
   }
 
-  private setNewest({ header: { savedMs } }: StoredBackup): void {
+  private setNewest({ header: { savedMs } }: StoredBackup<BackupOrigin>): void {
     const { clock } = this.options;
     this.savedMs = savedMs;
     this.intervalStartMs = clock.nowMs() - Math.max(0, clock.wallMs() - savedMs);

@@ -1,0 +1,42 @@
+// `kvorum backup restore`: fills the data directory of a restored cluster's first node, without starting it.
+
+import { openBackupToRestore } from '../../server/backup/file.js';
+import { checkMayRestore } from '../../server/backup/restore-node.js';
+import { restoreOffline } from '../../server/backup/restore-offline.js';
+import { loadClusterFile } from '../../server/config/cluster-file.js';
+import { checkNoMemberAt } from '../../server/local-data-dir.js';
+import { UsageError } from '../terminal/exit-codes.js';
+import { printMessage } from '../terminal/output.js';
+import type { IdentityFlags } from './key-options.js';
+import { readIdentities } from './keys.js';
+import { isRestoreDue, recordRestore, type OnceFlags } from './restore-once.js';
+
+export interface RestoreFlags extends IdentityFlags, OnceFlags {
+  readonly cluster: string;
+  readonly acceptDataLoss?: boolean;
+}
+
+export async function restore(file: string, flags: RestoreFlags, signal: AbortSignal): Promise<void> {
+  const { node: nodeId, dataDir, once, acceptDataLoss } = flags;
+  if (flags.joinTokenFile !== undefined && once === undefined) {
+    throw new UsageError('--join-token-file can be used only with --once');
+  }
+  const cluster = loadClusterFile(flags.cluster);
+  const own = cluster.members.find((member) => member.nodeId === nodeId);
+  if (own === undefined) throw new UsageError(`the cluster file ${flags.cluster} does not list node ${nodeId}`);
+  // LevelDB creates its files with the process's umask.
+  process.umask(0o077);
+  if (once !== undefined && !(await isRestoreDue(once, cluster, flags, signal))) return;
+  checkMayRestore(nodeId, cluster.members);
+  checkNoMemberAt(dataDir);
+  const identities = await readIdentities(flags);
+  const backup = await openBackupToRestore(file, dataDir, signal, { acceptDataLoss, identities });
+  try {
+    const others = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
+    await restoreOffline(dataDir, { nodeId, address: own.address, others, backup, acceptDataLoss });
+  } finally {
+    await backup.close();
+  }
+  if (once !== undefined) await recordRestore(once);
+  printMessage(`restored ${file} into ${dataDir}: start ${nodeId} without --restore, and the other nodes empty`);
+}

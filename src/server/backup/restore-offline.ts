@@ -1,0 +1,26 @@
+// Restores a backup into a data directory without starting the node. Its next start bootstraps the new cluster.
+
+import { lockDataDirectory } from '../../storage/data-dir/lock.js';
+import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
+import { NodeDisk } from '../../storage/disk/node-disk.js';
+import { LevelStores } from '../../storage/leveldb/stores.js';
+import { systemEntropy } from '../platform.js';
+import { restoreNode, type RestoreNodeOptions } from './restore-node.js';
+
+/** Rejects as `restoreNode` does, or if another process uses the directory. */
+export async function restoreOffline(
+  dataDirectory: string,
+  options: Omit<RestoreNodeOptions, 'disk' | 'stores' | 'entropy'>,
+): Promise<void> {
+  makePrivateDirectory(dataDirectory, () => undefined);
+  const lock = await lockDataDirectory(dataDirectory);
+  const disk = new NodeDisk(dataDirectory);
+  const stores = new LevelStores(dataDirectory);
+  try {
+    await restoreNode({ ...options, disk, stores, entropy: systemEntropy });
+  } finally {
+    await stores.closeAll();
+    await disk.closeAll();
+    await lock.release();
+  }
+}
