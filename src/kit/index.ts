@@ -48,6 +48,9 @@ export type {
 } from './task/schedule-types.js';
 export { task } from './task/task.js';
 export type {
+  ChildOutcome,
+  ChildrenOptions,
+  ChildTasks,
   ConfirmContext,
   DeadLetterChanges,
   DeadLetterOptions,
@@ -55,8 +58,10 @@ export type {
   DeadLetterSelection,
   Handle,
   InspectOptions,
+  ReceiveOptions,
   RetryOptions,
   RetryTaskOptions,
+  SendOptions,
   StartedHandle,
   StartOptions,
   StepDefinition,
@@ -70,6 +75,7 @@ export type {
   TaskScope,
   TaskState,
   TaskStatus,
+  TaskWait,
   UndoContext,
   ValuePreview,
   WorkerStatus,

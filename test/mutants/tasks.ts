@@ -67,7 +67,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT9',
     'a cancelled task can become a dead letter',
     ['races', 'that the worker has not heard of prevents the dead letter'],
-    ['claim', '...success], true);', '...success], false);'],
+    ['claim', '...report.success], unlessCancelled: true', '...report.success], unlessCancelled: false'],
   ),
   mutant(
     'KT10',
@@ -79,7 +79,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT11',
     'a cancelled saga can decide to confirm',
     ['races', 'that the worker has not heard of prevents the decision'],
-    ['claim', "[write], decision === 'confirm');", '[write], false);'],
+    ['claim', "[write] }, decision === 'confirm');", '[write] }, false);'],
   ),
   mutant(
     'KT12',

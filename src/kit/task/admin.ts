@@ -7,6 +7,7 @@ import { describeArgument, invalid } from '../../client/internal.js';
 import { checkOptions } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilKnown } from '../common/commit.js';
+import { buildOutcome, noReport, planReport } from './child-report.js';
 import { changeDeadLetters, readDeadLetters, selectionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { unwrap } from './envelope.js';
@@ -15,8 +16,10 @@ import { currentHistory } from './history.js';
 import { firstDependentStep } from './journal.js';
 import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
 import { locate, findLocation, buildStatus, type LocatedTask, type TaskLocation, type TaskReader } from './locate.js';
+import { Mailbox } from './mailbox.js';
 import { planRelease, toDelayed, toEnd, toReady, type TaskTransition } from './moves.js';
 import { encodeStored, noPayload, parseHistoryEntry, parseRecord, type HistoryEntry } from './records.js';
+import { prepareMessage, send } from './send.js';
 import { checkTime } from './settings.js';
 import type {
   DeadLetterChanges,
@@ -25,13 +28,14 @@ import type {
   DeadLetterSelection,
   InspectOptions,
   RetryTaskOptions,
+  SendOptions,
   TaskDetails,
   TaskList,
   TaskState,
   TaskStatus,
 } from './types.js';
 
-export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'count' | 'clock' | 'access'>;
+export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'getMany' | 'count' | 'clock' | 'access'>;
 
 /**
  * The number of tasks in each state. A saga whose undo or confirm step keeps failing ("stuck") has no count of
@@ -121,6 +125,11 @@ export class TaskAdmin {
     const scan = { keysMax: scannedMax, isCutShort: false };
     for await (const status of this.#list(state, scan)) if (tasks.push(status) > limit) break;
     return { tasks: tasks.slice(0, limit), more: tasks.length > limit || scan.isCutShort };
+  }
+
+  /** If the task takes no messages, `details.state` of the CONFLICT is its outcome, `ending` or `unknown`. */
+  async send(id: string, name: string, data: unknown, options?: SendOptions): Promise<boolean> {
+    return send(this.#kv, this.#layout, prepareMessage(id, name, data, options));
   }
 
   cancel(id: string): Promise<boolean> {
@@ -233,25 +242,31 @@ export class TaskAdmin {
     const clock = ClusterClock.for(this.#kv);
     await clock.sync();
     const nowMs = clock.wallMs();
-    if (state === 'ready' && ticket.holdsKey === true) {
-      // The next task with this ordering key would join the ready queue that this task leaves. One transaction
+    const { envelope } = unwrap(record);
+    const parent = envelope?.parent;
+    if (state === 'ready' && (ticket.holdsKey === true || parent?.prefix === layout.prefix)) {
+      // The next task with this ordering key, or the parent, may join the lane that this task leaves. One transaction
       // cannot both delete a key and add a sequential key under one prefix, so this task is delayed first.
       const success = [{ delete: key }, ...toDelayed(layout, ticket, record, nowMs + 5_000), ...ifDeferred];
       return { compare: [], success, isLast: false };
     }
     const release = await planRelease(this.#kv, layout, ticket);
+    const ended = { header: buildOutcome(outcome, record.header.error), payload: noPayload };
+    const report = parent === undefined ? noReport : await planReport(this.#kv, parent, ticket.id, ended);
     const success: Step[] = [
       { delete: key },
+      { delete: { prefix: new Mailbox(layout, ticket.id, record.header.createdMs).prefix } },
       { delete: layout.cancelPrefix + ticket.id },
       ...toEnd(layout, ticket, { header: record.header, payload: noPayload }, outcome, nowMs),
       ...release.success,
+      ...report.success,
     ];
     if (state === 'waiting') success.push({ increment: `${layout.orderingKeyPrefix}${ticket.key}`, by: -1 });
     if (ticket.stuckAt !== undefined) success.push({ delete: { prefix: layout.journalPrefix(ticket.id) } });
-    if (currentHistory(layout, ticket.id, record.header, unwrap(record).envelope) !== undefined) {
+    if (currentHistory(layout, ticket.id, record.header, envelope) !== undefined) {
       success.push({ delete: { prefix: layout.historiesPrefix(ticket.id) } });
     }
-    return { compare: release.compare, success, isLast: true };
+    return { compare: [...release.compare, ...report.compare], success, isLast: true };
   }
 
   /**

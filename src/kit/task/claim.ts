@@ -9,12 +9,22 @@ import type { DetachedCommit } from '../../client/internal.js';
 import { backoffMs, pause } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { wasGeneratedAt } from '../common/ids.js';
-import { taskFormat, unwrap, wrap, type Envelope } from './envelope.js';
+import { buildOutcome, noReport, planReport } from './child-report.js';
+import { taskFormat, unwrap, wrap, type Envelope, type ParentLink } from './envelope.js';
 import { interruptedError } from './errors.js';
 import { currentHistory, historyWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
+import { Mailbox } from './mailbox.js';
 import type { Members } from './members.js';
-import { planRelease, releaseIfNoWaiters, toDelayed, toEnd, toReady, type TaskTransition } from './moves.js';
+import {
+  planRelease,
+  releaseIfNoWaiters,
+  toDelayed,
+  toEnd,
+  toReady,
+  type KeyRelease,
+  type TaskTransition,
+} from './moves.js';
 import {
   encodeStored,
   noPayload,
@@ -22,11 +32,13 @@ import {
   parseJournalEntry,
   type Failure,
   type JournalEntry,
+  type Outcome,
   type StoredRecord,
   type TaskRecord,
   type Ticket,
 } from './records.js';
 import type { Queue } from './settings.js';
+import type { TaskWait } from './types.js';
 
 /**
  * The most entries of a journal (a task's recorded steps) that are deleted key by key. A longer journal is
@@ -55,6 +67,16 @@ export interface ClaimedTask {
   readonly corruption?: unknown;
 }
 
+/** What `suspend` commits, besides the move of the task. */
+interface Suspension extends Partial<TaskTransition> {
+  readonly step: number;
+  readonly wait: TaskWait;
+  /** When the task is woken at the latest. */
+  readonly dueMs: number;
+  /** Replaces the error of an earlier attempt. */
+  readonly error?: Failure | undefined;
+}
+
 interface ClaimWrite extends TaskTransition {
   /** The reads and writes of a handler or step, to commit in the same transaction. */
   readonly draft?: DetachedCommit | undefined;
@@ -78,11 +100,14 @@ export class Claim {
   record: TaskRecord;
   isCancelled: boolean;
   isLost = false;
+  /** The task has left this worker to wait. */
+  isSuspended = false;
   readonly #queue: Queue;
   readonly #members: Members;
   /** Ends the retries when the worker's session is over. */
   readonly #signal: AbortSignal;
   readonly #isFirstRun: boolean;
+  readonly #parent: ParentLink | undefined;
   #envelope: Envelope | undefined;
   /** What follows the record's header: the input, in its envelope if it has one. */
   #payload: Uint8Array;
@@ -91,7 +116,11 @@ export class Claim {
 
   constructor(queue: Queue, members: Members, claimed: ClaimedTask, signal: AbortSignal) {
     const { ticket, record, revision, isCancelled } = claimed;
-    const { envelope, input } = unwrap(record);
+    const { envelope: stored, input } = unwrap(record);
+    // A child's first envelope only names its parent. The child gets its code and nonce like any other task.
+    const isLinkOnly = stored?.format === taskFormat && stored.parent !== undefined && stored.code === undefined;
+    const envelope = isLinkOnly ? undefined : stored;
+    this.#parent = stored?.parent;
     this.corruption = claimed.corruption;
     this.#queue = queue;
     this.#members = members;
@@ -101,7 +130,7 @@ export class Claim {
     this.#payload = record.payload;
     this.ticket = ticket;
     this.revision = revision;
-    this.record = record.header;
+    this.record = { ...record.header, waitingFor: undefined };
     this.journal = new Journal(record.header);
     this.input = input;
     this.isCancelled = isCancelled;
@@ -134,6 +163,19 @@ export class Claim {
     return (this.#envelope?.format ?? 0) > taskFormat || this.journal.hasUnknownEntry;
   }
 
+  get hasParent(): boolean {
+    return this.#parent !== undefined;
+  }
+
+  get mailbox(): Mailbox {
+    return new Mailbox(this.#queue.layout, this.ticket.id, this.record.createdMs);
+  }
+
+  /** The ticket under which `suspend` leaves the task. Having come this far, it is neither stuck nor a suspect. */
+  get suspendedTicket(): Ticket {
+    return { ...this.#nextTicket(false), worker: undefined, stuckAt: undefined, deaths: undefined };
+  }
+
   get #isLegacy(): boolean {
     return !this.#isFirstRun && this.ticket.code === undefined && this.#envelope === undefined;
   }
@@ -147,7 +189,7 @@ export class Claim {
     const { kv, layout } = this.#queue;
     if (this.hasNewerFormat) return;
     const read = (prefix: string | undefined): Promise<Entry[]> =>
-      prefix === undefined ? Promise.resolve([]) : this.#retrying(() => kv.range({ prefix }).all());
+      prefix === undefined ? Promise.resolve([]) : this.retrying(() => kv.range({ prefix }).all());
     const [history, entries] = await Promise.all([
       read(currentHistory(layout, this.ticket.id, this.record, this.#envelope)),
       read(layout.journalPrefix(this.ticket.id)),
@@ -188,18 +230,44 @@ export class Claim {
     entry: Omit<JournalEntry, 'attempt'>,
     payload: Uint8Array,
     draft?: DetachedCommit,
-    extraSteps: readonly Step[] = [],
+    extra: TaskTransition = { compare: [], success: [] },
     unlessCancelled = this.record.decision === undefined,
   ): Promise<boolean> {
-    const attempt = entry.kind === 'begin' ? this.journal.firstAttempt : this.ticket.attempt;
-    const header = { ...entry, attempt };
+    const attempt = entry.kind === 'begin' || entry.kind === 'wait' ? this.journal.firstAttempt : this.ticket.attempt;
+    const header = { ...entry, attempt, atMs: this.#queue.clusterClock.wallMs() };
     const key = this.#queue.layout.journalEntry(this.ticket.id, this.journal.length);
     const marker = { put: key, value: encodeStored(header, payload) };
     const compare = [{ key, exists: false }];
-    if (!(await this.#commit({ compare, success: [marker, ...extraSteps], draft, unlessCancelled, marker })))
-      return false;
+    const write = { compare: [...compare, ...extra.compare], success: [marker, ...extra.success] };
+    if (!(await this.#commit({ ...write, draft, unlessCancelled, marker }))) return false;
     this.journal.add(header, payload);
     return true;
+  }
+
+  /**
+   * Delays the task without counting the attempt, and journals the wait if it is new. Returns false if one of the
+   * given compares does not hold.
+   */
+  async suspend({ step, wait, dueMs, compare = [], success = [], error }: Suspension): Promise<boolean> {
+    const { layout } = this.#queue;
+    const isUndoing = this.record.decision !== undefined;
+    const header = { ...this.record, waitingFor: wait, error: isUndoing ? this.record.error : error };
+    const delayed = toDelayed(layout, this.suspendedTicket, { header, payload: this.#payload }, dueMs);
+    const move = { compare, success: [{ delete: layout.running + this.ticket.id }, ...delayed, ...success] };
+    const committed =
+      this.journal.openWait(step) === undefined
+        ? this.append({ kind: 'wait', step, name: wait.name, wait }, noPayload, undefined, move)
+        : this.#commit({ ...move, unlessCancelled: !isUndoing });
+    // After a lost response, the repeated commit finds that its first attempt has ended the claim.
+    return (this.isSuspended = await committed.catch((cause: unknown) => {
+      if (this.isLost) return true;
+      throw cause;
+    }));
+  }
+
+  /** Commits steps that leave the task in its state. They must be safe to repeat. */
+  async write(transition: TaskTransition): Promise<void> {
+    await this.#commit({ ...transition, unlessCancelled: false });
   }
 
   /** Writes the decision of a saga. It comes before the first confirm or undo, and is never changed. */
@@ -209,7 +277,13 @@ export class Claim {
       put: this.#queue.layout.recordPrefix + this.ticket.id,
       value: encodeStored(record, this.#payload),
     };
-    await this.append({ kind: 'decision' }, payload, undefined, [write], decision === 'confirm');
+    await this.append(
+      { kind: 'decision' },
+      payload,
+      undefined,
+      { compare: [], success: [write] },
+      decision === 'confirm',
+    );
     this.record = record;
   }
 
@@ -236,7 +310,11 @@ export class Claim {
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };
     const ticket = { ...this.#nextTicket(true), isResumed: undefined };
-    await this.#releaseWith([...toEnd(layout, ticket, record, 'dead', clusterClock.wallMs()), ...success], true);
+    success.push({ delete: layout.running + id }, ...toEnd(layout, ticket, record, 'dead', clusterClock.wallMs()));
+    for (let isDone = false; !isDone;) {
+      const report = await this.#planReport('dead', error, noPayload);
+      isDone = await this.#commit({ ...report, success: [...success, ...report.success], unlessCancelled: true });
+    }
   }
 
   /** Schedules the next attempt. The task keeps its ordering key. */
@@ -288,8 +366,15 @@ export class Claim {
   }
 
   #setEnvelope(history: number | undefined): void {
-    this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.codeVersion, history };
+    this.#envelope = { format: taskFormat, nonce: this.nonce, code: this.codeVersion, history, parent: this.#parent };
     this.#payload = wrap({ header: this.record, payload: this.input }, this.#envelope);
+  }
+
+  async #planReport(state: Outcome, error: Failure | undefined, payload: Uint8Array): Promise<KeyRelease> {
+    const parent = this.#parent;
+    if (parent === undefined) return noReport;
+    const outcome = { header: buildOutcome(state, error), payload };
+    return this.retrying(() => planReport(this.#queue.kv, parent, this.ticket.id, outcome));
   }
 
   #journalDeletes(): Step[] {
@@ -317,17 +402,22 @@ export class Claim {
       ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + ticket.id }] : []),
       ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
       ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(ticket.id) } }] : []),
+      ...(this.journal.usesMailbox ? [{ delete: { prefix: this.mailbox.prefix } }] : []),
       ...this.#journalDeletes(),
     ];
-    const plan = (): ReturnType<typeof planRelease> => this.#retrying(() => planRelease(kv, layout, ticket));
+    const plan = (): ReturnType<typeof planRelease> => this.retrying(() => planRelease(kv, layout, ticket));
     // If this task had to wait for its ordering key, others probably wait too, so read the waiters first.
     let release = ticket.waitedAt === undefined ? releaseIfNoWaiters(layout, ticket) : await plan();
+    // A task without a parent sends its commit in this tick, ahead of the next claim.
+    let report = this.#parent === undefined ? noReport : await this.#planReport(outcome, header.error, payload);
     for (;;) {
-      const { compare, success, expectedState } = release;
+      const compare = [...release.compare, ...report.compare];
+      const success = [...release.success, ...report.success];
+      const expectedState = `${release.expectedState} ${report.expectedState}`;
       const unlessCancelled = outcome === 'succeeded';
       if (await this.#commit({ compare, success: [...steps, ...success], draft, unlessCancelled })) return true;
-      release = await plan();
-      if (draft !== undefined && release.expectedState === expectedState) return false;
+      [release, report] = await Promise.all([plan(), this.#planReport(outcome, header.error, payload)]);
+      if (draft !== undefined && `${release.expectedState} ${report.expectedState}` === expectedState) return false;
     }
   }
 
@@ -343,10 +433,10 @@ export class Claim {
       ],
       success,
     };
-    const response = await this.#retrying(() => (draft === undefined ? kv.txn(transaction) : draft(transaction)));
+    const response = await this.retrying(() => (draft === undefined ? kv.txn(transaction) : draft(transaction)));
     if (response.succeeded) return true;
     const keys = [claimKey, cancelKey, ...(marker === undefined ? [] : [marker.put])];
-    const [claim, cancel, written] = await this.#retrying(() => kv.getMany(keys));
+    const [claim, cancel, written] = await this.retrying(() => kv.getMany(keys));
     if (claim?.modRevision !== this.revision) throw this.#markLost();
     if (marker !== undefined && written !== undefined) {
       if (isSameBytes(written.value, toBytes(marker.value))) return true;
@@ -365,7 +455,7 @@ export class Claim {
   }
 
   /** Every write is idempotent or makes one of its own compares false, so it is safe to retry whatever its outcome was. */
-  async #retrying<T>(call: () => Promise<T>): Promise<T> {
+  async retrying<T>(call: () => Promise<T>): Promise<T> {
     const { clock } = this.#queue.kv;
     for (let failures = 1; ; failures++) {
       try {

@@ -9,7 +9,7 @@ import { currentHistory } from './history.js';
 import { Journal, stepId } from './journal.js';
 import type { Layout } from './layout.js';
 import { locate, buildStatus, type LocatedTask, type TaskReader } from './locate.js';
-import { parseHistoryEntry, parseJournalEntry } from './records.js';
+import { parseHistoryEntry, parseJournalEntry, type StepTimes } from './records.js';
 import type { InspectOptions, StepReport, TaskDetails, ValuePreview } from './types.js';
 
 const stepCharactersMax = 1_000;
@@ -65,8 +65,15 @@ async function readSteps(
     name: step.name,
     id: stepId(layout.prefix + id, index, step),
     state: step.state,
+    ...listTimes(step),
     ...(step.state !== 'undone' && step.result && { result: step.result }),
   }));
+}
+
+function listTimes({ wait, startedMs = wait?.sinceMs, endedMs, settledMs }: StepTimes): StepTimes {
+  return Object.fromEntries(
+    Object.entries({ startedMs, endedMs, settledMs, wait }).filter(([, value]) => value !== undefined),
+  );
 }
 
 function preview(stored: Uint8Array, charactersMax: number): ValuePreview {

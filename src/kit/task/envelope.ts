@@ -9,11 +9,20 @@ import type { StoredRecord, TaskRecord } from './records.js';
 /** The highest format of envelopes and journals that this release can run. */
 export const taskFormat = 1;
 
+/** The task that waits for a child. */
+export interface ParentLink {
+  readonly prefix: string;
+  readonly id: string;
+  readonly createdMs: number;
+}
+
 export interface Envelope {
   readonly format: number;
   /** Mixed into the ids that the handler generates. */
   readonly nonce?: string | undefined;
+  /** Absent in the envelope with which a child is started. */
   readonly code?: number | undefined;
+  readonly parent?: ParentLink | undefined;
   /** The round whose history has steps that must not run again under a new id. */
   readonly history?: number | undefined;
 }

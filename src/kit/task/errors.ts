@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { checkInteger, checkOptions } from '../common/arguments.js';
-import { toErrorRecord, isFatal, type ErrorRecord } from '../common/errors.js';
+import { Fatal, toErrorRecord, isFatal, type ErrorRecord } from '../common/errors.js';
 
 /** The error of `result` for a task that did not succeed. */
 export class TaskError extends Error {
@@ -74,11 +74,27 @@ export class JournalMismatch extends Error {
     );
   }
 
+  static forStepKinds(step: number, recorded = 'step', called = 'step'): JournalMismatch {
+    return new JournalMismatch(
+      `step ${step + 1} is ctx.${recorded} in the journal, but ctx.${called} in the handler; ${mismatchAdvice}`,
+    );
+  }
+
   static causedBy(cause: unknown): JournalMismatch {
     if (cause instanceof JournalMismatch) return cause;
     const reason = toErrorRecord(cause).message.slice(0, 1_000);
     const message = `the handler or a schema does not fit the steps in the journal: ${reason}; ${mismatchAdvice}`;
     return new JournalMismatch(message, { cause });
+  }
+}
+
+/** Turns the error of a check into one that is not retried, because the same code would fail it again. */
+export function checkOrFatal<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (cause) {
+    if (!KvorumError.is(cause)) throw cause;
+    throw Object.assign(new Fatal(cause.message, { cause }), { code: cause.code });
   }
 }
 

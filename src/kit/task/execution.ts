@@ -8,14 +8,15 @@ import { backoffMs } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { describeError } from '../common/errors.js';
 import { schemalessFormat } from '../common/values.js';
+import { cancelChildren } from './children.js';
 import type { Claim } from './claim.js';
-import { interruptedError, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
+import { checkOrFatal, interruptedError, isRetriable, JournalMismatch, requestedDelayMs } from './errors.js';
 import { newerInputMessage } from './first-run.js';
 import type { StepState } from './journal.js';
 import { noPayload, type Failure } from './records.js';
 import { Run, type RunningCalls } from './run.js';
 import type { Queue } from './settings.js';
-import { checkOrFatal, Steps, type ReachedStep } from './steps.js';
+import { Steps, type ReachedStep } from './steps.js';
 import type { TaskHandler, UndoContext } from './types.js';
 
 const backoffMsMax = 60_000;
@@ -97,7 +98,7 @@ export class Execution {
   async #runForward(): Promise<boolean> {
     const { claim } = this;
     const run = this.#begin('the handler');
-    const steps = new Steps(claim, run, this.#id, () => this.#throwIfStopping());
+    const steps = this.#createSteps(run);
     const isContinued = claim.journal.length > 0;
     const commit = async (value: unknown, draft: DetachedCommit, canConflict: boolean): Promise<boolean> => {
       steps.checkReturn();
@@ -105,8 +106,8 @@ export class Execution {
       if (steps.reachedSteps.length === 0) {
         const succeeded = claim.succeed(result, draft);
         // Free the worker's capacity early, unless more work may follow: after a conflict the handler runs
-        // again, and handing over an ordering key may take a read first.
-        if (!canConflict && claim.ticket.key === undefined) this.#calls.finish();
+        // again, and handing over an ordering key or notifying a parent may take a read first.
+        if (!canConflict && claim.ticket.key === undefined && !claim.hasParent) this.#calls.finish();
         return succeeded;
       }
       this.#steps = steps.reachedSteps;
@@ -147,6 +148,12 @@ export class Execution {
     });
   }
 
+  #createSteps(run: Run): Steps {
+    const beforeStep = (): void => this.#throwIfStopping();
+    const report = (error: unknown): void => void this.#report(error);
+    return new Steps({ queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, report }, run);
+  }
+
   #callHandler(tx: TransactionScope, run: Run, steps: Steps): unknown {
     const { queue, handler } = this.#host;
     const input = checkOrFatal(() => queue.input.decode(this.#id, this.claim.input));
@@ -157,13 +164,13 @@ export class Execution {
       attempt: ticket.attempt,
       code: codeVersion,
       signal: run.signal,
-      step: steps.bind(tx),
+      ...steps.bind(tx),
     });
   }
 
   async #afterFailure(error: unknown): Promise<boolean> {
     const { claim } = this;
-    if (await this.#leaveIfInterrupted(error)) return false;
+    if (claim.isSuspended || (await this.#leaveIfInterrupted(error))) return false;
     if (claim.isCancelled) return this.#giveUp(claim.record.error);
     if (error instanceof JournalMismatch) {
       await claim.decline(this.#report(error), true);
@@ -213,6 +220,8 @@ export class Execution {
     const settled = kind === 'undo' ? 'undone' : 'confirmed';
     let current: ReachedStep | undefined;
     try {
+      await cancelChildren(this.#host.queue, claim);
+      if (claim.isSuspended) return;
       const steps = [...(this.#steps ??= await this.#replay()).entries()];
       for (const [index, step] of kind === 'undo' ? steps.reverse() : steps) {
         if (step[kind] === undefined || claim.journal.step(index)?.state === settled) continue;
@@ -244,7 +253,7 @@ export class Execution {
   /** Runs the handler only to learn its steps. It stops at the first step that is not recorded. */
   async #replay(): Promise<readonly ReachedStep[]> {
     const run = this.#begin('the handler');
-    const steps = new Steps(this.claim, run, this.#id, () => this.#throwIfStopping());
+    const steps = this.#createSteps(run);
     try {
       await run.draft(this.#id, (tx) => this.#callHandler(tx, run, steps));
       steps.checkReturn();
@@ -266,7 +275,7 @@ export class Execution {
     const done = recorded !== undefined;
     const run = this.#begin(`the ${kind} of step ${JSON.stringify(name)}`);
     const call = (tx: TransactionScope): unknown => {
-      const result = schemalessFormat.decode(id, recorded ?? noPayload);
+      const result = done ? step.decode(id, recorded) : undefined;
       const context = { tx, id, attempt: claim.attempt, signal: run.signal, done, result };
       return step[kind]?.(context as UndoContext<unknown>);
     };

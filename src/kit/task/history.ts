@@ -30,12 +30,12 @@ export function currentHistory(
 export function historyWrites(layout: Layout, history: string, steps: readonly StepState[]): PutStep[][] {
   const batches: PutStep[][] = [];
   let bytes = Infinity;
-  for (const [index, { name, round, state, result = noPayload }] of steps.entries()) {
-    const header = { state: state === 'confirmed' ? 'done' : state, name, round } as const;
+  for (const [index, { state, result = noPayload, isInherited: _, ...rest }] of steps.entries()) {
+    const header = { state: state === 'confirmed' ? 'done' : state, ...rest } as const;
     const payload = header.state === 'done' ? result : noPayload;
     const put = layout.historyEntry(history, index);
-    // A character takes at most three bytes in a key, and six in JSON.
-    const needed = 3 * put.length + 6 * name.length + payload.length + 100;
+    // A character takes at most three bytes.
+    const needed = 3 * (put.length + JSON.stringify(header).length) + payload.length + 100;
     if (bytes + needed > batchBytesMax) {
       batches.push([]);
       bytes = 0;

@@ -1,9 +1,10 @@
 // The state of a saga's steps: the history that its last dead letter left, with the journal of the current
 // round applied to it. `Result` is the form in which the results of steps are held. This file has no Node imports.
 
-import type { HistoryEntry, JournalEntry, TaskRecord } from './records.js';
+import type { HistoryEntry, JournalEntry, StepTimes, TaskRecord } from './records.js';
+import type { TaskWait } from './types.js';
 
-export interface StepState<Result = Uint8Array> {
+export interface StepState<Result = Uint8Array> extends StepTimes {
   readonly name: string;
   /** The round in the step's id. */
   readonly round: number;
@@ -47,8 +48,9 @@ export class Journal<Result = Uint8Array> {
   }
 
   /** Adds the next step of the history. The history comes before the journal. */
-  inherit({ name, round, state }: HistoryEntry, result: Result): void {
-    const step = { name, round, state, result: state === 'done' ? result : undefined, isInherited: true };
+  inherit(entry: HistoryEntry, result: Result): void {
+    const { state } = entry;
+    const step = { ...entry, result: state === 'done' ? result : undefined, isInherited: true };
     const index = this.#history.push(step) - 1;
     if (state === 'undone' || (state === 'done' && index >= this.#repeatFrom)) return;
     this.#steps[index] = step;
@@ -56,15 +58,23 @@ export class Journal<Result = Uint8Array> {
   }
 
   /** Applies the next entry of the journal. */
-  add({ kind, step: index = 0, name = '', attempt }: JournalEntry, payload: Result): void {
+  add({ kind, step: index = 0, name = '', attempt, atMs, wait }: JournalEntry, payload: Result): void {
     this.length++;
     this.firstAttempt = attempt;
-    const { round = this.#round, result } = this.#steps[index] ?? {};
+    const before = this.#steps[index];
+    const step = {
+      ...before,
+      name,
+      round: before?.round ?? this.#round,
+      wait: wait ?? before?.wait,
+      isInherited: false,
+    };
     if (kind === 'decision') this.decision = payload;
-    else if (kind === 'begin') this.#steps[index] = { name, round, state: 'begun' };
-    else if (kind === 'run') this.#steps[index] = { name, round, state: 'done', result: payload };
-    else if (kind === 'undo') this.#steps[index] = { name, round, state: 'undone', result };
-    else if (kind === 'confirm') this.#steps[index] = { name, round, state: 'confirmed', result };
+    else if (kind === 'begin' || kind === 'wait')
+      this.#steps[index] = { ...step, state: 'begun', startedMs: atMs, wait };
+    else if (kind === 'run') this.#steps[index] = { ...step, state: 'done', result: payload, endedMs: atMs };
+    else if (kind === 'undo') this.#steps[index] = { ...step, state: 'undone', settledMs: atMs };
+    else if (kind === 'confirm') this.#steps[index] = { ...step, state: 'confirmed', settledMs: atMs };
     else this.hasUnknownEntry = true;
   }
 
@@ -76,6 +86,17 @@ export class Journal<Result = Uint8Array> {
   /** The name of the step that was begun in this round and has not finished. */
   get openStep(): string | undefined {
     return this.#steps.find((step) => step?.state === 'begun' && step.isInherited !== true)?.name;
+  }
+
+  /** What the step at `index` waits for, if it has suspended the task in this round and has not finished. */
+  openWait(index: number): TaskWait | undefined {
+    const step = this.#steps[index];
+    return step?.state === 'begun' && step.isInherited !== true ? step.wait : undefined;
+  }
+
+  /** Whether a step has used the task's mailbox. */
+  get usesMailbox(): boolean {
+    return this.all().some(({ wait }) => wait !== undefined && wait.kind !== 'sleep');
   }
 
   step(index: number): StepState<Result> | undefined {

@@ -2,13 +2,14 @@
 //
 //   t/<id>               the record: input, and later the decision, result or error
 //   q/<lane>/<stamp>     ready
-//   at/<time><id>        delayed
+//   at/<time><id>        delayed, or suspended in a step that waits
 //   kw/<key>\0<stamp>    waiting for its ordering key
 //   run/<id>             claimed
 //   dead/<id>            dead letter
 //   x/<time><id>         ended; deleted with the record after `keepMs`
 //   j/<id>\0<n>          the journal of a saga
 //   h/<id>\0<tag>/<n>    its history: the steps as they were when it became a dead letter
+//   m/<id>\0<time>/…     its mailbox (`mailbox.ts`)
 //   cancel/<id>          a cancellation request
 //   k/<key>              the number of tasks that hold or wait for an ordering key
 //   cron/<name>          a schedule: its definition, next time and input
@@ -77,6 +78,7 @@ export class Layout {
   readonly dead: string;
   readonly ended: string;
   readonly allHistoriesPrefix: string;
+  readonly mailboxes: string;
   readonly cancelPrefix: string;
   readonly orderingKeyPrefix: string;
   readonly schedules: string;
@@ -93,6 +95,7 @@ export class Layout {
     this.dead = `${prefix}dead/`;
     this.ended = `${prefix}x/`;
     this.allHistoriesPrefix = `${prefix}h/`;
+    this.mailboxes = `${prefix}m/`;
     this.cancelPrefix = `${prefix}cancel/`;
     this.orderingKeyPrefix = `${prefix}k/`;
     this.schedules = `${prefix}cron/`;

@@ -94,6 +94,7 @@ export function buildStatus(id: string, stored: StoredRecord<TaskRecord>, place:
   const optional = {
     key,
     dueMs: place?.state === 'delayed' ? record.dueMs : undefined,
+    waitingFor: place?.state === 'delayed' ? record.waitingFor : undefined,
     endedMs,
     worker: place?.ticket.worker,
     decision,

@@ -53,7 +53,10 @@ export function toEnd(
   endedMs: number,
 ): PutStep[] {
   const { id, attempt: attempts } = ticket;
-  const record = encodeStored({ ...header, dueMs: undefined, outcome, endedMs, attempts }, payload);
+  const record = encodeStored(
+    { ...header, dueMs: undefined, waitingFor: undefined, outcome, endedMs, attempts },
+    payload,
+  );
   const place =
     outcome === 'dead'
       ? { put: layout.dead + id, value: encodeTicket({ ...ticket, worker: undefined, stuckAt: undefined }) }

@@ -2,8 +2,9 @@
 // file has no Node imports, so a browser can use it.
 
 import { KvorumError } from '../../base/errors.js';
-import type { ErrorDetails } from '../common/errors.js';
+import type { ErrorDetails, ErrorRecord } from '../common/errors.js';
 import type { ScheduleTiming } from './schedule-types.js';
+import type { TaskWait } from './types.js';
 
 /**
  * A ticket is the value of the key that holds an unfinished task in its current state. It is copied to the
@@ -55,6 +56,8 @@ export interface TaskRecord {
   readonly createdMs: number;
   /** The time in the key under which it was last delayed. */
   readonly dueMs?: number | undefined;
+  /** What it was last suspended for. It still waits only if it is delayed. */
+  readonly waitingFor?: TaskWait | undefined;
   /** How many times it was retried after it had been undone. */
   readonly round?: number | undefined;
   readonly decision?: 'confirm' | 'undo' | undefined;
@@ -71,20 +74,39 @@ export interface TaskRecord {
 /**
  * - `begin`: a step is about to run, so it may take effect from here on. Workers of 0.2.0 write it only for
  *   the first step, and without `step`.
+ * - `wait`: a step has suspended the task for the first time.
  * - `run`: a step has finished. The payload is its result.
  * - `decision`: written with the record's decision. The payload is the handler's result or error.
  * - `undo`, `confirm`: that function of a step has finished.
  */
 export interface JournalEntry {
-  readonly kind: 'begin' | 'run' | 'decision' | 'undo' | 'confirm';
+  readonly kind: 'begin' | 'wait' | 'run' | 'decision' | 'undo' | 'confirm';
   readonly step?: number | undefined;
   readonly name?: string | undefined;
   /** The ticket's `attempt` from which the attempts of the next step count. */
   readonly attempt: number;
+  /** When it was written. Workers of 0.2.0 leave it out. */
+  readonly atMs?: number | undefined;
+  /** In the first entry of a step that waits. */
+  readonly wait?: TaskWait | undefined;
+}
+
+/** What the timeline of a task shows of a step, besides its name and state. */
+export interface StepTimes {
+  readonly startedMs?: number | undefined;
+  readonly endedMs?: number | undefined;
+  readonly settledMs?: number | undefined;
+  readonly wait?: TaskWait | undefined;
+}
+
+/** How a child has ended. The payload that follows it is the child's result. */
+export interface StoredOutcome {
+  readonly state: Outcome | 'missing';
+  readonly error?: ErrorRecord | undefined;
 }
 
 /** A step in the history of a saga. The payload of a `done` step is its result. */
-export interface HistoryEntry {
+export interface HistoryEntry extends StepTimes {
   readonly state: 'begun' | 'done' | 'undone';
   readonly name: string;
   /** The round in the step's id. */
@@ -125,7 +147,7 @@ export function encodeTicket(ticket: Ticket): string {
 }
 
 export function encodeStored(
-  header: TaskRecord | JournalEntry | HistoryEntry | ScheduleRecord,
+  header: TaskRecord | JournalEntry | HistoryEntry | ScheduleRecord | StoredOutcome,
   payload: Uint8Array,
 ): string | Uint8Array {
   const json = JSON.stringify(header);
@@ -156,6 +178,10 @@ export function parseHistoryEntry(entry: StoredEntry): StoredRecord<HistoryEntry
 
 export function parseSchedule(entry: StoredEntry): StoredRecord<ScheduleRecord> {
   return parse(entry, 'hash');
+}
+
+export function parseOutcome(entry: StoredEntry): StoredRecord<StoredOutcome> {
+  return parse(entry, 'state');
 }
 
 function parse<Header>({ keyText, value }: StoredEntry, textField: keyof Header): StoredRecord<Header> {

@@ -8,6 +8,7 @@ import { requireScopeControl, type DetachedCommit } from '../../client/internal.
 import { backoffMs, pause } from '../common/backoff.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
+import { interruptedError } from './errors.js';
 import type { Queue } from './settings.js';
 
 /**
@@ -40,6 +41,8 @@ export class Run {
   readonly #calls: RunningCalls;
   readonly #ids: IdSource;
   readonly #controller = new AbortController();
+  /** The calls of user code that count as running. */
+  readonly #openCalls = new Set<TransactionScope>();
   #label = 'the handler';
   #deadlineMs = 0;
   #cancelTimer: (() => void) | undefined;
@@ -61,6 +64,12 @@ export class Run {
     this.failure = { error };
     this.stopTimer();
     this.#controller.abort(error);
+  }
+
+  /** Ends the run of a task that is suspended. Its handler never returns, and so does not keep a slot. */
+  abandon(): void {
+    for (const tx of this.#openCalls) this.#endCall(tx);
+    this.abort(interruptedError('the task is suspended'));
   }
 
   throwIfAborted(): void {
@@ -88,11 +97,12 @@ export class Run {
       const control = requireScopeControl(tx);
       const draft = control.detach();
       this.#calls.begin();
+      this.#openCalls.add(tx);
       try {
         const result = await fn(tx);
         return { result, draft, canConflict: control.size().readCount > 0 };
       } finally {
-        this.#calls.end();
+        this.#endCall(tx);
       }
     };
     try {
@@ -122,6 +132,10 @@ export class Run {
       this.#resumeTimer(`; keys that it read through tx were changed by others ${conflicts} times`);
       await pause(clock, clock.random() * backoffMs(clock, conflicts, 2, 200), this.signal);
     }
+  }
+
+  #endCall(tx: TransactionScope): void {
+    if (this.#openCalls.delete(tx)) this.#calls.end();
   }
 
   #resumeTimer(hint = ''): void {

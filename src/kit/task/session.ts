@@ -15,6 +15,7 @@ import { taskFormat } from './envelope.js';
 import { leaseLostError } from './errors.js';
 import type { ExecutionHost } from './execution.js';
 import { sweepHistories } from './history.js';
+import { sweepMailboxes } from './mailbox.js';
 import { Members, readWorkers, type Registration } from './members.js';
 import { watchKeys } from './notifications.js';
 import { releaseUnknownClaims, requeueOrphans } from './recovery.js';
@@ -207,7 +208,11 @@ export class Session {
     );
     void this.#repeat(
       histories,
-      ifFirst(() => sweepHistories(kv, layout, this.#endingController.signal).then(() => historySweepIntervalMs)),
+      ifFirst(async () => {
+        for (const sweepKeys of [sweepHistories, sweepMailboxes])
+          await sweepKeys(kv, layout, this.#endingController.signal);
+        return historySweepIntervalMs;
+      }),
     );
     const claimNext: LoopIteration = () => (this.#watchStartCount > 0 ? this.#claimNext() : undefined);
     this.#claimLoop = this.#repeat(claim, claimNext, this.#drainController.signal);

@@ -27,12 +27,19 @@ export interface NewTask {
 /** For each transaction, the tasks that it starts. The calls read concurrently, but write in call order. */
 const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; last: Promise<unknown> }>();
 
+/** The starter of each object that `task` has returned, for `ctx.children`. */
+export const startersByTask = new WeakMap<object, Starter>();
+
 export class Starter {
   readonly #queue: Queue;
   #stampCheck: Promise<void> | undefined;
 
   constructor(queue: Queue) {
     this.#queue = queue;
+  }
+
+  get queue(): Queue {
+    return this.#queue;
   }
 
   /** Validates the arguments of `start`. */
@@ -98,6 +105,13 @@ export class Starter {
     });
     starts.last = started.catch(() => undefined);
     return started;
+  }
+
+  /** Returns the steps that start tasks whose ids the caller knows to be free. */
+  async planStarts(tasks: readonly NewTask[]): Promise<(PutStep | PutStampedStep)[]> {
+    await this.#checkStamps();
+    const createdMs = Math.floor(this.#queue.kv.clock.wallMs());
+    return tasks.flatMap((task) => this.#buildStartSteps(task, createdMs));
   }
 
   /** Writes a task whose id the caller knows to be free. */

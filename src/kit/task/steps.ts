@@ -1,64 +1,78 @@
-// Implements `ctx.step` for one run of a handler. A recorded step returns its result; the first unrecorded one
-// runs and is recorded. Any failure aborts the run, so catching a step's error cannot make the task succeed.
+// Implements the steps of one run of a handler: `ctx.step`, and the three that wait. A recorded step returns its
+// result; the first unrecorded one runs and is recorded, or suspends the task. Any failure aborts the run, so
+// catching a step's error cannot make the task succeed.
 
-import { KvorumError } from '../../base/errors.js';
 import type { TransactionScope } from '../../client/index.js';
 import { requireScopeControl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
 import { schemalessFormat } from '../common/values.js';
+import { defineChildren } from './children.js';
 import type { Claim } from './claim.js';
-import { interruptedError, JournalMismatch } from './errors.js';
+import { checkOrFatal, interruptedError, JournalMismatch } from './errors.js';
 import { stepId } from './journal.js';
 import { noPayload } from './records.js';
 import type { Run } from './run.js';
-import type { StepDefinition } from './types.js';
+import type { Queue } from './settings.js';
+import type { ChildrenOptions, StepDefinition, TaskContext } from './types.js';
+import { defineReceive, defineSleep, type WaitDefinition } from './waits.js';
 
 const stepsMax = 1_000;
 
+type Definition = Omit<StepDefinition<unknown>, 'run'> &
+  Pick<WaitDefinition, 'decode'> &
+  (WaitDefinition | (Pick<StepDefinition<unknown>, 'run'> & { readonly kind?: undefined }));
+
+type StepFunctions = Pick<TaskContext, 'step' | 'sleep' | 'receive' | 'children'>;
+
+/** What the steps of a run need from its execution. */
+export interface StepHost {
+  readonly queue: Queue;
+  readonly claim: Claim;
+  /** The `id` of the handler's context. */
+  readonly taskId: string;
+  /** Throws if no further step may run. */
+  readonly beforeStep: () => void;
+  readonly report: (error: unknown) => void;
+}
+
 /** A step that the handler has reached. */
-export interface ReachedStep extends StepDefinition<unknown> {
+export type ReachedStep = Definition & {
   readonly name: string;
   /** The `id` that the step's `run`, `undo` and `confirm` functions receive. */
   readonly id: string;
-}
-
-/** Turns the error of a check into one that is not retried, because the same code would fail it again. */
-export function checkOrFatal<T>(check: () => T): T {
-  try {
-    return check();
-  } catch (cause) {
-    if (!KvorumError.is(cause)) throw cause;
-    throw Object.assign(new Fatal(cause.message, { cause }), { code: cause.code });
-  }
-}
+};
 
 export class Steps {
   readonly reachedSteps: ReachedStep[] = [];
   readonly #claim: Claim;
   readonly #run: Run;
-  readonly #taskId: string;
-  readonly #beforeStep: () => void;
+  readonly #host: StepHost;
   #handlerTx: TransactionScope | undefined;
   #runningStep: Promise<unknown> | undefined;
   #isClosed = false;
 
-  /** `taskId` is the `id` of the handler's context. `beforeStep` throws if no further step may run. */
-  constructor(claim: Claim, run: Run, taskId: string, beforeStep: () => void) {
-    this.#beforeStep = beforeStep;
-    this.#claim = claim;
+  constructor(host: StepHost, run: Run) {
+    this.#host = host;
+    this.#claim = host.claim;
     this.#run = run;
-    this.#taskId = taskId;
   }
 
-  /** Returns `ctx.step` for a call of the handler whose scope is `tx`. */
-  bind(tx: TransactionScope): <Result>(name: string, definition: StepDefinition<Result>) => Promise<Result> {
+  /** Returns the step functions for a call of the handler whose scope is `tx`. */
+  bind(tx: TransactionScope): StepFunctions {
     this.#handlerTx = tx;
-    return <Result>(name: string, definition: StepDefinition<Result>) => {
-      const result = this.#step(name, definition as StepDefinition<unknown>);
+    const call = (name: string, define: () => Definition): Promise<never> => {
+      const result = this.#step(name, define);
       // The task reports the failure, even if the handler does not await the step.
       result.catch(() => undefined);
-      return result as Promise<Result>;
+      return result as Promise<never>;
+    };
+    return {
+      step: (name, definition) => call(name, () => defineStep(definition as StepDefinition<unknown>)),
+      sleep: (name, duration) => call(name, () => defineSleep(duration)),
+      receive: (name, options) => call(name, () => defineReceive(options)),
+      children: (name, task, inputs, options) =>
+        call(name, () => defineChildren(task, inputs, options as ChildrenOptions<unknown, unknown>) as Definition),
     };
   }
 
@@ -86,36 +100,41 @@ export class Steps {
     await this.#runningStep?.catch(() => undefined);
   }
 
-  async #step(name: string, definition: StepDefinition<unknown>): Promise<unknown> {
+  async #step(name: string, define: () => Definition): Promise<unknown> {
     this.#run.throwIfAborted();
     if (this.#isClosed) throw new Fatal('step() was called after the handler had returned; await every step');
     try {
       const index = this.reachedSteps.length;
-      const step = this.#reachStep(name, definition);
+      const step = this.#reachStep(name, define);
       if (this.#resultAt(index) === undefined) {
         if (this.#claim.record.decision !== undefined) throw interruptedError('the task is being undone');
-        this.#beforeStep();
+        this.#host.beforeStep();
         // Set before `run` is called, so that a step inside it is rejected.
-        this.#runningStep = Promise.resolve().then(() => this.#execute(index, step));
+        this.#runningStep = Promise.resolve().then(() =>
+          step.kind === undefined ? this.#execute(index, step) : this.#wait(index, step),
+        );
         await this.#runningStep;
+        // An error would run the handler's `catch` and `finally` blocks, although the task goes on later.
+        if (this.#claim.isSuspended) return await new Promise(() => this.#run.abandon());
         this.#runningStep = undefined;
       }
       // Even the first run gets the stored result, so that every run sees the same value.
-      return schemalessFormat.decode(step.id, this.#resultAt(index) ?? noPayload);
+      return await step.decode(step.id, this.#resultAt(index) ?? noPayload);
     } catch (error) {
       this.#run.abort(error);
       throw error;
     }
   }
 
-  #reachStep(name: string, definition: StepDefinition<unknown>): ReachedStep {
+  #reachStep(name: string, define: () => Definition): ReachedStep {
     const index = this.reachedSteps.length;
     if (this.#runningStep !== undefined) {
       throw new Fatal('steps run one at a time: await each step before the next, and do not nest them');
     }
     if (index >= stepsMax) throw new Fatal(`a task may have ${stepsMax} steps; split the work into several tasks`);
     this.#checkHandlerTx();
-    const checked = checkOrFatal(() => checkStep(name, definition));
+    checkOrFatal(() => checkName(name, 'the name of a step'));
+    const checked = checkOrFatal(define);
     const { journal, record } = this.#claim;
     const recorded = journal.nameAt(index);
     if (recorded !== name && (recorded !== undefined || record.decision === 'confirm')) {
@@ -123,16 +142,32 @@ export class Steps {
       if (record.decision === 'undo' && this.coversJournal) throw interruptedError('the task is being undone');
       throw JournalMismatch.forStepNames(index, recorded, name);
     }
+    const { wait, state, isInherited } = journal.step(index) ?? {};
+    // A step that was undone without having begun has no kind in the journal.
+    if (wait?.kind !== checked.kind && (state === 'done' || (state === 'begun' && isInherited !== true))) {
+      throw JournalMismatch.forStepKinds(index, wait?.kind, checked.kind);
+    }
     const step = {
       ...checked,
       name,
-      id: stepId(this.#taskId, index, { name, round: journal.roundAt(index) }),
+      id: stepId(this.#host.taskId, index, { name, round: journal.roundAt(index) }),
     };
     this.reachedSteps.push(step);
     return step;
   }
 
-  async #execute(index: number, { name, id, run }: ReachedStep): Promise<void> {
+  async #wait(index: number, { name, execute }: ReachedStep & WaitDefinition): Promise<void> {
+    const { queue, claim, report } = this.#host;
+    const run = this.#run;
+    run.stopTimer();
+    // A worker of 0.2.0 would skip the wait.
+    await claim.ensureEnvelope();
+    run.throwIfAborted();
+    await execute({ queue, claim, run, index, name, report });
+    run.startTimer('the handler');
+  }
+
+  async #execute(index: number, { name, id, run }: ReachedStep & StepDefinition<unknown>): Promise<void> {
     const claim = this.#claim;
     this.#run.throwIfAborted();
     // The next worker must know that this step may have taken effect, to undo it or to repeat it under this id.
@@ -163,10 +198,10 @@ export class Steps {
   }
 }
 
-function checkStep(name: string, definition: StepDefinition<unknown>): StepDefinition<unknown> {
-  checkName(name, 'the name of a step');
+function defineStep(definition: StepDefinition<unknown>): Definition {
   const { run, undo, confirm } = checkOptions(definition, 'step', ['run', 'undo', 'confirm']);
   return {
+    decode: (id, result) => schemalessFormat.decode(id, result),
     run: checkFunction(run, 'run').bind(definition),
     undo: undo === undefined ? undefined : checkFunction(undo, 'undo').bind(definition),
     confirm: confirm === undefined ? undefined : checkFunction(confirm, 'confirm').bind(definition),

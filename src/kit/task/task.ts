@@ -13,6 +13,7 @@ import { Results } from './results.js';
 import { readSchedules, removeSchedule } from './schedule-records.js';
 import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './schedule-types.js';
 import { defineSchedule } from './schedules.js';
+import { prepareMessage, sendIn } from './send.js';
 import {
   checkCodeVersion,
   retryOptionNames,
@@ -23,7 +24,7 @@ import {
   type Queue,
   type RetrySettings,
 } from './settings.js';
-import { Starter } from './starter.js';
+import { Starter, startersByTask } from './starter.js';
 import type {
   DeadLetterChanges,
   DeadLetterOptions,
@@ -104,6 +105,7 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
     };
     this.#admin = new TaskAdmin(kv, prefix);
     this.#starter = new Starter(this.#queue);
+    startersByTask.set(this, this.#starter);
     this.#results = new Results(this.#queue);
   }
 
@@ -120,6 +122,7 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
         const isNew = await this.#starter.startIn(tx, prepared);
         return Object.assign(this.handle(prepared.id), { isNew });
       },
+      send: async (id, name, data, options) => sendIn(tx, this.#queue.layout, prepareMessage(id, name, data, options)),
     };
   }
 
@@ -143,6 +146,7 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
       inspect: (options) => this.#admin.inspect(id, options),
       input: () => this.#readInput(id),
       result: (options = {}) => this.#results.wait(id, options) as Promise<Result>,
+      send: (name, data, options) => this.#admin.send(id, name, data, options),
       cancel: () => this.#admin.cancel(id),
       retry: (options) => this.#admin.retry(id, options),
       reschedule: (at) => this.#admin.reschedule(id, at),

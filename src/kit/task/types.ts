@@ -1,6 +1,13 @@
 // The public types of tasks and sagas. In the examples, `emails` is a task whose input is `{ to: string }`.
 
-import type { CallOptions, Codec, CodecName, TransactionScope } from '../../client/index.js';
+import type {
+  CallOptions,
+  Codec,
+  CodecName,
+  SchemaValue,
+  StandardSchema,
+  TransactionScope,
+} from '../../client/index.js';
 import type { HandlerContext } from '../common/context.js';
 import type { ErrorDetails, ErrorRecord } from '../common/errors.js';
 import type { Running } from '../common/running.js';
@@ -64,7 +71,7 @@ export interface WorkOptions {
 
 /**
  * - `ready`: waits for a worker.
- * - `delayed`: waits for its `at`, or for its next attempt.
+ * - `delayed`: waits for its `at`, for its next attempt, or for what `waitingFor` names.
  * - `waiting`: waits for an earlier task with the same ordering key.
  * - `running`: a worker has claimed it.
  * - `stuck`: a saga that the workers' code or schemas do not fit, or whose `undo` or `confirm` keeps failing.
@@ -73,6 +80,25 @@ export interface WorkOptions {
  */
 export type TaskState =
   'ready' | 'delayed' | 'waiting' | 'running' | 'stuck' | 'dead' | 'succeeded' | 'cancelled' | 'discarded';
+
+/** The children of one step. Their ids are `idPrefix` followed by the index of their input. */
+export interface ChildTasks {
+  /** The prefix of their queue. */
+  readonly prefix: string;
+  readonly idPrefix: string;
+  readonly count: number;
+}
+
+/** A call of `ctx.sleep`, `ctx.receive` or `ctx.children`. Times are Unix milliseconds. */
+export interface TaskWait {
+  readonly kind: 'sleep' | 'receive' | 'children';
+  /** The name of the step. For `receive`, it is also the name of the message. */
+  readonly name: string;
+  readonly sinceMs: number;
+  /** When the sleep ends, or the `receive` times out. */
+  readonly untilMs?: number | undefined;
+  readonly children?: ChildTasks | undefined;
+}
 
 /** The state of one task. Times are Unix milliseconds. */
 export interface TaskStatus {
@@ -85,6 +111,8 @@ export interface TaskStatus {
   readonly createdMs: number;
   /** When a delayed or stuck task runs next. */
   readonly dueMs?: number | undefined;
+  /** The step in which a delayed task is suspended. */
+  readonly waitingFor?: TaskWait | undefined;
   readonly endedMs?: number | undefined;
   /** The id of the worker that runs it. */
   readonly worker?: string | undefined;
@@ -121,6 +149,14 @@ export interface StepReport {
   readonly id: string;
   /** `begun`: its `run` has not succeeded, but may have taken effect. */
   readonly state: 'begun' | 'done' | 'confirmed' | 'undone';
+  /** When it first began, in Unix milliseconds. Workers of 0.2.0 record no times. */
+  readonly startedMs?: number | undefined;
+  /** When its result was recorded. */
+  readonly endedMs?: number | undefined;
+  /** When it was confirmed or undone. */
+  readonly settledMs?: number | undefined;
+  /** Present for a step that waits. A `receive` that is done and has no `result` has timed out. */
+  readonly wait?: TaskWait | undefined;
   /** What `run` returned, cut to 1,000 characters. Absent for `undefined`, and once the step is undone. */
   readonly result?: ValuePreview | undefined;
 }
@@ -194,6 +230,12 @@ export interface DeadLetterChanges {
   readonly next: string | undefined;
 }
 
+/** The options of `send`. */
+export interface SendOptions {
+  /** A second message with this id is ignored until the task ends. Give one if you retry `send`. */
+  readonly id?: string | undefined;
+}
+
 /** One task, from any process. Methods fail as `txn` does. */
 export interface Handle<Result = unknown, Value = unknown> {
   readonly id: string;
@@ -211,6 +253,13 @@ export interface Handle<Result = unknown, Value = unknown> {
    * with a `TaskError` if the task is dead, cancelled or discarded. There is no default `timeoutMs`.
    */
   result(options?: CallOptions): Promise<Result>;
+  /**
+   * Stores a message for the task's `ctx.receive(name)`, even if the task has not reached that yet. `data` is a
+   * value of up to 512 KiB that JSON or MessagePack can hold; `undefined` arrives as `null`. Returns false if the
+   * message's `id` is known. Fails with CONFLICT if the task is unknown, dead, has ended, or is confirming or
+   * undoing; and with TOO_LARGE if 1,000 messages wait or 3,000 were sent to it.
+   */
+  send(name: string, data?: unknown, options?: SendOptions): Promise<boolean>;
   /**
    * Cancels the task. True means that it will not succeed; a saga is undone first. Returns false if it is
    * unknown, has ended otherwise, or is a saga that has begun to confirm.
@@ -262,6 +311,34 @@ export interface StepDefinition<Result> {
   readonly confirm?: ((context: ConfirmContext<Result>) => unknown) | undefined;
 }
 
+/** The options of `ctx.receive`. */
+export interface ReceiveOptions<Schema extends StandardSchema = StandardSchema> {
+  /** A message that it rejects is dropped and reported as an error, and the task goes on waiting. */
+  readonly schema?: Schema | undefined;
+  /** How long to wait, from 0 to 100 years. It is required, because a restore can lose a message. */
+  readonly timeoutMs: number;
+}
+
+/**
+ * How a child has ended. `missing` means that its record was deleted before the parent saw its end. The message of
+ * `error` has at most 200 characters.
+ */
+export type ChildOutcome<Result> =
+  | { readonly id: string; readonly state: 'succeeded'; readonly result: Result }
+  | {
+      readonly id: string;
+      readonly state: 'dead' | 'cancelled' | 'discarded' | 'missing';
+      readonly error?: ErrorRecord | undefined;
+    };
+
+/** The options of `ctx.children`. */
+export interface ChildrenOptions<Input, Result> {
+  /** Returns the ordering key of a child. In the parent's queue, it must not be the parent's key. */
+  readonly key?: ((input: Input, index: number) => string | undefined) | undefined;
+  /** Compensates for the children if the parent fails or is cancelled. It runs after all of them have ended. */
+  readonly undo?: ((context: UndoContext<ChildOutcome<Result>[]>) => unknown) | undefined;
+}
+
 /** The second argument of a task's handler. Its `id` is the task's prefix followed by the task's id. */
 export interface TaskContext extends HandlerContext {
   /** The `code` of the worker that first ran this task. Branch on it to change the steps of new tasks only. */
@@ -271,6 +348,27 @@ export interface TaskContext extends HandlerContext {
    * before the next; a task may have 1,000. A handler with steps may use `tx` only inside them.
    */
   readonly step: <Result>(name: string, definition: StepDefinition<Result>) => Promise<Result>;
+  /**
+   * A step that waits for some milliseconds, up to 100 years, or until a date. Like `receive` and `children`, it
+   * suspends the task: this call of the handler never continues, and a later one replays the steps up to here.
+   */
+  readonly sleep: (name: string, duration: number | Date) => Promise<void>;
+  /** A step that returns the oldest message that was sent under `name`, or `undefined` after `timeoutMs`. */
+  readonly receive: <Schema extends StandardSchema = StandardSchema>(
+    name: string,
+    options: ReceiveOptions<Schema>,
+  ) => Promise<SchemaValue<Schema> | undefined>;
+  /**
+   * A step that starts one task for each input, in a queue of the same cluster, and returns their outcomes in that
+   * order once all have ended or died. It takes up to 500 inputs of 1 MiB in all; the outcomes may have 512 KiB in
+   * all. Cancelling the parent cancels the children.
+   */
+  readonly children: <Input, Result, Value, Output>(
+    name: string,
+    task: Task<Input, Result, Value, Output>,
+    inputs: readonly NoInfer<Input>[],
+    options?: ChildrenOptions<NoInfer<Input>, NoInfer<Result>>,
+  ) => Promise<ChildOutcome<Result>[]>;
 }
 
 /** What `work` runs for each task. */
@@ -305,6 +403,8 @@ export interface TaskList extends AsyncIterable<TaskStatus> {
 export interface TaskScope<Input, Result, Value = unknown> {
   /** Like `Task.start`, but the task exists only if the transaction commits. */
   start(input: Input, options?: StartOptions): Promise<StartedHandle<Result, Value>>;
+  /** Like `Handle.send` for the task `id`, but the message exists only if the transaction commits. */
+  send(id: string, name: string, data?: unknown, options?: SendOptions): Promise<boolean>;
 }
 
 /**

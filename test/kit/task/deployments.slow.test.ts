@@ -225,7 +225,7 @@ describe('a saga in progress', () => {
 
   test.each([
     ['format', '\0kv\xff{"format":2}\n"x"', 'run'],
-    ['kind of journal entry', '"x"', 'sleep'],
+    ['kind of journal entry', '"x"', 'race'],
   ])('of a later %s is left as it is, even if it is cancelled', async (_, payload, kind) => {
     await using f = await setUp({ attempts: 1 });
     const layout = new Layout('jobs/');

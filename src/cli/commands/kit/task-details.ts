@@ -3,7 +3,7 @@
 
 import { escapeControls } from '../../../base/escapes.js';
 import type { ErrorDetails } from '../../../kit/common/errors.js';
-import type { TaskDetails, ValuePreview } from '../../../kit/task/types.js';
+import type { TaskDetails, TaskWait, ValuePreview } from '../../../kit/task/types.js';
 import { formatError, formatTime } from './shared.js';
 
 type Field = readonly [label: string, value: string | number | undefined];
@@ -21,6 +21,7 @@ export function formatTaskDetails(task: TaskDetails): string[] {
     ['code', task.code],
     ['created', time(task.createdMs)],
     ['due', time(task.dueMs)],
+    ['waits for', formatWait(task.waitingFor)],
     ['ended', time(task.endedMs)],
     ['worker', task.worker],
     ['decision', task.decision],
@@ -38,6 +39,14 @@ export function formatTaskDetails(task: TaskDetails): string[] {
   return fields.flatMap(([label, value]) =>
     value === undefined ? [] : [`${label.padEnd(labelWidth)} ${escapeControls(String(value))}`],
   );
+}
+
+function formatWait(wait: TaskWait | undefined): string | undefined {
+  if (wait === undefined) return undefined;
+  const { kind, name, children } = wait;
+  if (children === undefined) return `${kind === 'sleep' ? 'the end of the sleep' : 'a message'} ${name}`;
+  const { count, prefix, idPrefix } = children;
+  return `the children of ${name}: ${idPrefix}0 to ${idPrefix}${count - 1} below ${prefix}`;
 }
 
 function formatValue(value: ValuePreview | undefined): string | undefined {

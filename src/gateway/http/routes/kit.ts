@@ -59,6 +59,20 @@ const followerSchema = component(
   }),
 );
 
+const waitSchema = component(
+  'TaskWait',
+  z.object({
+    kind: z.enum(['sleep', 'receive', 'children']),
+    name: z.string().describe('The name of the step, and for receive also of the message.'),
+    sinceMs: countSchema,
+    untilMs: countSchema.optional(),
+    children: z
+      .object({ prefix: z.string(), idPrefix: z.string(), count: countSchema })
+      .optional()
+      .describe('The id of a child is idPrefix followed by its index.'),
+  }),
+);
+
 const taskSchema = component(
   'Task',
   z.object({
@@ -68,6 +82,7 @@ const taskSchema = component(
     createdMs: countSchema,
     key: z.string().optional().describe('The ordering key.'),
     dueMs: countSchema.optional(),
+    waitingFor: waitSchema.optional(),
     endedMs: countSchema.optional(),
     worker: z.string().optional(),
     decision: z.enum(['confirm', 'undo']).optional(),
@@ -92,6 +107,10 @@ const stepReport = z.object({
   name: z.string(),
   id: z.string(),
   state: z.enum(['begun', 'done', 'confirmed', 'undone']),
+  startedMs: countSchema.optional(),
+  endedMs: countSchema.optional(),
+  settledMs: countSchema.optional().describe('When it was confirmed or undone.'),
+  wait: waitSchema.optional(),
   result: taskValueSchema.optional(),
 });
 const taskDetails = component(

@@ -1,0 +1,83 @@
+// Builds the steps with which a child's last commit stores its outcome in the parent's mailbox. The last child to
+// end also makes the parent ready. This file has no Node imports.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Kvorum, Step } from '../../client/index.js';
+import { summarizeError, type ErrorRecord } from '../common/errors.js';
+import { parseRecord } from '../common/json-record.js';
+import type { ParentLink } from './envelope.js';
+import { Layout } from './layout.js';
+import { Mailbox } from './mailbox.js';
+import { toReady, type KeyRelease } from './moves.js';
+import { encodeStored, type StoredOutcome, type StoredRecord, type Ticket } from './records.js';
+
+/** The value of c/wake. Each suspension rewrites it, so that a child need not read its parent's record. */
+export interface WakePlan {
+  /** Names the children that the parent waits for. */
+  readonly idPrefix: string;
+  readonly key: string;
+  /** The value of that key. */
+  readonly ticket: string;
+}
+
+/** The errors of 500 children must fit into the result of one step. */
+const errorCharactersMax = 200;
+
+export const noReport: KeyRelease = { compare: [], success: [], expectedState: '' };
+
+export function buildOutcome(state: StoredOutcome['state'], error: ErrorRecord | undefined): StoredOutcome {
+  const message = error?.message.slice(0, errorCharactersMax).replace(/\p{Surrogate}$/u, '') ?? '';
+  return { state, error: error && summarizeError({ ...error, message }) };
+}
+
+/** Stores a child's outcome, unless it has one: a child that died may be retried and end again. */
+export function buildReportStep(
+  mailbox: Mailbox,
+  childId: string,
+  { header, payload }: StoredRecord<StoredOutcome>,
+  ifStored: readonly Step[],
+): Step {
+  const key = mailbox.outcome(childId);
+  return {
+    transaction: {
+      compare: [{ key, exists: false }],
+      success: [
+        { put: key, value: encodeStored(header, payload) },
+        { increment: mailbox.openChildren, by: -1 },
+        ...ifStored,
+      ],
+    },
+  };
+}
+
+/** The compare fails if the parent has suspended again, or has stopped waiting, since the read. */
+export async function planReport(
+  kv: Pick<Kvorum, 'get'>,
+  parent: ParentLink,
+  childId: string,
+  outcome: StoredRecord<StoredOutcome>,
+): Promise<KeyRelease> {
+  const layout = new Layout(parent.prefix);
+  const mailbox = new Mailbox(layout, parent.id, parent.createdMs);
+  const entry = await kv.get(mailbox.wake).catch((error: unknown) => {
+    // The child can still end, and the parent finds that out at its next check.
+    if (KvorumError.is(error, 'DENIED')) return undefined;
+    throw error;
+  });
+  if (entry === undefined) return noReport;
+  const required = { idPrefix: 'string', key: 'string', ticket: 'string' } as const;
+  const { idPrefix, key, ticket } = parseRecord<WakePlan>(entry, 'the state of a waiting task', required);
+  if (!childId.startsWith(idPrefix)) return noReport;
+  const wake = {
+    compare: [
+      { key: mailbox.openChildren, value: '1' },
+      { key, value: ticket },
+    ],
+    success: [{ delete: key }, toReady(layout, JSON.parse(ticket) as Ticket)],
+  };
+  return {
+    compare: [{ key: mailbox.wake, modRevision: entry.modRevision }],
+    success: [buildReportStep(mailbox, childId, outcome, [{ transaction: wake }])],
+    expectedState: `${entry.modRevision}`,
+  };
+}

@@ -1,0 +1,220 @@
+// Implements `ctx.children`: starts child tasks, suspends the parent until each has an outcome, and cancels the open
+// ones before the parent is undone. `child-report.ts` has the children's side.
+
+import { toBytes } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type { Step } from '../../client/index.js';
+import { describeArgument, invalid } from '../../client/internal.js';
+import { checkFunction, checkOptions } from '../common/arguments.js';
+import { fingerprint } from '../common/ids.js';
+import { kitLimits } from '../common/limits.js';
+import { schemalessFormat } from '../common/values.js';
+import { TaskAdmin } from './admin.js';
+import { buildOutcome, buildReportStep, type WakePlan } from './child-report.js';
+import type { Claim } from './claim.js';
+import { taskFormat, wrap } from './envelope.js';
+import { checkOrFatal, JournalMismatch } from './errors.js';
+import { Layout, timedKey } from './layout.js';
+import { parseCounter } from './mailbox.js';
+import { encodeTicket, noPayload, parseOutcome, parseRecord, type StoredOutcome } from './records.js';
+import type { Queue } from './settings.js';
+import { startersByTask, type NewTask, type Starter } from './starter.js';
+import type { ChildrenOptions, ChildTasks, TaskWait } from './types.js';
+import type { StepSite, WaitDefinition } from './waits.js';
+
+const childrenMax = 500;
+/** Leaves space in the transaction for the parent's record, and the keys and envelopes of the children. */
+const inputBytesMax = 1_024 * 1_024;
+/**
+ * A tool of 0.2.0 can end a child without notifying the parent. This is below the shortest `keepMs`, so that the
+ * parent still finds the child's record.
+ */
+const recheckIntervalMs = 300_000;
+const concurrency = 32;
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+type Parent = Pick<StepSite, 'queue' | 'claim' | 'index'>;
+type ChildWait = TaskWait & { readonly children: ChildTasks };
+type Options = ChildrenOptions<unknown, unknown>;
+
+/** An element of the step's result. An encoded result is kept as text if it is text, so that tools can show it. */
+interface RecordedOutcome extends StoredOutcome {
+  readonly id: string;
+  readonly result?: string | Uint8Array | undefined;
+}
+
+export function defineChildren(
+  task: object,
+  inputs: unknown,
+  options: Options = {},
+): WaitDefinition & Pick<Options, 'undo'> {
+  const starter = startersByTask.get(task);
+  if (starter === undefined) throw invalid(`children takes a queue from task(), not ${describeArgument(task)}`);
+  if (!Array.isArray(inputs)) throw invalid(`children takes an array of inputs, not ${describeArgument(inputs)}`);
+  if (inputs.length > childrenMax) {
+    const message = `children was given ${inputs.length} inputs, but the limit is ${childrenMax}; use several steps`;
+    throw new KvorumError('TOO_LARGE', message);
+  }
+  const { key, undo } = checkOptions(options, 'children', ['key', 'undo']);
+  if (key !== undefined) checkFunction(key, 'key');
+  return {
+    kind: 'children',
+    undo: undo === undefined ? undefined : checkFunction(undo, 'undo'),
+    decode: (id, result) => decodeOutcomes(starter.queue, id, result),
+    async execute(site) {
+      const wait = site.claim.journal.openWait(site.index);
+      if (wait?.children === undefined) return startChildren(site, starter, inputs, key);
+      if (await collectOutcomes(site, { ...wait, children: wait.children }, () => Promise.resolve())) return;
+      const message = `the outcomes of the children exceed the limit of ${kitLimits.valueBytesMax} bytes; store large results under their own keys and return those keys`;
+      throw new KvorumError('TOO_LARGE', message);
+    },
+  };
+}
+
+/** Cancels the children that a task is waiting for. It suspends the task unless all of them have ended. */
+export async function cancelChildren(queue: Queue, claim: Claim): Promise<void> {
+  const index = claim.journal.all().findIndex((_, at) => claim.journal.openWait(at)?.children !== undefined);
+  const wait = claim.journal.openWait(index);
+  if (wait?.children === undefined) return;
+  const admin = new TaskAdmin(queue.kv, wait.children.prefix);
+  const cancel = (ids: readonly string[]): Promise<void> => inGroups(ids, (id) => admin.cancel(id));
+  await collectOutcomes({ queue, claim, index }, { ...wait, children: wait.children }, cancel);
+}
+
+async function startChildren(site: StepSite, starter: Starter, inputs: unknown[], key: Options['key']): Promise<void> {
+  const { queue, claim, index, name } = site;
+  const { prefix } = starter.queue.layout;
+  const { createdMs, round = 0 } = claim.record;
+  const parent = { prefix: queue.layout.prefix, id: claim.ticket.id, createdMs };
+  // The journal lets each step of a round start its children once, so these ids are free.
+  const children = { prefix, idPrefix: `${fingerprint([parent, round, index])}.`, count: inputs.length };
+  const tasks = checkOrFatal(() => {
+    const prepared = inputs.map((input, at) =>
+      starter.prepare(input, { id: children.idPrefix + at, key: key?.(input, at) }),
+    );
+    checkChildren(prepared, prefix === parent.prefix ? claim.ticket.key : undefined);
+    return prepared;
+  });
+  const wrapped = tasks.map((task) => {
+    const record = { header: { hash: task.hash, createdMs }, payload: task.input };
+    return { ...task, input: wrap(record, { format: taskFormat, parent }) };
+  });
+  const starts = await claim.retrying(() => starter.planStarts(wrapped));
+  const wait = { kind: 'children', name, sinceMs: queue.clusterClock.wallMs(), children } as const;
+  site.run.throwIfAborted();
+  if (tasks.length === 0) await claim.append({ kind: 'run', step: index, name, wait }, encodeOutcomes([]));
+  else await suspend(site, wait, [...starts, { put: claim.mailbox.openChildren, value: `${tasks.length}` }]);
+}
+
+function checkChildren(tasks: readonly NewTask[], parentKey: string | undefined): void {
+  if (parentKey !== undefined && tasks.some(({ key }) => key === parentKey)) {
+    throw invalid(
+      `a child in its parent's queue cannot have the parent's key ${JSON.stringify(parentKey)}, because each would wait for the other`,
+    );
+  }
+  const bytes = tasks.reduce((sum, { input }) => sum + input.length, 0);
+  if (bytes <= inputBytesMax) return;
+  const message = `the inputs of the children have ${bytes} bytes, but the limit is ${inputBytesMax}; use several steps`;
+  throw new KvorumError('TOO_LARGE', message);
+}
+
+/** `starts` is given by the first suspension of a step. Returns false if the last child has ended meanwhile. */
+function suspend({ queue, claim, index }: Parent, wait: ChildWait, starts?: readonly Step[]): Promise<boolean> {
+  const { mailbox, ticket } = claim;
+  const dueMs = queue.clusterClock.wallMs() + recheckIntervalMs;
+  const plan: WakePlan = {
+    idPrefix: wait.children.idPrefix,
+    key: timedKey(queue.layout.delayed, dueMs, ticket.id),
+    ticket: encodeTicket(claim.suspendedTicket),
+  };
+  const compare = starts === undefined ? [{ key: mailbox.openChildren, value: { '!=': '0' } }] : [];
+  const success = [...(starts ?? []), { put: mailbox.wake, value: JSON.stringify(plan) }];
+  return claim.suspend({ step: index, wait, dueMs, compare, success });
+}
+
+/**
+ * Records the outcomes as the step's result, or calls `onOpen` with the children that have none and suspends the
+ * task. Returns false if the outcomes are too large, in which case the step stays unfinished.
+ */
+async function collectOutcomes(
+  parent: Parent,
+  wait: ChildWait,
+  onOpen: (ids: readonly string[]) => Promise<void>,
+): Promise<boolean> {
+  const { queue, claim, index } = parent;
+  const { mailbox } = claim;
+  const ids = Array.from({ length: wait.children.count }, (_, at) => wait.children.idPrefix + at);
+  if (parseCounter(await claim.retrying(() => queue.kv.get(mailbox.openChildren))) > 0) {
+    const stored = await claim.retrying(() => queue.kv.range({ prefix: mailbox.outcomes, keysOnly: true }).all());
+    const keys = new Set(stored.map(({ keyText }) => keyText));
+    const open = ids.filter((id) => !keys.has(mailbox.outcome(id)));
+    await onOpen(open);
+    await inGroups(open, (id) => reportIfEnded(parent, new Layout(wait.children.prefix), id));
+    await claim.retrying(() => queue.clusterClock.sync());
+    if (await suspend(parent, wait)) return true;
+  }
+  const result = await claim.retrying(() => readOutcomes(parent, wait.children.idPrefix, ids));
+  const cleanUp = { compare: [], success: [{ delete: { prefix: mailbox.children } }] };
+  if (result === undefined) return false;
+  return claim.append({ kind: 'run', step: index, name: wait.name }, result, undefined, cleanUp);
+}
+
+/** Stores the outcome of a child that has ended, or is gone, without reporting. */
+async function reportIfEnded({ queue, claim }: Parent, layout: Layout, id: string): Promise<void> {
+  const entry = await claim.retrying(() => queue.kv.get(layout.recordPrefix + id));
+  const record = entry && parseRecord(entry);
+  const state = record === undefined ? 'missing' : record.header.outcome;
+  if (state === undefined) return;
+  const payload = (state === 'succeeded' ? record?.payload : undefined) ?? noPayload;
+  const outcome = { header: buildOutcome(state, record?.header.error), payload };
+  await claim.write({ compare: [], success: [buildReportStep(claim.mailbox, id, outcome, [])] });
+}
+
+/** Returns the result of the step, or `undefined` if it would be too large. */
+async function readOutcomes(
+  { queue, claim }: Parent,
+  idPrefix: string,
+  ids: readonly string[],
+): Promise<Uint8Array | undefined> {
+  const outcomes = new Map<string, Omit<RecordedOutcome, 'id'>>();
+  let bytes = 0;
+  for await (const entry of queue.kv.range({ prefix: claim.mailbox.outcome(idPrefix) })) {
+    if ((bytes += entry.value.length) > kitLimits.valueBytesMax) return undefined;
+    const { header, payload } = parseOutcome(entry);
+    outcomes.set(entry.keyText, { ...header, ...(payload.length > 0 && { result: toTextIfValid(payload) }) });
+  }
+  try {
+    return encodeOutcomes(ids.map((id) => ({ id, state: 'missing', ...outcomes.get(claim.mailbox.outcome(id)) })));
+  } catch (error) {
+    if (KvorumError.is(error, 'TOO_LARGE')) return undefined;
+    throw error;
+  }
+}
+
+function toTextIfValid(bytes: Uint8Array): string | Uint8Array {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return bytes;
+  }
+}
+
+function encodeOutcomes(outcomes: readonly RecordedOutcome[]): Uint8Array {
+  return schemalessFormat.encode('children', 'the outcomes', outcomes);
+}
+
+function decodeOutcomes({ layout, output }: Queue, stepId: string, recorded: Uint8Array): unknown[] {
+  try {
+    return (schemalessFormat.decode(stepId, recorded) as RecordedOutcome[]).map(({ result = noPayload, ...outcome }) =>
+      outcome.state === 'succeeded'
+        ? { ...outcome, result: output.decode(layout.prefix + outcome.id, toBytes(result)) }
+        : outcome,
+    );
+  } catch (error) {
+    throw JournalMismatch.causedBy(error);
+  }
+}
+
+async function inGroups(ids: readonly string[], action: (id: string) => Promise<unknown>): Promise<void> {
+  for (let at = 0; at < ids.length; at += concurrency) await Promise.all(ids.slice(at, at + concurrency).map(action));
+}

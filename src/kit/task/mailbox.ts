@@ -1,0 +1,74 @@
+// The mailbox of a task, which holds the messages that were sent to it and the outcomes of its children. This file
+// has no Node imports. Its keys, below m/<id>\0<creation time>/:
+//
+//   sent, taken          how many messages were stored and removed
+//   q/<name>\0<stamp>    a message
+//   i/<message id>       the id of a message that was stored
+//   c/open               how many children of the current step have no outcome
+//   c/wake               the parent's key in at/, and its ticket
+//   c/o/<child id>       the outcome of a child
+
+import type { Entry, Kvorum } from '../../client/index.js';
+import { readPages } from '../common/pages.js';
+import { prefixRangeEnd, type Layout } from './layout.js';
+import { parseRecord } from './records.js';
+
+export class Mailbox {
+  readonly prefix: string;
+  readonly sent: string;
+  readonly taken: string;
+  readonly children: string;
+  readonly openChildren: string;
+  readonly wake: string;
+  readonly outcomes: string;
+
+  /** The creation time separates tasks that have had the same id. */
+  constructor(layout: Layout, id: string, createdMs: number) {
+    this.prefix = `${layout.mailboxes}${id}\0${createdMs}/`;
+    this.sent = `${this.prefix}sent`;
+    this.taken = `${this.prefix}taken`;
+    this.children = `${this.prefix}c/`;
+    this.openChildren = `${this.children}open`;
+    this.wake = `${this.children}wake`;
+    this.outcomes = `${this.children}o/`;
+  }
+
+  messages(name: string): string {
+    return `${this.prefix}q/${name}\0`;
+  }
+
+  messageId(id: string): string {
+    return `${this.prefix}i/${id}`;
+  }
+
+  outcome(childId: string): string {
+    return this.outcomes + childId;
+  }
+}
+
+export function parseCounter(entry: Entry | undefined): number {
+  return Number(entry?.text() ?? 0);
+}
+
+/**
+ * Deletes the mailboxes of tasks that have ended or are gone. They are left by a task that was sent messages but
+ * never waited, and by 0.2.0.
+ */
+export async function sweepMailboxes(kv: Kvorum, layout: Layout, signal: AbortSignal): Promise<void> {
+  const range = { start: layout.mailboxes, end: prefixRangeEnd(layout.mailboxes), keysOnly: true, limit: 64, signal };
+  const sweep = async (owner: string): Promise<void> => {
+    const [id = '', createdMs] = owner.split('\0');
+    const key = layout.recordPrefix + id;
+    const entry = await kv.get(key);
+    const record = entry && parseRecord(entry).header;
+    if (record?.createdMs === Number(createdMs) && (record.outcome ?? 'dead') === 'dead') return;
+    await kv.txn({
+      compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
+      success: [{ delete: { prefix: new Mailbox(layout, id, Number(createdMs)).prefix } }],
+    });
+  };
+  for await (const page of readPages(kv, range)) {
+    const owners = page.flatMap(({ keyText }) => /^[^\0]+\0\d+/.exec(keyText.slice(layout.mailboxes.length)) ?? []);
+    await Promise.all([...new Set(owners)].map(sweep));
+  }
+}

@@ -1,0 +1,170 @@
+// Sends a message to a task, alone or in a caller's transaction. One commit stores the message and, if the task
+// waits for it, makes the task ready.
+//
+// No wake-up is lost, because a send and a suspension each write a key that the other compares: the suspension
+// rewrites the record, and the send raises the mailbox's counter.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Entry, Kvorum, Step, TransactionScope } from '../../client/index.js';
+import { checkName, checkOptions } from '../common/arguments.js';
+import { retryUntilKnown } from '../common/commit.js';
+import { newId } from '../common/ids.js';
+import { schemalessFormat } from '../common/values.js';
+import { timedKey, type Layout } from './layout.js';
+import { Mailbox, parseCounter } from './mailbox.js';
+import { toReady } from './moves.js';
+import { parseRecord, parseTicket, type TaskRecord } from './records.js';
+import type { SendOptions } from './types.js';
+
+const unreadMessagesMax = 1_000;
+/** Message ids are kept until the task ends, and its last commit must be able to delete them all. */
+const lifetimeMessagesMax = 3_000;
+const conflictRetriesMax = 100;
+
+export interface Message {
+  readonly taskId: string;
+  readonly name: string;
+  readonly data: Uint8Array;
+  readonly id: string | undefined;
+}
+
+type Reader = (keys: string[]) => Promise<(Entry | undefined)[]>;
+
+/** What a send has read. */
+interface Delivery {
+  readonly mailbox: Mailbox;
+  readonly record: Entry;
+  readonly sent: Entry | undefined;
+  /** How many more messages fit. */
+  readonly freeCount: number;
+  /** The task's key in at/, if it waits for this message. */
+  readonly suspended: Entry | undefined;
+}
+
+/** The last send of each transaction. The next one must read what it has written. */
+const lastSendInScope = new WeakMap<TransactionScope, Promise<unknown>>();
+
+/** Validates the arguments of `send`. */
+export function prepareMessage(taskId: string, name: string, data: unknown, options: SendOptions = {}): Message {
+  const { id } = checkOptions(options, 'send', ['id']);
+  return {
+    taskId: checkName(taskId, 'id'),
+    name: checkName(name, 'the name of a message'),
+    // `receive` returns `undefined` for a timeout.
+    data: schemalessFormat.encode('send', name, data ?? null),
+    id: id === undefined ? undefined : checkName(id, 'the id of a message'),
+  };
+}
+
+/** Returns false if a message with this id was stored before. */
+export async function send(
+  kv: Pick<Kvorum, 'txn' | 'getMany' | 'clock'>,
+  layout: Layout,
+  given: Message,
+): Promise<boolean> {
+  // The id makes it safe to repeat the commit.
+  const message = { ...given, id: given.id ?? newId(kv) };
+  let isUncertain = false;
+  for (let races = 0; races < conflictRetriesMax; races++) {
+    const delivery = await readDelivery((keys) => kv.getMany(keys), layout, message, isUncertain);
+    if (delivery === undefined) return isUncertain;
+    const { mailbox, record, sent, freeCount, suspended } = delivery;
+    const compare = [
+      { key: record.keyText, modRevision: record.modRevision },
+      { key: mailbox.messageId(message.id), exists: false },
+      // Each send adds one version, so concurrent senders conflict only when the mailbox is about to be full.
+      { key: mailbox.sent, version: { '<': (sent?.version ?? 0) + freeCount } },
+    ];
+    const success: Step[] = [
+      { putStamped: mailbox.messages(message.name), value: message.data },
+      { put: mailbox.messageId(message.id), value: '' },
+      { increment: mailbox.sent },
+      ...(suspended === undefined ? [] : [buildWakeStep(layout, suspended)]),
+    ];
+    const { response, isRepeat } = await retryUntilKnown(kv, () => kv.txn({ compare, success }));
+    if (response.succeeded) return true;
+    isUncertain ||= isRepeat;
+  }
+  const text = `task ${layout.prefix}${message.taskId} changed state ${conflictRetriesMax} times during the call; retry the call`;
+  throw new KvorumError('CONFLICT', text);
+}
+
+/** Like `send`. The transaction compares every key that it reads. */
+export function sendIn(tx: TransactionScope, layout: Layout, message: Message): Promise<boolean> {
+  const write = async (): Promise<boolean> => {
+    const delivery = await readDelivery((keys) => Promise.all(keys.map((key) => tx.get(key))), layout, message, false);
+    if (delivery === undefined) return false;
+    const { mailbox, sent, suspended } = delivery;
+    tx.putStamped(mailbox.messages(message.name), message.data);
+    if (message.id !== undefined) tx.put(mailbox.messageId(message.id), '');
+    tx.put(mailbox.sent, `${parseCounter(sent) + 1}`);
+    if (suspended === undefined) return true;
+    const ready = toReady(layout, parseTicket(suspended));
+    tx.delete(suspended.keyText);
+    tx.putStamped(ready.putStamped, ready.value);
+    return true;
+  };
+  const written = lastSendInScope.get(tx)?.then(write) ?? write();
+  lastSendInScope.set(
+    tx,
+    written.catch(() => undefined),
+  );
+  return written;
+}
+
+/** A timer or another message may have made the task ready meanwhile. */
+function buildWakeStep(layout: Layout, suspended: Entry): Step {
+  const { keyText: key, modRevision } = suspended;
+  const success = [{ delete: key }, toReady(layout, parseTicket(suspended))];
+  return { transaction: { compare: [{ key, modRevision }], success } };
+}
+
+/** Returns `undefined` if the message's id is known. Throws if the task cannot take the message. */
+async function readDelivery(
+  read: Reader,
+  layout: Layout,
+  { taskId, name, id }: Message,
+  isUncertain: boolean,
+): Promise<Delivery | undefined> {
+  const [record] = await read([layout.recordPrefix + taskId]);
+  if (record === undefined) throw refusalError(layout, taskId, undefined, isUncertain);
+  const { header } = parseRecord(record);
+  const mailbox = new Mailbox(layout, taskId, header.createdMs);
+  const { waitingFor, dueMs = 0 } = header;
+  const isAwaited = waitingFor?.kind === 'receive' && waitingFor.name === name;
+  const [sent, taken, known, suspended] = await read([
+    mailbox.sent,
+    mailbox.taken,
+    mailbox.messageId(id ?? ''),
+    ...(isAwaited ? [timedKey(layout.delayed, dueMs, taskId)] : []),
+  ]);
+  if (known !== undefined) return undefined;
+  if ((header.outcome ?? header.decision) !== undefined) throw refusalError(layout, taskId, header, isUncertain);
+  const sentCount = parseCounter(sent);
+  const freeCount = Math.min(unreadMessagesMax - sentCount + parseCounter(taken), lifetimeMessagesMax - sentCount);
+  if (freeCount > 0) return { mailbox, record, sent, freeCount, suspended };
+  const cause =
+    sentCount < lifetimeMessagesMax
+      ? `${unreadMessagesMax} messages wait, which is the limit; send again once it has received some`
+      : `it was sent ${lifetimeMessagesMax} messages, which is the limit for one task; split the work into several tasks`;
+  throw new KvorumError('TOO_LARGE', `the mailbox of task ${layout.prefix}${taskId} is full: ${cause}`, {
+    details: { id: taskId },
+  });
+}
+
+/** `isUncertain`: an earlier attempt of this call may have been applied, and the task's end has deleted its id. */
+function refusalError(layout: Layout, id: string, record: TaskRecord | undefined, isUncertain: boolean): KvorumError {
+  const state = record === undefined ? 'unknown' : (record.outcome ?? 'ending');
+  const cause = {
+    unknown: 'it was never started, or was deleted after keepMs',
+    ending: 'it is confirming or undoing its steps',
+    dead: 'it is a dead letter; retry it first',
+    succeeded: 'it has succeeded',
+    cancelled: 'it was cancelled',
+    discarded: 'it was discarded',
+  }[state];
+  return new KvorumError('CONFLICT', `task ${layout.prefix}${id} takes no messages: ${cause}`, {
+    details: { id, state },
+    outcome: isUncertain ? 'unknown' : 'none',
+  });
+}

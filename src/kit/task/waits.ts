@@ -1,0 +1,145 @@
+// Implements `ctx.sleep` and `ctx.receive`. Each checks its condition, and either records its result like any step
+// or suspends the task. Being woken proves nothing: the handler is replayed, and the condition is checked again.
+
+import type { StandardSchema } from '../../client/index.js';
+import { describeArgument, invalid } from '../../client/internal.js';
+import { pause } from '../common/backoff.js';
+import { checkInteger, checkOptions } from '../common/arguments.js';
+import { toErrorRecord } from '../common/errors.js';
+import { schemalessFormat } from '../common/values.js';
+import type { Claim } from './claim.js';
+import { JournalMismatch } from './errors.js';
+import { noPayload, type Failure } from './records.js';
+import type { Run } from './run.js';
+import { checkTime, type Queue } from './settings.js';
+import type { ReceiveOptions, TaskWait } from './types.js';
+
+const waitMsMax = 36_500 * 86_400_000;
+/** How far the clocks of two workers can differ after each has been corrected by the leader's. */
+const clockErrorMsMax = 2_000;
+
+/** The step that a handler has reached, and what it needs to run. */
+export interface StepSite {
+  readonly queue: Queue;
+  readonly claim: Claim;
+  readonly run: Run;
+  readonly index: number;
+  readonly name: string;
+  readonly report: (error: unknown) => void;
+}
+
+/** A step that waits. */
+export interface WaitDefinition {
+  readonly kind: TaskWait['kind'];
+  /** Resolves once the step's result is recorded or the task is suspended. */
+  readonly execute: (site: StepSite) => Promise<void>;
+  /** Converts the recorded result to what the handler receives. */
+  readonly decode: (id: string, result: Uint8Array) => unknown;
+}
+
+export function defineSleep(duration: unknown): WaitDefinition {
+  const ms = duration instanceof Date ? checkTime(duration) : checkDuration(duration, 'the duration of sleep');
+  return {
+    kind: 'sleep',
+    decode: () => undefined,
+    async execute(site) {
+      const { claim, index: step, name } = site;
+      const wait = await beginWait(site, 'sleep', (nowMs) => (duration instanceof Date ? ms : nowMs + ms));
+      if (await hasExpired(site, wait)) await claim.append({ kind: 'run', step, name, wait }, noPayload);
+      else await claim.suspend({ step, wait, dueMs: wait.untilMs });
+    },
+  };
+}
+
+export function defineReceive(options: ReceiveOptions): WaitDefinition {
+  const { schema, timeoutMs } = checkOptions(options ?? {}, 'receive', ['schema', 'timeoutMs']);
+  const ms = checkDuration(timeoutMs, 'timeoutMs of receive');
+  if (
+    schema !== undefined &&
+    typeof (schema as Partial<StandardSchema> | null)?.['~standard']?.validate !== 'function'
+  ) {
+    throw invalid(`schema must be a Standard Schema, such as one of zod, not ${describeArgument(schema)}`);
+  }
+  return {
+    kind: 'receive',
+    execute: (site) => receive(site, schema, ms),
+    async decode(id, result) {
+      if (result.length === 0) return undefined;
+      const parsed = await parseMessage(schema, id, result);
+      if ('issue' in parsed) throw JournalMismatch.causedBy(new Error(`the message of step ${id}: ${parsed.issue}`));
+      return parsed.value;
+    },
+  };
+}
+
+async function receive(site: StepSite, schema: StandardSchema | undefined, timeoutMs: number): Promise<void> {
+  const { queue, claim, run, index: step, name } = site;
+  const { mailbox } = claim;
+  const wait = await beginWait(site, 'receive', (nowMs) => nowMs + timeoutMs);
+  const entry = { kind: 'run', step, name, wait } as const;
+  const read = { success: [{ get: mailbox.sent }, { range: { prefix: mailbox.messages(name), limit: 1 } }] };
+  let error: Failure | undefined;
+  for (let isDone = false; !isDone;) {
+    const { results } = await claim.retrying(() => queue.kv.txn(read));
+    const message = results[1]?.entries?.[0];
+    run.throwIfAborted();
+    if (message === undefined) {
+      const compare = [{ key: mailbox.sent, modRevision: results[0]?.entry?.modRevision ?? 0 }];
+      isDone = (await hasExpired(site, wait))
+        ? await claim.append(entry, noPayload, undefined, { compare, success: [] })
+        : await claim.suspend({ step, wait, dueMs: wait.untilMs, compare, error });
+      continue;
+    }
+    const success = [{ delete: message.keyText }, { increment: mailbox.taken }];
+    const parsed = await parseMessage(schema, name, message.value);
+    if ('value' in parsed) {
+      isDone = await claim.append(entry, message.value, undefined, { compare: [], success });
+      continue;
+    }
+    // Senders do not know the schema, so one bad message must not fail the task.
+    await claim.write({ compare: [{ key: message.keyText, exists: true }], success });
+    const cause = new Error(
+      `a message ${JSON.stringify(name)} was dropped, because the schema rejects it: ${parsed.issue}`,
+    );
+    error = { ...toErrorRecord(cause), step: name };
+    site.report(cause);
+  }
+}
+
+async function parseMessage(
+  schema: StandardSchema | undefined,
+  name: string,
+  bytes: Uint8Array,
+): Promise<{ readonly value: unknown } | { readonly issue: string }> {
+  const value = schemalessFormat.decode(name, bytes);
+  const result = (await schema?.['~standard'].validate(value)) ?? { value };
+  if (result.issues === undefined) return { value: result.value };
+  const [{ message, path = [] } = { message: 'invalid' }] = result.issues;
+  const field = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
+  return { issue: field === '' ? message : `${field}: ${message}` };
+}
+
+/** Returns the wait that the journal has for this step, or else a new one. */
+async function beginWait(
+  { queue, claim, index, name }: StepSite,
+  kind: TaskWait['kind'],
+  deadline: (nowMs: number) => number,
+): Promise<TaskWait & { readonly untilMs: number }> {
+  await claim.retrying(() => queue.clusterClock.sync());
+  const { sinceMs = queue.clusterClock.wallMs(), untilMs = deadline(sinceMs) } = claim.journal.openWait(index) ?? {};
+  return { kind, name, sinceMs, untilMs };
+}
+
+async function hasExpired({ queue, claim, run, index }: StepSite, { untilMs = 0 }: TaskWait): Promise<boolean> {
+  const leftMs = untilMs - queue.clusterClock.wallMs();
+  if (leftMs <= 0) return true;
+  if (leftMs > clockErrorMsMax || claim.journal.openWait(index) === undefined) return false;
+  // The worker that runs the timers is ahead of this one, and would wake the task again at once.
+  await pause(queue.kv.clock, leftMs, run.signal);
+  run.throwIfAborted();
+  return true;
+}
+
+function checkDuration(value: unknown, what: string): number {
+  return checkInteger(typeof value === 'number' ? Math.ceil(value) : value, what, 0, waitMsMax);
+}
