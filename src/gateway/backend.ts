@@ -124,6 +124,13 @@ export interface LoginResult {
   readonly expiresMs: number;
 }
 
+export interface LoginOptions {
+  /** Extends the login while it is used, as etcd does, if the cluster's format level allows it. */
+  readonly isSliding?: boolean | undefined;
+  /** How long the login may wait behind others. Default 10,000. */
+  readonly timeoutMs?: number | undefined;
+}
+
 /** Adapters take time and randomness from here, so that the simulator can run them. */
 export interface BackendEnv {
   readonly clock: Clock;
@@ -175,7 +182,13 @@ export interface Backend {
    * Exchanges a password for a token of one hour, through the leader. Rejects with the same `DENIED` for an
    * unknown user and a wrong password, and with `OVERLOADED` after repeated failures from `address`.
    */
-  login(user: string, password: string, address: string): Promise<LoginResult>;
+  login(user: string, password: string, address: string, options?: LoginOptions): Promise<LoginResult>;
+
+  /**
+   * Counts the principal's token as in use by an open stream, until the returned function is called. `ended` is
+   * called, outside the node, if the token is revoked or expires before that.
+   */
+  holdToken(principal: Principal, ended: () => void): () => void;
 
   /**
    * Rejects with `DENIED` unless the requester has the rights; `details.reason` is `token`, `user` or `right`.

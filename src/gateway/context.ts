@@ -3,9 +3,13 @@
 // APIs.
 
 import { KvorumError } from '../base/errors.js';
+import { gatewayPrincipalName } from '../kv/access/permissions.js';
 import { canonicalPrincipal } from '../server/api/caller.js';
 import type { ServerNode } from '../server/node.js';
 import type { Backend, BackendEnv, Principal } from './backend.js';
+
+/** See `gatewayPrincipalName`. A call with it is not limited by any user's rights. */
+export const gatewayPrincipal: Principal = { name: gatewayPrincipalName };
 
 /** Brackets the time during which a caller waits. The test cluster advances virtual time only then. */
 export interface WaitTracker {

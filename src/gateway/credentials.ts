@@ -6,15 +6,17 @@ import { KvorumError } from '../base/errors.js';
 import { errorFromResponse, retryActionFor } from '../client/internal.js';
 import { accessLimits } from '../kv/access/model.js';
 import { isAccessName } from '../kv/access/validation.js';
+import { commandLevels } from '../kv/format-level.js';
 import type { Requester } from '../server/access/authorizer.js';
 import { loginFailedMessage } from '../server/access/logins.js';
 import type { Rights } from '../server/access/rights.js';
 import { anonymous, type Principal, type ResponseFrame } from '../server/api/caller.js';
 import type { LoginRequest } from '../wire/clients/requests.js';
-import type { LoginResult } from './backend.js';
+import type { LoginOptions, LoginResult } from './backend.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import { PrincipalCaller } from './local-callers.js';
 
+/** The default timeout of a login, and the longest wait for a leader. */
 const loginTimeoutMs = 10_000;
 const retryMs = 100;
 
@@ -37,21 +39,27 @@ export class Credentials {
   }
 
   /** Retries while there is no leader. */
-  async login(user: string, text: string, address: string): Promise<LoginResult> {
+  async login(user: string, text: string, address: string, options: LoginOptions = {}): Promise<LoginResult> {
     const { clock, timers } = this.context.env;
     const password = toBytes(text);
     // No user has such a name or password, so a quick refusal reveals nothing.
     if (!isAccessName(user) || password.length === 0 || password.length > accessLimits.passwordBytesMax) {
       throw new KvorumError('DENIED', loginFailedMessage);
     }
-    const deadlineMs = clock.nowMs() + loginTimeoutMs;
+    const deadlineMs = clock.nowMs() + (options.timeoutMs ?? loginTimeoutMs);
+    let retryUntilMs = Infinity;
     for (;;) {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.nowMs()));
-      const response = await this.send({ kind: 'login', requestId: 1, timeoutMs, user, password }, address);
+      const frame = { kind: 'login', requestId: 1, timeoutMs, user, password } as const;
+      // A leader that does not know sliding logins would close the link over the extra field.
+      const formatLevel = this.context.node.stateMachine?.formatLevel ?? 0;
+      const isSliding = options.isSliding === true && formatLevel >= commandLevels.slidingLogin;
+      const response = await this.send(isSliding ? { ...frame, isSliding } : frame, address);
       if (response.kind === 'loggedIn') return { token: response.token, expiresMs: response.expiresMs };
       if (response.kind !== 'error') throw new KvorumError('PROTOCOL', `a login got the response ${response.kind}`);
       const { code, message } = response;
-      if (retryActionFor(code, false, false) !== 'retry' || clock.nowMs() + 2 * retryMs >= deadlineMs) {
+      retryUntilMs = Math.min(retryUntilMs, deadlineMs, clock.nowMs() + loginTimeoutMs);
+      if (retryActionFor(code, false, false) !== 'retry' || clock.nowMs() + 2 * retryMs >= retryUntilMs) {
         throw errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none');
       }
       await this.call<undefined>((done) => timers.set(retryMs, () => done(undefined)));

@@ -12,6 +12,7 @@ import type {
   Call,
   ClusterInfo,
   Command,
+  LoginOptions,
   LoginResult,
   Principal,
   Query,
@@ -26,6 +27,7 @@ import { stoppedError, type GatewayContext } from './context.js';
 import { Credentials } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
 import { PrincipalCallers } from './local-callers.js';
+import { LoginExtender } from './login-extender.js';
 import { Queries } from './queries.js';
 import { checkCommand, checkTimeout } from './validation.js';
 import { Watches } from './watches.js';
@@ -50,6 +52,8 @@ export class Gateway implements Backend {
     this.callers = new PrincipalCallers(context);
     this.queries = new Queries(context, this.callers);
     this.watches = new Watches(context, this.callers);
+    const extender = new LoginExtender(this);
+    context.node.access.extendLogins = (extensions) => extender.extend(extensions);
   }
 
   /** The number of principals that have an engine. */
@@ -109,8 +113,18 @@ export class Gateway implements Backend {
     return this.credentials.authenticate(token, address);
   }
 
-  login(user: string, password: string, address: string): Promise<LoginResult> {
-    return this.credentials.login(user, password, address);
+  login(user: string, password: string, address: string, options?: LoginOptions): Promise<LoginResult> {
+    return this.credentials.login(user, password, address, options);
+  }
+
+  holdToken(principal: Principal, ended: () => void): () => void {
+    const { access } = this.context.node;
+    const release = access.holdLogin(principal);
+    const stopWatching = access.watchToken(principal, () => this.env.timers.defer(ended));
+    return () => {
+      release();
+      stopWatching();
+    };
   }
 
   authorize(requester: Requester, rights: Rights): Promise<void> {

@@ -16,9 +16,10 @@ import {
 
 /**
  * Command features that were introduced at a later level than the command itself. `etcdOption` stands for the
- * flags, the `readable` step and the large values that the etcd API needs.
+ * flags, the `readable` step and the large values that the etcd API needs. `slidingLogin` stands for
+ * logins that are extended while they are used, and for their extensions.
  */
-export type CommandFeature = 'putWithLease' | 'guard' | 'etcdOption';
+export type CommandFeature = 'putWithLease' | 'guard' | 'etcdOption' | 'slidingLogin';
 
 /**
  * Everything that can be rejected because of the format level: client operations, their later features, and
@@ -74,6 +75,7 @@ export const commandLevels: CommandLevels = {
   login: accessLevel,
   beginRevisions: etcdLevel,
   etcdOption: etcdLevel,
+  slidingLogin: 10,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,
@@ -101,7 +103,12 @@ export function findNewestFeature(
   if (putsWithLease(operation) && levels.putWithLease > levels[newest]) newest = 'putWithLease';
   if (guard !== undefined && levels.guard > levels[newest]) newest = 'guard';
   if (usesEtcdOption(operation) && levels.etcdOption > levels[newest]) newest = 'etcdOption';
+  if (extendsLogins(operation) && levels.slidingLogin > levels[newest]) newest = 'slidingLogin';
   return newest;
+}
+
+export function extendsLogins(operation: ClientOperation): boolean {
+  return operation.kind === 'changeAccess' && operation.changes.some(({ kind }) => kind === 'extendLogin');
 }
 
 function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {

@@ -145,6 +145,7 @@ export class ServerNode {
     const marker = new AccessMarker(this.env.disk);
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
     this.access = new AccessService(gate, marker, runGuarded, env.clock);
+    const extendLogins: ServicesOptions['extendLogins'] = (extensions) => this.access.extendLogins?.(extensions);
     this.clients = this.createClients(network, wake, this.access.connections);
     this.inProcessLinks = new InProcessLinks(env.timers, runGuarded, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, wake);
@@ -170,7 +171,7 @@ export class ServerNode {
       warnings: options.warnings ?? ((): string => ''),
       clients: this.allClients(),
       peers: this.peers,
-      createServices: (replica) => (this.services = new Services(replica, options, marker)),
+      createServices: (replica) => (this.services = new Services(replica, { ...options, extendLogins }, marker)),
       expectMember: (node) => this.services?.members.expect(node),
       fail: (error) => this.fail(error),
       wake,

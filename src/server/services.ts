@@ -32,6 +32,7 @@ export interface ServicesOptions {
   readonly certifiedCluster?: string | undefined;
   /** Receives the decisions of access control. */
   readonly observeAccess?: AccessObserver | undefined;
+  readonly extendLogins?: AccessGateOptions['extendLogins'];
   /** Default: scrypt on the thread pool. */
   readonly hashPassword?: PasswordHasher | undefined;
 }
@@ -142,7 +143,7 @@ export class Services implements ReplicaServices {
 
 function createGate(
   { context, readBarrier }: ReplicaHandle,
-  { certifiedCluster, observeAccess }: ServicesOptions,
+  { certifiedCluster, observeAccess, extendLogins }: ServicesOptions,
   accessMarker: AccessMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
@@ -156,6 +157,7 @@ function createGate(
     certifiedCluster,
     accessMarker,
     observe: observeAccess,
+    extendLogins,
     mayHaveMissedEnable: () => raft.isCatchingUp && context.formatLevel >= accessLevel,
     isLaggingLeader: () =>
       raft.role === 'leader' && stateMachine.appliedTerm < raft.currentTerm && context.formatLevel >= accessLevel,

@@ -83,6 +83,7 @@ describe('operations', () => {
       'deadlinePages',
       'distinctKeys',
       'etcdOption',
+      'slidingLogin',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());

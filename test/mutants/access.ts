@@ -171,7 +171,7 @@ const rows: readonly Row[] = [
     'return this.revoke(this.table.tokensOf(name));',
     'return undefined;',
   ],
-  ['any password is accepted', 'login', 'server/access/logins.ts', ' && isSameHash(stored, hash)', ''],
+  ['any password is accepted', 'login', 'server/access/password-checks.ts', ' && isSameHash(stored, hash)', ''],
   ["a user can end another's login", 'login', edit, ' && token.user === this.sender', ''],
   [
     'a refusal needs no ReadIndex round',
@@ -211,8 +211,8 @@ const rows: readonly Row[] = [
   [
     'queued guesses are all tried',
     'backOff',
-    'server/access/logins.ts',
-    ': this.backOff.errorFor(address, frame.user);',
+    'server/access/password-checks.ts',
+    ': this.backOff.errorFor(attempt.address, attempt.user);',
     ': undefined;',
   ],
   [

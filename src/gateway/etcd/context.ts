@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import type { Millis } from '../../base/env.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Backend, Call, ClusterInfo } from '../backend.js';
+import { gatewayPrincipal } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from './errors.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall } from './service.js';
@@ -86,6 +87,21 @@ export class EtcdContext {
     const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
     if (leftMs <= 0) throw etcdErrors.timedOut;
     return { principal: call.principal, timeoutMs: Math.min(leftMs, timeoutMsMax) };
+  }
+
+  /**
+   * Moves an empty store past revision 0. etcd's clients read revision 0 as "the latest", so no response may
+   * report it.
+   */
+  async beginRevisions(call: EtcdCall): Promise<void> {
+    const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;
+    const { revision } = await this.backend.execute(command, this.backendCall(call));
+    await this.backend.waitForRevision(revision, this.backendCall(call));
+  }
+
+  /** Waits until this node has applied all earlier writes. It needs no credentials, and reveals nothing. */
+  async catchUp(call: EtcdCall): Promise<void> {
+    await this.backend.readIndex({ ...this.backendCall(call), principal: gatewayPrincipal });
   }
 
   /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */

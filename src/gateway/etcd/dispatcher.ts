@@ -4,6 +4,7 @@
 
 import { etcdLevel } from '../../kv/format-level.js';
 import type { Principal } from '../backend.js';
+import { hasLostToken } from './auth/caller.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
@@ -44,7 +45,7 @@ export class EtcdDispatcher implements EtcdServer {
       await this.admit(name, call, slots);
       return (await handler(request, call)) as UnaryResult<Name>;
     } catch (error) {
-      throw this.toGrpcStatus(name, error);
+      throw await this.explainFailure(name, call, error);
     } finally {
       this.options.context.release(call);
       if (call.connection === undefined) slots.close();
@@ -60,11 +61,18 @@ export class EtcdDispatcher implements EtcdServer {
     let fail: (error: EtcdError) => void = () => undefined;
     const stopped = new Promise<never>((_resolve, reject) => this.streams.add((fail = reject)));
     const slots = call.connection ?? new ConnectionSlots();
+    let releaseToken: (() => void) | undefined;
     try {
-      await Promise.race([this.runStream(name, requests, call, slots, out), stopped]);
+      const handler = this.findHandler(name);
+      await Promise.race([this.admit(name, call, slots), stopped]);
+      // A client resumes its watches, with a new token, only if their stream is unavailable.
+      const tokenEnded = name === 'Watch.Watch' ? etcdErrors.stopped : etcdErrors.invalidAuthToken;
+      releaseToken = this.options.context.backend.holdToken(call.principal, () => fail(tokenEnded));
+      await Promise.race([this.runStream(name, handler, requests, call, out), stopped]);
     } catch (error) {
-      throw this.toGrpcStatus(name, error);
+      throw await this.explainFailure(name, call, error);
     } finally {
+      releaseToken?.();
       this.streams.delete(fail);
       if (call.connection === undefined) slots.close();
     }
@@ -78,13 +86,11 @@ export class EtcdDispatcher implements EtcdServer {
 
   private async runStream(
     name: MethodName,
+    handler: AnyHandler,
     requests: AsyncIterable<unknown>,
     call: EtcdCall,
-    slots: ConnectionSlots,
     out: unknown,
   ): Promise<unknown> {
-    const handler = this.findHandler(name);
-    await this.admit(name, call, slots);
     if (methods[name].kind === 'bidi') return handler(requests, call, out);
     for await (const request of requests) return handler(request, call, out);
     throw new EtcdError(grpcCodes.INTERNAL, `grpc: ${grpcPath(name)} needs one request message`);
@@ -110,7 +116,7 @@ export class EtcdDispatcher implements EtcdServer {
     // Keep-alives are exempt from the connection limit, so that a user at that limit does not lose its
     // leases.
     if (name !== 'Lease.LeaseKeepAlive') slots.take(context.backend, call.principal);
-    if (!isPrepared && context.cluster().revision === 0) await this.beginRevisions(call);
+    if (!isPrepared && context.cluster().revision === 0) await context.beginRevisions(call);
   }
 
   private async awaitLeader(call: EtcdCall): Promise<void> {
@@ -125,22 +131,18 @@ export class EtcdDispatcher implements EtcdServer {
   private async checkFormatLevel(call: EtcdCall): Promise<void> {
     const { context } = this.options;
     // A node that has just started may not have applied the upgrade yet.
-    await context.backend.readIndex(context.backendCall(call));
+    await context.catchUp(call);
     const { formatLevel } = context.cluster();
     if (formatLevel >= etcdLevel) return;
     const message = `kvorum: the etcd API needs format level ${etcdLevel}, but the cluster is at ${formatLevel}; update every node and run kvorum upgrade`;
     throw new EtcdError(grpcCodes.FAILED_PRECONDITION, message);
   }
 
-  /**
-   * Moves an empty store past revision 0. etcd's clients read revision 0 as "the latest", so no response may
-   * report it.
-   */
-  private async beginRevisions(call: EtcdCall): Promise<void> {
-    const { context } = this.options;
-    const command = { kind: 'write', operation: { kind: 'beginRevisions' } } as const;
-    const { revision } = await context.backend.execute(command, context.backendCall(call));
-    await context.backend.waitForRevision(revision, context.backendCall(call));
+  /** Clients log in again after `invalid auth token`, but give up after `permission denied`. */
+  private async explainFailure(name: MethodName, call: EtcdCall, error: unknown): Promise<EtcdError> {
+    const status = this.toGrpcStatus(name, error);
+    const mayBeToken = status === etcdErrors.permissionDenied && call.principal.tokenId !== undefined;
+    return mayBeToken && (await hasLostToken(this.options.context, call)) ? etcdErrors.invalidAuthToken : status;
   }
 
   private toGrpcStatus(name: MethodName, error: unknown): EtcdError {

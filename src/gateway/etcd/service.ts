@@ -43,7 +43,8 @@ export class EtcdCall {
 
   constructor(options: CallOptions) {
     this.principal = options.principal;
-    this.token = options.token;
+    // Node joins repeated headers with commas. Like etcd, use the first: python-etcd3 sends its token twice.
+    this.token = options.token?.split(',', 1)[0]?.trim();
     this.address = options.address ?? '';
     this.connection = options.connection;
     this.requiresLeader = options.requiresLeader ?? false;

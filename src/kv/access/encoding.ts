@@ -6,7 +6,8 @@
 //   hash:    u8 0, or u8 1 and the password hash
 //   role:    name, u8 verb bits, u8 count, grants
 //   grant:   u8 form, u8 bits (1 read, 2 write, 4 has an end), bound, and the end if it has one
-//   token:   id (16), user name, SHA-256 (32), u64 createdMs, u64 expiresMs, u8 isLogin, note as a name
+//   token:   id (16), user name, SHA-256 (32), u64 createdMs, u64 expiresMs, u8 kind, note as a name
+//            (kind 0: created, 1: login, 2: sliding login)
 //   change:  u8 number, then its fields
 
 import { assertNever } from '../../base/assert.js';
@@ -36,6 +37,7 @@ const changeNumbers: Readonly<Record<AccessChange['kind'], number>> = {
   createToken: 7,
   revokeToken: 8,
   logout: 9,
+  extendLogin: 10,
 };
 const changeKinds = namesByCode(changeNumbers);
 const grantForms: readonly Grant['form'][] = ['key', 'prefix', 'range'];
@@ -85,9 +87,12 @@ export class AccessWriter {
     return this;
   }
 
-  token({ id, user, sha256, createdMs, expiresMs, isLogin, note }: Token): this {
+  token({ id, user, sha256, createdMs, expiresMs, isLogin, isSliding, note }: Token): this {
     this.fixed(id).lengthPrefixed(user, 1).fixed(sha256).uint(createdMs, 8).uint(expiresMs, 8);
-    return this.uint(isLogin ? 1 : 0, 1).lengthPrefixed(Buffer.from(note).toString('latin1'), 1);
+    return this.uint(isSliding === true ? 2 : isLogin ? 1 : 0, 1).lengthPrefixed(
+      Buffer.from(note).toString('latin1'),
+      1,
+    );
   }
 
   change(change: AccessChange): this {
@@ -110,6 +115,8 @@ export class AccessWriter {
       case 'revokeToken':
       case 'logout':
         return this.fixed(change.id);
+      case 'extendLogin':
+        return this.fixed(change.id).uint(change.expiresMs, 8);
       default:
         return assertNever(change);
     }
@@ -170,17 +177,17 @@ export class AccessReader {
   }
 
   token(): Token {
-    const token = {
+    const fields = {
       id: this.fixed(accessLimits.tokenIdDigits),
       user: this.lengthPrefixed(1),
       sha256: this.fixed(accessLimits.tokenHashBytes),
       createdMs: this.uint(8),
       expiresMs: this.uint(8),
-      isLogin: this.uint(1, 1) === 1,
-      note: this.note(),
     };
+    const kind = this.uint(1, 2);
+    const token = { ...fields, isLogin: kind > 0, note: this.note() };
     checkToken(token);
-    return token;
+    return kind === 2 ? { ...token, isSliding: true } : token;
   }
 
   change(): AccessChange {
@@ -208,6 +215,8 @@ export class AccessReader {
       case 'revokeToken':
       case 'logout':
         return { kind, id: this.fixed(accessLimits.tokenIdDigits) };
+      case 'extendLogin':
+        return { kind, id: this.fixed(accessLimits.tokenIdDigits), expiresMs: this.uint(8) };
       default:
         return assertNever(kind);
     }

@@ -62,6 +62,13 @@ export interface Token {
   readonly note: string;
   /** The token was made by a login, and ends when the user's password changes. */
   readonly isLogin: boolean;
+  /** The token is a login of the etcd API, whose expiry is extended while it is used. */
+  readonly isSliding?: true;
+}
+
+/** Moves the expiry of a sliding login forward. It has no effect on any other token, or on a revoked one. */
+export interface LoginExtension extends Pick<Token, 'id' | 'expiresMs'> {
+  readonly kind: 'extendLogin';
 }
 
 /** Whether access control is enabled, and the counters of the access table. */
@@ -100,7 +107,8 @@ export type AccessChange =
   | { readonly kind: 'createToken'; readonly token: Token }
   | { readonly kind: 'revokeToken'; readonly id: string }
   /** Revokes a login token of the sender. It is the only change that does not need the role `root`. */
-  | { readonly kind: 'logout'; readonly id: string };
+  | { readonly kind: 'logout'; readonly id: string }
+  | LoginExtension;
 
 /** Why a change is rejected. The position in this list is part of the result, so never reorder it. */
 export const accessRejections = [
@@ -138,6 +146,11 @@ export const accessLimits = {
   tokensMax: 100_000,
   /** The most login tokens of one user. A further login revokes the oldest token. */
   userLoginsMax: 1_000,
+  /**
+   * Sliding logins count separately, because every instance of a service has one. This limit holds while the
+   * table has fewer than half of `tokensMax`, and `userLoginsMax` otherwise. The least recently used is revoked.
+   */
+  userSlidingLoginsMax: 10_000,
   loginTtlMs: 3_600_000,
   /** The encoded size of all users and roles. */
   tableBytesMax: 32 * 1_048_576,

@@ -35,6 +35,21 @@ const sweeperPermissions: UserPermissions = {
   write: requestRecordIntervals,
 };
 
+/**
+ * The principal with which a node acts when a caller's credentials cannot: it extends logins, checks the format
+ * level, and removes the lock key of a failed call. No certificate or token yields it. It is root because that
+ * is recorded in the log, so nodes that do not know this name apply its commands in the same way.
+ */
+export const gatewayPrincipalName = 'kvorum://system/gateway';
+const allKeys = new Intervals([{ start: '', end: undefined }]);
+const gatewayPermissions: UserPermissions = {
+  user: { name: gatewayPrincipalName, roles: [rootRole], passwordHash: undefined, limits: {} },
+  isRoot: true,
+  verbs: new Set(),
+  read: allKeys,
+  write: allKeys,
+};
+
 export class Permissions {
   private readonly table: AccessView;
   private readonly cache = new Map<PrincipalName | undefined, CompiledPermissions>();
@@ -50,6 +65,7 @@ export class Permissions {
     const cached = this.cache.get(principal);
     if (cached?.version === version) return cached;
     if (principal === requestSweeperPrincipal) return sweeperPermissions;
+    if (principal === gatewayPrincipalName) return gatewayPermissions;
     const user = this.table.users.get(userNameOf(principal) ?? '');
     // Users and roles are immutable objects, so comparing them by identity shows whether the cached
     // permissions still hold. A change to another user or role then causes no recompilation.

@@ -53,6 +53,7 @@ export function checkAccessChange(change: AccessChange): void {
       return checkToken(change.token);
     case 'revokeToken':
     case 'logout':
+    case 'extendLogin':
       return checkTokenId(change.id);
     default:
       assertNever(change);

@@ -121,7 +121,9 @@ export class Authorizer {
 
   reportApplied(requester: Requester, rights: Rights, { operation }: ClientCommand, result: CommandResult): void {
     const decision = { ...describeRequester(requester), rights, outcome: 'applied', result } as const;
-    if (operation.kind !== 'changeAccess') return this.observe?.(decision);
+    // Extensions of logins are routine, so they are reported like ordinary writes.
+    if (operation.kind !== 'changeAccess' || operation.changes.every(({ kind }) => kind === 'extendLogin'))
+      return this.observe?.(decision);
     const changes = operation.changes.map((change) => {
       const subject = change.kind === 'createToken' ? change.token : change;
       const name = 'name' in subject ? subject.name : 'id' in subject ? subject.id : undefined;

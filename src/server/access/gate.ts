@@ -3,6 +3,7 @@
 
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import type { LoginExtension } from '../../kv/access/model.js';
 import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { Lease } from '../../kv/tables/leases.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
@@ -14,6 +15,7 @@ import type { StreamSource } from '../api/streams.js';
 import { Authorizer, type AuthorizerOptions, type Requester } from './authorizer.js';
 import { FreshnessGuard, unconfirmedMessage, type FreshnessGuardOptions } from './freshness-guard.js';
 import { GuardedStreams } from './guarded-streams.js';
+import { LoginActivity } from './login-activity.js';
 import { accessResponse } from './queries.js';
 import { RecentCallers } from './recent-callers.js';
 import type { Denial } from './denials.js';
@@ -29,6 +31,8 @@ export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOpti
   mayHaveMissedEnable(): boolean;
   /** Whether the node leads, but may not have applied the access changes of earlier terms yet. */
   isLaggingLeader(): boolean;
+  /** Receives the extensions that logins in use need, repeatedly until the table has them. */
+  readonly extendLogins?: ((extensions: readonly LoginExtension[]) => void) | undefined;
   /** Passes an allowed request to the services. */
   serve(caller: Caller, frame: RequestFrame, command: ClientCommand | undefined): void;
 }
@@ -42,6 +46,7 @@ export class AccessGate implements AccessChecks {
   readonly authorizer: Authorizer;
   readonly freshness: FreshnessGuard;
   readonly tokens: Tokens;
+  readonly loginActivity: LoginActivity;
   private readonly options: AccessGateOptions;
   private readonly streams: GuardedStreams;
   private readonly recentCallers: RecentCallers;
@@ -56,6 +61,7 @@ export class AccessGate implements AccessChecks {
     const authorizer = (this.authorizer = new Authorizer(options));
     const freshness = (this.freshness = new FreshnessGuard(options));
     this.tokens = new Tokens({ authorizer, freshness, certifiedCluster: options.certifiedCluster });
+    this.loginActivity = new LoginActivity(options.table, () => options.clock.wallMs());
     const needsFreshTable = (): boolean => this.needsFreshTable;
     const isUndecided = (): boolean => this.isUndecided;
     this.streams = new GuardedStreams({ authorizer, freshness, needsFreshTable, isUndecided });
@@ -86,7 +92,15 @@ export class AccessGate implements AccessChecks {
   /** Throws as `StreamTopic.open` does. */
   openStream(opening: PendingStreamOpen): StreamSource {
     this.recentCallers.record(opening.caller.principal.name);
-    return this.streams.open(opening);
+    const source = this.streams.open(opening);
+    const release = this.loginActivity.hold(opening.caller.principal.tokenId);
+    return {
+      ...source,
+      close: () => {
+        release();
+        source.close();
+      },
+    };
   }
 
   allows({ principal }: Caller, frame: RequestFrame): boolean {
@@ -163,6 +177,8 @@ export class AccessGate implements AccessChecks {
     this.expiryCheckedMs = nowMs;
     this.tokens.reauthorizeAll();
     this.streams.reauthorize(true);
+    const extensions = this.loginActivity.findDue();
+    if (extensions.length > 0) this.options.extendLogins?.(extensions);
   }
 
   halt(): void {
@@ -189,6 +205,7 @@ export class AccessGate implements AccessChecks {
 
   private check(caller: Caller, frame: RequestFrame, isConfirmed: boolean): void {
     const { authorizer } = this;
+    this.loginActivity.recordUse(caller.principal.tokenId);
     let command: ClientCommand | undefined;
     let rights: Rights;
     try {

@@ -1,10 +1,8 @@
-// Logins, on the leader: checks a password, then proposes the command that adds the token. Passwords are
-// hashed one at a time, because the log's syncs share the thread pool. An unknown user costs the same as a
-// wrong password and gets the same response.
+// Logins, on the leader: has each password verified (password-checks.ts), then proposes the commands that add the
+// tokens, many in one entry. An unknown user and a wrong password get the same response.
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { isSameHash, extractSalt } from '../../certificates/passwords.js';
 import { mintToken } from '../../certificates/tokens.js';
 import { accessLimits, type Token } from '../../kv/access/model.js';
 import type { CommandResult } from '../../kv/commands.js';
@@ -15,9 +13,10 @@ import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { errorResponse, type Caller } from '../api/caller.js';
 import { unsupportedError } from '../api/level-check.js';
 import type { ReplicaHandle } from '../replica/services.js';
+import { FairQueue } from './fair-queue.js';
 import { unconfirmedMessage } from './freshness-guard.js';
 import type { AccessGate } from './gate.js';
-import { LoginBackOff } from './login-back-off.js';
+import { PasswordChecks } from './password-checks.js';
 import type { PasswordHasher } from './password-hashers.js';
 import { requiredRights } from './rights.js';
 
@@ -25,58 +24,165 @@ interface Login {
   readonly caller: Caller;
   readonly frame: LoginRequest;
   readonly address: string;
-  readonly deadlineMs: number;
 }
 
-interface ProposedLogin extends Login {
-  readonly term: Term;
+interface VerifiedLogin extends Login {
+  /** The stored hash that the password matched. */
+  readonly passwordHash: ByteString;
+}
+
+interface ProposedLogin extends VerifiedLogin {
   readonly token: Token;
   readonly tokenText: string;
 }
 
-/** Limits on queued logins, in total and per remote address. */
-const queuedLoginsMax = 256;
-const queuedLoginsPerAddressMax = 64;
+interface LoginEntry {
+  readonly index: LogIndex;
+  readonly term: Term;
+  readonly proposedMs: number;
+  readonly logins: readonly ProposedLogin[];
+}
+
+/** Limits on the verified logins that wait for the log, in total and per user. */
+const waitingLoginsMax = 32_768;
+const userWaitingLoginsMax = 8_192;
+const entryLoginsMax = 128;
+
+/**
+ * A login over its user's limit revokes a token, after which all writes in flight must be authorized again. The
+ * next logins then wait for this many times the latency of the log, so that those writes can commit.
+ */
+const pauseLatencies = 4;
+const pauseMsMin = 25;
+const pauseMsMax = 1_000;
 
 export const loginFailedMessage = 'the login failed: the user name or the password is wrong';
 
 export class Logins {
   private readonly replica: ReplicaHandle;
   private readonly gate: AccessGate;
-  private readonly hasher: PasswordHasher;
-  private readonly backOff: LoginBackOff;
-  private readonly queuedLogins: Login[] = [];
-  private isHashing = false;
+  private readonly passwords: PasswordChecks;
+  /** By user. */
+  private readonly waiting = new FairQueue<VerifiedLogin>();
+  /** Only one entry is in flight at a time. */
+  private entry: LoginEntry | undefined;
+  private isScheduled = false;
   private isHalted = false;
-  /** By log index. */
-  private readonly proposedByIndex = new Map<LogIndex, ProposedLogin>();
+  /** The access revision after the last entry of logins. */
+  private accessRevision: number;
 
   constructor(replica: ReplicaHandle, gate: AccessGate, hasher: PasswordHasher) {
     this.replica = replica;
     this.gate = gate;
-    this.hasher = hasher;
-    this.backOff = new LoginBackOff(replica.context.env.clock);
+    this.passwords = new PasswordChecks({ table: gate.authorizer.table, hasher, env: replica.context.env });
+    this.accessRevision = gate.accessRevision;
   }
 
   request(caller: Caller, frame: LoginRequest): void {
+    const { context } = this.replica;
+    const { clock } = context.env;
     const { address } = caller;
-    const deadlineMs = this.replica.context.env.clock.nowMs() + frame.timeoutMs;
-    const login = { caller, frame, address, deadlineMs };
+    const deadlineMs = clock.nowMs() + frame.timeoutMs;
+    const login = { caller, frame, address };
     if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
     // The ReadIndex round ensures that this node has applied any recent password change or format upgrade.
     this.gate.freshness.awaitFresh(frame.timeoutMs / 2, frame.password.length, (isConfirmed) => {
-      const error = isConfirmed ? this.findRejection(login) : new KvorumError('UNAVAILABLE', unconfirmedMessage);
-      if (error !== undefined) return fail(login, error);
-      this.queuedLogins.push(login);
-      this.checkNext();
+      if (!isConfirmed) return fail(login, new KvorumError('UNAVAILABLE', unconfirmedMessage));
+      if (context.formatLevel < context.software.commandLevels.login) return fail(login, unsupportedError('login'));
+      this.passwords.verify({
+        user: frame.user,
+        password: frame.password,
+        address,
+        isAbandoned: () => caller.isGone || caller.isCancelled(frame.requestId) || clock.nowMs() >= deadlineMs,
+        done: (result) => {
+          if (result instanceof KvorumError) fail(login, result);
+          else if (result === undefined) this.deny(login);
+          else this.enqueue({ ...login, passwordHash: result });
+        },
+      });
     });
   }
 
-  applied(index: LogIndex, term: Term, [result]: readonly CommandResult[]): void {
-    const login = this.proposedByIndex.size === 0 ? undefined : this.proposedByIndex.get(index);
-    if (login === undefined) return;
-    this.proposedByIndex.delete(index);
-    if (term !== login.term) return fail(login, this.replica.notLeader());
+  applied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    const { entry } = this;
+    if (entry?.index !== index) return;
+    this.entry = undefined;
+    for (const [at, login] of entry.logins.entries()) {
+      if (term === entry.term) this.respond(login, results[at]);
+      else fail(login, this.replica.notLeader());
+    }
+    const latencyMs = this.replica.context.env.clock.nowMs() - entry.proposedMs;
+    const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, pauseLatencies * latencyMs));
+    this.schedule(this.gate.accessRevision === this.accessRevision ? 0 : pauseMs);
+    this.accessRevision = this.gate.accessRevision;
+  }
+
+  /**
+   * Fails the pending logins. A token that was already proposed may still be committed, but no client ever
+   * receives it, and it expires.
+   */
+  leadershipEnded(): void {
+    const error = this.replica.notLeader();
+    const logins = [...this.waiting.take(Infinity), ...(this.entry?.logins ?? [])];
+    this.entry = undefined;
+    this.passwords.failQueued(error);
+    for (const login of logins) fail(login, error);
+  }
+
+  halt(): void {
+    this.isHalted = true;
+    this.passwords.halt();
+  }
+
+  private enqueue(login: VerifiedLogin): void {
+    const { user } = login.frame;
+    if (this.waiting.size >= waitingLoginsMax || this.waiting.countIn(user) >= userWaitingLoginsMax) {
+      const message = `too many logins are waiting for the log (the limit is ${waitingLoginsMax}, and ${userWaitingLoginsMax} per user); retry later, and reuse tokens`;
+      return fail(login, new KvorumError('OVERLOADED', message));
+    }
+    this.waiting.add(user, login);
+    this.schedule(0);
+  }
+
+  private schedule(delayMs: number): void {
+    if (this.isScheduled || this.entry !== undefined) return;
+    this.isScheduled = true;
+    const { timers } = this.replica.context.env;
+    const run = (): void => {
+      this.isScheduled = false;
+      if (!this.isHalted && this.waiting.size > 0) this.propose();
+    };
+    if (delayMs > 0) timers.set(delayMs, run);
+    else timers.defer(run);
+  }
+
+  private propose(): void {
+    if (!this.replica.acceptsWrites()) return this.leadershipEnded();
+    const { env, loop, formatLevel } = this.replica.context;
+    const logins = this.waiting.take(entryLoginsMax).map((login) => this.addToken(login));
+    const commands = logins.map(({ token, passwordHash }) => encodeCommand({ kind: 'login', token, passwordHash }));
+    const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, commands);
+    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
+    if (result?.accepted === true) {
+      this.entry = { index: result.firstIndex, term: result.term, proposedMs: env.clock.nowMs(), logins };
+      return;
+    }
+    const error = new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry");
+    for (const login of logins) fail(login, error);
+    this.schedule(pauseMsMin);
+  }
+
+  private addToken(login: VerifiedLogin): ProposedLogin {
+    const { env, formatLevel, software } = this.replica.context;
+    const { id, sha256, text: tokenText } = mintToken(env.entropy);
+    const createdMs = Math.floor(env.clock.wallMs());
+    const expiresMs = createdMs + accessLimits.loginTtlMs;
+    const token = { id, user: login.frame.user, sha256, createdMs, expiresMs, note: '', isLogin: true };
+    const isSliding = login.frame.isSliding === true && formatLevel >= software.commandLevels.slidingLogin;
+    return { ...login, tokenText, token: isSliding ? { ...token, isSliding } : token };
+  }
+
+  private respond(login: ProposedLogin, result: CommandResult | undefined): void {
     if (result?.code === 'DENIED') return this.deny(login);
     if (result?.code !== 'OK') {
       const message = `the cluster has reached its limit of ${accessLimits.tokensMax} tokens; revoke some`;
@@ -96,83 +202,9 @@ export class Logins {
     caller.respond({ kind: 'loggedIn', requestId: frame.requestId, token: tokenText, expiresMs: token.expiresMs });
   }
 
-  /**
-   * Fails the pending logins. A token that was already proposed may still be committed, but no client ever
-   * receives it, and it expires.
-   */
-  leadershipEnded(): void {
-    const logins = [...this.queuedLogins.splice(0), ...this.proposedByIndex.values()];
-    this.proposedByIndex.clear();
-    for (const login of logins) fail(login, this.replica.notLeader());
-  }
-
-  halt(): void {
-    this.isHalted = true;
-  }
-
-  private findRejection({ address, frame }: Login): KvorumError | undefined {
-    const { formatLevel, software } = this.replica.context;
-    if (formatLevel < software.commandLevels.login) return unsupportedError('login');
-    const ofAddress = address === '' ? 0 : this.queuedLogins.filter((other) => other.address === address).length;
-    if (this.queuedLogins.length >= queuedLoginsMax || ofAddress >= queuedLoginsPerAddressMax) {
-      const message = `too many logins are waiting (the limit is ${queuedLoginsMax}, and ${queuedLoginsPerAddressMax} per address); retry later, and reuse tokens`;
-      return new KvorumError('OVERLOADED', message);
-    }
-    return this.backOff.errorFor(address, frame.user);
-  }
-
-  private checkNext(): void {
-    const { clock, timers } = this.replica.context.env;
-    while (!this.isHashing && !this.isHalted) {
-      const login = this.queuedLogins.shift();
-      if (login === undefined) return;
-      const { caller, frame, address, deadlineMs } = login;
-      const isAbandoned = caller.isGone || caller.isCancelled(frame.requestId) || clock.nowMs() >= deadlineMs;
-      // The back-off is checked again, or guesses that were queued together would all be tried.
-      const error = isAbandoned
-        ? new KvorumError('OVERLOADED', 'the login timed out while waiting behind other logins; retry later')
-        : this.backOff.errorFor(address, frame.user);
-      if (error !== undefined) {
-        fail(login, error);
-        continue;
-      }
-      const stored = this.gate.authorizer.table.users.get(frame.user)?.passwordHash;
-      this.isHashing = true;
-      const done = (hash: ByteString | undefined): void => void timers.defer(() => this.onHashed(login, stored, hash));
-      this.hasher(frame.password, extractSalt(stored), done, this.queuedLogins.length > 0);
-    }
-  }
-
-  private onHashed(login: Login, stored: ByteString | undefined, hash: ByteString | undefined): void {
-    this.isHashing = false;
-    if (this.isHalted) return;
-    if (hash === undefined) fail(login, new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
-    else if (stored !== undefined && isSameHash(stored, hash)) this.propose(login, stored);
-    else this.deny(login);
-    this.checkNext();
-  }
-
-  private propose(login: Login, passwordHash: ByteString): void {
-    const { env, loop, formatLevel } = this.replica.context;
-    const { user } = login.frame;
-    this.backOff.succeeded(login.address, user);
-    if (!this.replica.acceptsWrites()) return fail(login, this.replica.notLeader());
-    const { id, sha256, text: tokenText } = mintToken(env.entropy);
-    const createdMs = Math.floor(env.clock.wallMs());
-    const expiresMs = createdMs + accessLimits.loginTtlMs;
-    const token = { id, user, sha256, createdMs, expiresMs, note: '', isLogin: true };
-    const command = encodeCommand({ kind: 'login', token, passwordHash });
-    const payload = encodeEntryPayload(this.replica.clusterClock.stamp(), formatLevel, [command]);
-    const result = loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] })?.proposal;
-    if (result?.accepted === true)
-      this.proposedByIndex.set(result.firstIndex, { ...login, term: result.term, token, tokenText });
-    else fail(login, new KvorumError('OVERLOADED', "the leader's log is not accepting entries now; retry"));
-  }
-
   private deny(login: Login): void {
     const { caller, frame, address } = login;
     const { authorizer } = this.gate;
-    this.backOff.failed(address, frame.user);
     authorizer.observe?.({
       principal: caller.principal,
       address,

@@ -4,7 +4,7 @@
 
 import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { userNameOf } from '../../kv/access/model.js';
+import { userNameOf, type LoginExtension } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { AccessMarker } from '../../storage/data-dir/access-marker.js';
 import type { Principal } from '../api/caller.js';
@@ -20,6 +20,8 @@ import { UserRates, UserSlots } from './user-limits.js';
 export class AccessService {
   readonly connections: UserSlots;
   readonly rates: UserRates;
+  /** Set by the gateway, which replicates the extensions that logins in use need. */
+  extendLogins: ((extensions: readonly LoginExtension[]) => void) | undefined;
   private readonly gate: () => AccessGate | undefined;
   private readonly accessMarker: AccessMarker;
   private readonly runGuarded: ErrorBoundary;
@@ -46,8 +48,12 @@ export class AccessService {
   /** `address` is the client's, and empty for this machine. */
   authenticate(token: string, address: string, done: AuthenticateCallback): void {
     const gate = this.gate();
-    if (gate === undefined) done(new KvorumError('UNAVAILABLE', notRunningMessage));
-    else this.runGuarded(() => gate.tokens.authenticate(token, address, done));
+    if (gate === undefined) return done(new KvorumError('UNAVAILABLE', notRunningMessage));
+    const onResult: AuthenticateCallback = (result) => {
+      if (!(result instanceof KvorumError)) gate.loginActivity.recordUse(result.tokenId);
+      done(result);
+    };
+    this.runGuarded(() => gate.tokens.authenticate(token, address, onResult));
   }
 
   /** See `AccessGate.authorize`. */
@@ -67,6 +73,11 @@ export class AccessService {
       outcome: 'applied',
       changes: [{ kind: 'recoverAccess', name: principal.tokenId }],
     });
+  }
+
+  /** See `LoginActivity.hold`. */
+  holdLogin({ tokenId }: Principal): () => void {
+    return this.gate()?.loginActivity.hold(tokenId) ?? (() => undefined);
   }
 
   /**

@@ -71,10 +71,9 @@ const partDescriptions: Readonly<Record<CommandFeature, string>> = {
   putWithLease: 'a put with a lease',
   guard: 'a write with a guard',
   etcdOption: `a value over ${kvLimits.valueBytesMax} bytes or an option of the etcd API`,
+  slidingLogin: 'extending a login',
 };
 
 function describePart(part: LevelGatedKind): string {
-  return part === 'putWithLease' || part === 'guard' || part === 'etcdOption'
-    ? partDescriptions[part]
-    : `the operation ${part}`;
+  return part in partDescriptions ? partDescriptions[part as CommandFeature] : `the operation ${part}`;
 }

@@ -267,11 +267,15 @@ const whoami = frame(24, 'whoami', read);
 export type WhoamiRequest = FrameOf<typeof whoami>;
 
 /** Asks the leader to exchange a password for a token. */
-const login = frame(25, 'login', {
-  ...timedRequestFields,
-  user: accessName,
-  password: bytes(accessLimits.passwordBytesMax, 1),
-});
+const login = extendFrame(
+  frame(25, 'login', {
+    ...timedRequestFields,
+    user: accessName,
+    password: bytes(accessLimits.passwordBytesMax, 1),
+  }),
+  /** Asks for a login that is extended while it is used. Sent only from the format level that has such logins. */
+  { isSliding: boolean },
+);
 export type LoginRequest = FrameOf<typeof login>;
 
 export const clientFrames = {

@@ -7,6 +7,7 @@ import { writeByteString, type ByteString } from '../../base/bytes.js';
 import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
 import { accessLimits } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
+import { extendsLogins } from '../../kv/format-level.js';
 import { malformed, type Codec } from './layout.js';
 
 const versionFlag = 1;
@@ -16,10 +17,10 @@ export const changeAccessCodec: Codec<ChangeAccessOperation> = {
   flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : versionFlag),
   size: (operation) => changeAccessFields(operation).length,
   write: (into, at, operation) => void writeByteString(into, at, changeAccessFields(operation)),
-  check: (bytes, at, end, flags) => {
+  check: (bytes, at, end, flags, found) => {
     if (flags > versionFlag) malformed(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
-    readChangeAccess(from, flags);
+    found.usesSlidingLogin = extendsLogins(readChangeAccess(from, flags));
     return from.offset;
   },
   read: (bytes, at, flags) => readChangeAccess(new AccessReader(bytes, at, bytes.length), flags),

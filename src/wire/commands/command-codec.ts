@@ -47,7 +47,7 @@ interface LeaderCommandCodec<C extends LeaderCommand> {
   readonly size: number | ((command: C) => number);
   write(into: Buffer, command: C): void;
   /** Throws `PROTOCOL`. A codec without a fixed size must check that its fields end at `end`. */
-  check(bytes: Buffer, at: number, end: number): void;
+  check(bytes: Buffer, at: number, end: number, found: CommandFeatures): void;
   read(bytes: Buffer, at: number): C;
 }
 
@@ -116,9 +116,9 @@ const leaderCodecs: {
     number: 20,
     size: (command) => loginFields(command).length,
     write: (into, command) => void writeByteString(into, 1, loginFields(command)),
-    check: (bytes, at, end) => {
+    check: (bytes, at, end, found) => {
       const from = new AccessReader(bytes, at, end);
-      readLogin(from);
+      found.usesSlidingLogin = readLogin(from).token.isSliding === true;
       if (from.offset !== end) malformed(`the login has ${end - from.offset} unexpected trailing bytes`);
     },
     read: (bytes, at) => readLogin(new AccessReader(bytes, at, bytes.length)),
@@ -225,7 +225,7 @@ export function checkCommand(
   found: CommandFeatures = newCommandFeatures(),
 ): Exclude<LevelGatedKind, CommandFeature> {
   checkAvailable(at, 1, end);
-  if (!isClientCommand(bytes, at)) return checkLeaderCommand(bytes, at, end, bytes[at] as number);
+  if (!isClientCommand(bytes, at)) return checkLeaderCommand(bytes, at, end, found);
   found.isGuarded = hasGuard(bytes, at);
   found.usesSessionSlot = hasSlot(bytes, at);
   const operation = found.isGuarded ? checkGuard(bytes, at + operationFieldOffset, end) : at + operationFieldOffset;
@@ -265,12 +265,13 @@ export function readTargetLevel(bytes: Buffer, at: number): number {
   return bytes[at + 1] as number;
 }
 
-function checkLeaderCommand(bytes: Buffer, at: number, end: number, number: number): LeaderCommand['kind'] {
+function checkLeaderCommand(bytes: Buffer, at: number, end: number, found: CommandFeatures): LeaderCommand['kind'] {
+  const number = bytes[at] as number;
   const kind = leaderKinds[number];
   if (kind === undefined) malformed(`unknown command code ${number}`);
   const { size, check } = leaderCodecs[kind];
   if (typeof size === 'number' && at + 1 + size !== end) malformed(`a ${kind} has ${1 + size} bytes, not ${end - at}`);
-  check(bytes, at + 1, end);
+  check(bytes, at + 1, end, found);
   return kind;
 }
 

@@ -54,6 +54,7 @@ function checkCommandLevel(
   let level = commandLevels[kind];
   if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
   if (found.usesEtcdOption) level = Math.max(level, commandLevels.etcdOption);
+  if (found.usesSlidingLogin) level = Math.max(level, commandLevels.slidingLogin);
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
   if (found.usesSessionSlot) level = Math.max(level, commandLevels.sessionSlot);
   checkKnownLevel(level, software, 'a command in the entry has');

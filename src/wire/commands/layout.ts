@@ -30,6 +30,8 @@ export interface CommandFeatures {
   usesEtcdOption: boolean;
   isGuarded: boolean;
   usesSessionSlot: boolean;
+  /** The command creates or extends a sliding login. */
+  usesSlidingLogin: boolean;
 }
 
 export function newCommandFeatures(): CommandFeatures {
@@ -41,6 +43,7 @@ export function newCommandFeatures(): CommandFeatures {
     usesEtcdOption: false,
     isGuarded: false,
     usesSessionSlot: false,
+    usesSlidingLogin: false,
   };
 }
 

@@ -3,9 +3,10 @@
 import { KvorumError } from '../../../base/errors.js';
 import { identityUri } from '../../../certificates/identity.js';
 import { rootRole, type AccessChange } from '../../../kv/access/model.js';
+import { commandLevels } from '../../../kv/format-level.js';
 import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
-import type { Handlers } from '../service.js';
+import type { EtcdCall, Handlers } from '../service.js';
 import { roleHandlers } from './roles.js';
 import { authErrors, changeTable, readTable, type Table } from './table.js';
 import { rootUser, userHandlers } from './users.js';
@@ -17,8 +18,10 @@ import { rootUser, userHandlers } from './users.js';
  */
 const authEnablePrincipal = { name: identityUri({ cluster: 'etcd', kind: 'user', name: rootUser }) };
 
+/** etcd's clients do not retry a login that is refused, so it waits behind others until its deadline or this. */
+const loginWaitMsMax = 120_000;
+
 export function authService(context: EtcdContext): Handlers {
-  const { backend } = context;
   return {
     ...userHandlers(context),
     ...roleHandlers(context),
@@ -30,16 +33,31 @@ export function authService(context: EtcdContext): Handlers {
       return { header: context.header(), enabled: isEnabled, authRevision: version };
     },
     'Auth.Authenticate': async ({ name, password }, call) => {
-      // On "authentication is not enabled", a client with credentials continues without a token. So catch up
-      // with the leader before returning that error.
-      if (backend.isAccessEnabled() !== true) await backend.readIndex(context.backendCall(call));
-      if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
-      const { token } = await backend.login(name, password, call.address).catch((error: unknown) => {
-        throw KvorumError.is(error, 'DENIED') ? etcdErrors.authFailed : error;
-      });
+      const token = await logIn(context, call, name, password);
       return { header: context.header(), token };
     },
   };
+}
+
+async function logIn(context: EtcdContext, call: EtcdCall, name: string, password: string): Promise<string> {
+  const { backend } = context;
+  // On "authentication is not enabled", a client with credentials continues without a token. So catch up with
+  // the leader before returning that error. A node that has missed an upgrade must catch up too, or the login
+  // would not be extended.
+  if (backend.isAccessEnabled() !== true || context.cluster().formatLevel < commandLevels.slidingLogin)
+    await context.catchUp(call);
+  if (backend.isAccessEnabled() === false) throw etcdErrors.authNotEnabled;
+  const { timeoutMs } = context.backendCall(call, loginWaitMsMax);
+  const { token } = await backend
+    .login(name, password, call.address, { isSliding: true, timeoutMs })
+    .catch((error: unknown) => {
+      throw KvorumError.is(error, 'DENIED') ? etcdErrors.authFailed : error;
+    });
+  if (context.cluster().revision === 0) {
+    call.principal = await backend.authenticate(token, call.address);
+    await context.beginRevisions(call);
+  }
+  return token;
 }
 
 function enableAuthChanges({ isEnabled, users }: Table): AccessChange[] {

@@ -11,6 +11,7 @@ import {
   type AccessChange,
   type AccessRejection,
   type Grant,
+  type LoginExtension,
   type Role,
   type Token,
   type User,
@@ -62,6 +63,8 @@ export class AccessEdit {
         const token = this.table.tokens.get(change.id);
         return token?.isLogin === true && token.user === this.sender ? this.revoke([token]) : 'unknownToken';
       }
+      case 'extendLogin':
+        return this.extendLogin(change);
       default:
         return assertNever(change);
     }
@@ -95,11 +98,25 @@ export class AccessEdit {
     const candidates = isFull ? [...table.tokens.values()] : table.tokensOf(token.user);
     for (const other of candidates) if (isExpired(other, nowMs)) table.remove('token', other.id);
     if (token.isLogin) {
-      const logins = this.loginsOf(token.user);
-      if (logins.length >= accessLimits.userLoginsMax) this.revoke([logins.reduce(olderToken)]);
+      const logins = this.loginsOf(token.user).filter(({ isSliding }) => isSliding === token.isSliding);
+      const mayGrow = token.isSliding === true && table.tokens.size < accessLimits.tokensMax / 2;
+      const loginsMax = mayGrow ? accessLimits.userSlidingLoginsMax : accessLimits.userLoginsMax;
+      if (logins.length >= loginsMax) this.revoke([logins.reduce(olderToken)]);
     }
     if (table.tokens.size >= accessLimits.tokensMax) return 'tooManyTokens';
     table.put({ kind: 'token', token });
+    return undefined;
+  }
+
+  /**
+   * The token may have expired since it was used, if the cluster was unavailable in between. A node whose clock
+   * runs ahead cannot extend it by much more than its lifetime.
+   */
+  private extendLogin({ id, expiresMs: wantedMs }: LoginExtension): undefined {
+    const token = this.table.tokens.get(id);
+    const expiresMs = Math.min(wantedMs, this.wallTimeMs + 2 * accessLimits.loginTtlMs);
+    if (token?.isSliding === true && expiresMs > token.expiresMs)
+      this.table.put({ kind: 'token', token: { ...token, expiresMs } });
     return undefined;
   }
 
@@ -179,9 +196,13 @@ function isRoot(user: User | undefined): boolean {
   return user?.roles.includes(rootRole) === true;
 }
 
-/** The id breaks ties, so the choice does not depend on the order of the tokens. */
+/**
+ * Sliding logins are as old as their last extension. The id breaks ties, so the choice does not depend on the
+ * order of the tokens.
+ */
 function olderToken(a: Token, b: Token): Token {
-  if (a.createdMs !== b.createdMs) return a.createdMs < b.createdMs ? a : b;
+  const field = a.isSliding === true ? 'expiresMs' : 'createdMs';
+  if (a[field] !== b[field]) return a[field] < b[field] ? a : b;
   return a.id < b.id ? a : b;
 }
 

@@ -1,0 +1,36 @@
+// A queue that serves its groups round-robin, so that a group with many items does not delay the others.
+
+export class FairQueue<Item> {
+  private count = 0;
+  /** In the order in which the groups are served. No list is empty. */
+  private readonly itemsByGroup = new Map<string, Item[]>();
+
+  get size(): number {
+    return this.count;
+  }
+
+  countIn(group: string): number {
+    return this.itemsByGroup.get(group)?.length ?? 0;
+  }
+
+  add(group: string, item: Item): void {
+    const items = this.itemsByGroup.get(group) ?? [];
+    items.push(item);
+    this.itemsByGroup.set(group, items);
+    this.count++;
+  }
+
+  /** Removes and returns up to `countMax` items. */
+  take(countMax: number): Item[] {
+    const taken: Item[] = [];
+    // A group that is set again moves to the end of the map, where this loop visits it again.
+    for (const [group, items] of this.itemsByGroup) {
+      if (taken.length >= countMax) break;
+      taken.push(items.shift() as Item);
+      this.itemsByGroup.delete(group);
+      if (items.length > 0) this.itemsByGroup.set(group, items);
+    }
+    this.count -= taken.length;
+    return taken;
+  }
+}
