@@ -506,8 +506,10 @@ export const kvLimits = {
   commandKeysMax: 10_000,
   commandBytesMax: 8 * 1_048_576,
   /** The number of keys, and their total bytes, that the bulk deletes of one command may remove. */
-  bulkDeleteKeysMax: 100_000,
+  bulkDeleteKeysMax: 250_000,
   bulkDeleteBytesMax: 32 * 1_048_576,
+  /** Replaces `bulkDeleteKeysMax` below the format level `largeBulkDelete`. */
+  smallBulkDeleteKeysMax: 100_000,
   /** Compares and steps in one transaction, including nested transactions. */
   transactionOperationsMax: 12_000,
   /** Transactions in one command, including the outermost, and their nesting depth. */

@@ -33,9 +33,10 @@ export type LevelGatedKind = ClientOperation['kind'] | CommandFeature | Exclude<
  * `sessionSlot`: sessions get a slot when they open, and commands can name them by it.
  * `deadlinePages`: the deadlines of renewed leases are stored in pages.
  * `distinctKeys`: a key counts once towards a transaction's limit, however often it is used.
+ * `largeBulkDelete`: the bulk deletes of a command may remove `kvLimits.bulkDeleteKeysMax` keys.
  */
 export type CommandLevels = Readonly<
-  Record<LevelGatedKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys', number>
+  Record<LevelGatedKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys' | 'largeBulkDelete', number>
 >;
 
 /** The levels that this software reads and writes. */
@@ -76,6 +77,7 @@ export const commandLevels: CommandLevels = {
   beginRevisions: etcdLevel,
   etcdOption: etcdLevel,
   slidingLogin: 10,
+  largeBulkDelete: 10,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

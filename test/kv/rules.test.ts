@@ -82,6 +82,7 @@ describe('operations', () => {
       'sessionSlot',
       'deadlinePages',
       'distinctKeys',
+      'largeBulkDelete',
       'etcdOption',
       'slidingLogin',
     ];

@@ -10,6 +10,7 @@ import { freePorts } from '../ports.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { rollOutAccess } from './access-rollout.js';
 import { connectOf } from './builds.js';
+import { checkBulkDelete, writeBulkKeys } from './bulk-delete.js';
 import { MixedCluster } from './cluster.js';
 import { Load } from './load.js';
 import { largeKey, probes } from './probes.js';
@@ -40,6 +41,8 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
   await untilServing();
   const fromLevel = await untilCaughtUp(kv);
   const tooNew = probes.filter(({ level }) => level > fromLevel);
+  const hasSmallBulkDeletes = fromLevel >= commandLevels.etcdOption && fromLevel < commandLevels.largeBulkDelete;
+  if (hasSmallBulkDeletes) await writeBulkKeys(kv);
 
   // n1 returns to the earlier build once, which is allowed until the format level is raised.
   const steps = [...ids.map((id) => [id, root] as const), ['n1', earlier], ['n1', root]] as const;
@@ -48,12 +51,14 @@ export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
     await untilServing();
     for (const { name, request } of tooNew)
       await assert.rejects(request(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
+    if (hasSmallBulkDeletes && id === 'n2') await checkBulkDelete(kv, endpoints[1] ?? '', false);
   }
 
   await runUntil(['upgrade', '--yes', '--endpoints', endpoints.join(',')]);
   await untilServing();
   const toLevel = await untilCaughtUp(kv);
   assert.equal(toLevel, formatLevels.max);
+  if (hasSmallBulkDeletes) await checkBulkDelete(kv, endpoints[1] ?? '', true);
   for (const { request, code } of probes)
     await (code === undefined ? request(kv) : assert.rejects(request(kv), { code }));
   if (fromLevel < commandLevels.etcdOption) await checkLargeValue(kv, oldClient);

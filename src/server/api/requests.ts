@@ -404,7 +404,7 @@ function checkNoDuplicateWrites(operation: ClientOperation): void {
 function tooLargeMessage({ operation }: ClientCommand, count: number): string {
   const { commandKeysMax, commandBytesMax, transactionKeyUsesMax, transactionReadBytesMax } = kvLimits;
   if (operation.kind === 'deleteRange' && operation.bulk === true) {
-    return `the range has ${count} keys or more; the limit is ${kvLimits.bulkDeleteKeysMax} keys and ${kvLimits.bulkDeleteBytesMax} bytes of keys; delete in smaller ranges`;
+    return `the range has ${count} keys or more; the limit is ${kvLimits.bulkDeleteKeysMax} keys (${kvLimits.smallBulkDeleteKeysMax} below format level 10) and ${kvLimits.bulkDeleteBytesMax} bytes of keys; delete in smaller ranges`;
   }
   if (operation.kind !== 'transaction') {
     return `the command touches ${count} keys or more; the limit is ${commandKeysMax} keys and ${commandBytesMax} bytes of keys; delete in smaller ranges`;

@@ -4,7 +4,7 @@
 import { assert } from '../../../base/assert.js';
 import type { DeleteRangeOperation } from '../../commands.js';
 import type { OperationRule } from '../rule.js';
-import { bulkLimits, RangePrefetch } from './range-prefetch.js';
+import { bulkLimitsAt, RangePrefetch } from './range-prefetch.js';
 
 /** A bulk delete yields after this many keys. Each takes a few microseconds. */
 const bulkKeysPerTickMax = 1_000;
@@ -18,8 +18,9 @@ export const deleteRange: OperationRule<DeleteRangeOperation> = {
     visitor.range('write', start, end);
   },
 
-  needs({ memtables }, context, operation) {
-    context.prefetch ??= new RangePrefetch(memtables, operation, operation.bulk === true ? bulkLimits : {});
+  needs({ memtables, software }, context, operation) {
+    const limits = operation.bulk === true ? bulkLimitsAt(context.formatLevel, software.commandLevels) : {};
+    context.prefetch ??= new RangePrefetch(memtables, operation, limits);
     return context.prefetch.needs();
   },
 

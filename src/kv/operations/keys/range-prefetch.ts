@@ -4,6 +4,7 @@
 // and store.
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
+import type { CommandLevels } from '../../format-level.js';
 import type { Candidate, FetchHold, Memtables } from '../../memtables.js';
 import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
@@ -28,10 +29,13 @@ export interface RangePrefetchOptions {
   readonly deletedAfter?: Revision;
 }
 
-export const bulkLimits = {
-  keysMax: kvLimits.bulkDeleteKeysMax,
-  bytesMax: kvLimits.bulkDeleteBytesMax,
-} as const satisfies RangePrefetchOptions;
+export type BulkLimits = Required<Pick<RangePrefetchOptions, 'keysMax' | 'bytesMax'>>;
+
+/** The limits depend on the state's format level, so a replay of the log gives each command its first result. */
+export function bulkLimitsAt(formatLevel: number, levels: CommandLevels): BulkLimits {
+  const keysMax = formatLevel >= levels.largeBulkDelete ? kvLimits.bulkDeleteKeysMax : kvLimits.smallBulkDeleteKeysMax;
+  return { keysMax, bytesMax: kvLimits.bulkDeleteBytesMax };
+}
 
 export class RangePrefetch implements Prefetch {
   private readonly memtables: Memtables;

@@ -24,7 +24,7 @@ import type { Head } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { LeaseRejection, LeaseTable } from '../../tables/leases.js';
 import { liveHead } from '../keys/condition.js';
-import { bulkLimits, RangePrefetch, type RangePrefetchOptions } from '../keys/range-prefetch.js';
+import { RangePrefetch, type BulkLimits, type RangePrefetchOptions } from '../keys/range-prefetch.js';
 import type { Prefetch, PendingNeed } from '../prefetch.js';
 import { numberHolds, valueHolds } from './compare.js';
 import type { KeyCount } from './key-count.js';
@@ -78,6 +78,7 @@ export class Plan implements Prefetch {
   /** What the bulk deletes have found so far. */
   private bulkKeys = 0;
   private bulkBytes = 0;
+  private readonly bulkLimits: BulkLimits;
   private readonly memtables: Memtables;
   private readonly leases: Pick<LeaseTable, 'checkAttach'>;
   private readonly principal: PrincipalName | undefined;
@@ -108,7 +109,9 @@ export class Plan implements Prefetch {
     operation: TransactionOperation,
     principal: PrincipalName | undefined,
     count: KeyCount,
+    bulkLimits: BulkLimits,
   ) {
+    this.bulkLimits = bulkLimits;
     this.keyCount = count;
     this.memtables = memtables;
     this.leases = leases;
@@ -366,8 +369,8 @@ export class Plan implements Prefetch {
 
   private *loadBulk(span: KeySpan): Generator<PendingNeed, RangePrefetch, void> {
     const left = {
-      keysMax: bulkLimits.keysMax - this.bulkKeys,
-      bytesMax: bulkLimits.bytesMax - this.bulkBytes,
+      keysMax: this.bulkLimits.keysMax - this.bulkKeys,
+      bytesMax: this.bulkLimits.bytesMax - this.bulkBytes,
     };
     const load = new RangePrefetch(this.memtables, span, left);
     yield* this.fetch(load);

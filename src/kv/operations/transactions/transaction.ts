@@ -4,6 +4,7 @@
 import { assert } from '../../../base/assert.js';
 import type { TransactionOperation } from '../../commands.js';
 import { liveHead } from '../keys/condition.js';
+import { bulkLimitsAt } from '../keys/range-prefetch.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { KeyCount } from './key-count.js';
@@ -32,6 +33,7 @@ export const transaction: OperationRule<TransactionOperation> = {
       operation,
       context.principal,
       new KeyCount(isDistinct),
+      bulkLimitsAt(context.formatLevel, software.commandLevels),
     );
     return context.prefetch.needs();
   },
