@@ -51,6 +51,7 @@ interface ImportFlags extends ClientFlags {
   readonly ifUnchanged?: boolean;
   readonly keepRevision?: boolean;
   readonly fromEtcd?: string;
+  readonly prefix?: string;
   readonly etcdCa?: string;
   readonly etcdCert?: string;
   readonly etcdKey?: string;
@@ -74,18 +75,20 @@ function addImportCommand(program: Command): void {
       'instead of a file, copy the keys without a lease from etcd at these host:port or URLs',
       parseNonEmpty,
     )
+    .option('--prefix <prefix>', 'with --from-etcd: copy only the keys that begin with this')
     .addOption(fileOption('--etcd-ca <file>', 'connect to etcd with TLS, and trust these CA certificates'))
     .addOption(fileOption('--etcd-cert <file>', 'client certificate for etcd'))
     .addOption(fileOption('--etcd-key <file>', 'the private key of --etcd-cert'))
     .option('--etcd-user <name>', 'log in to etcd as this user; also takes name:password', parseNonEmpty)
     .addOption(new Option('--etcd-password <password>', 'the password of --etcd-user').env('KVORUM_ETCD_PASSWORD'))
-    .option('--force', "with --from-etcd: succeed even if etcd's revision moves during the import")
+    .option('--force', 'with --from-etcd: succeed even if the copied keys change in etcd meanwhile')
     .action(async (file: string | undefined, flags: ImportFlags) => {
       if (flags.fromEtcd !== undefined) return runEtcdImport(file, flags.fromEtcd, flags);
       if (file === undefined) throw new UsageError("missing required argument 'file'; or use --from-etcd");
       if ((flags.force ?? flags.etcdCa ?? flags.etcdCert ?? flags.etcdKey ?? flags.etcdUser) !== undefined) {
         throw new UsageError('--force and the --etcd options need --from-etcd');
       }
+      if (flags.prefix !== undefined) throw new UsageError('--prefix needs --from-etcd');
       const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
       if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
@@ -112,6 +115,7 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
     const options = {
       only: ifAbsent ? 'absent' : 'all',
       keepRevision,
+      prefix: flags.prefix,
       force,
       json,
       timeoutMs,

@@ -1,5 +1,5 @@
 // A minimal gRPC client for the etcd cluster that an import reads from. It makes one unary call at a time, and
-// moves on to the next endpoint when one fails.
+// moves on to the next endpoint when one fails. Once it has reached etcd, it also waits for etcd to come back.
 
 import { readFileSync } from 'node:fs';
 import {
@@ -8,8 +8,9 @@ import {
   type IncomingHttpHeaders,
   type SecureClientSessionOptions,
 } from 'node:http2';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError } from '../../client/index.js';
-import { EtcdError, grpcCodes } from '../../gateway/etcd/errors.js';
+import { EtcdError, grpcCodes, type GrpcCode } from '../../gateway/etcd/errors.js';
 import { encodeFrame, FrameReader } from '../../gateway/etcd/grpc/framing.js';
 import { decodeMessage } from '../../gateway/etcd/proto/binary.js';
 import { grpcPath, type MethodName } from '../../gateway/etcd/proto/methods.js';
@@ -25,12 +26,21 @@ export interface EtcdSourceOptions {
   readonly key?: string | undefined;
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** A call fails if it receives no data for this long. */
+  /** An attempt fails if it receives no data for this long. A call is retried for as long after its first failure. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
 const responseBytesMax = 1_073_741_824;
+const retryMs = 250;
+/** The statuses that a retry would get again. A member that is stopping or overloaded sends various others. */
+const permanentCodes: readonly GrpcCode[] = [
+  grpcCodes.INVALID_ARGUMENT,
+  grpcCodes.PERMISSION_DENIED,
+  grpcCodes.FAILED_PRECONDITION,
+  grpcCodes.OUT_OF_RANGE,
+  grpcCodes.UNAUTHENTICATED,
+];
 
 export class EtcdSource {
   private readonly options: EtcdSourceOptions;
@@ -39,6 +49,8 @@ export class EtcdSource {
   private readonly tls: SecureClientSessionOptions;
   private session: ClientHttp2Session | undefined;
   private token: string | undefined;
+  /** Until etcd has responded once, a failure more likely means wrong options, and is reported at once. */
+  private hasResponded = false;
 
   /** Throws `UsageError` for invalid options. It connects on the first call. */
   constructor(options: EtcdSourceOptions) {
@@ -54,29 +66,49 @@ export class EtcdSource {
 
   /** Rejects with a `KvorumError` that names each endpoint's failure, or the error that etcd returned. */
   async range(request: MessageInit<'RangeRequest'>): Promise<Message<'RangeResponse'>> {
-    const failures: string[] = [];
-    while (failures.length < this.origins.length) {
-      try {
-        return decodeMessage('RangeResponse', await this.sendWithToken(encodeFrame('RangeRequest', request)), Infinity);
-      } catch (error) {
-        this.options.signal.throwIfAborted();
-        if (error instanceof EtcdError && error.code !== grpcCodes.UNAVAILABLE) throw toKvorumError(error);
-        const { message, cause } = error as Error;
-        failures.push(`${this.origins[0]}: ${cause instanceof Error ? cause.message : message}`);
-        this.close();
-        this.origins.push(...this.origins.splice(0, 1));
+    const { timeoutMs, signal } = this.options;
+    const frame = encodeFrame('RangeRequest', request);
+    let deadlineMs: number | undefined;
+    for (;;) {
+      const failures: string[] = [];
+      const response = await this.tryEachEndpoint(frame, failures);
+      if (response !== undefined) {
+        this.hasResponded = true;
+        return response;
       }
+      deadlineMs ??= performance.now() + timeoutMs;
+      if (!this.hasResponded || performance.now() >= deadlineMs) {
+        const advice = this.hasResponded
+          ? 'run the same command to resume, with a longer --timeout if etcd is slow to return'
+          : 'check --from-etcd and the TLS options';
+        throw new KvorumError('UNAVAILABLE', `cannot read from etcd (${failures.join('; ')}); ${advice}`);
+      }
+      await sleep(retryMs);
+      signal.throwIfAborted();
     }
-    throw new KvorumError(
-      'UNAVAILABLE',
-      `cannot read from etcd (${failures.join('; ')}); check --from-etcd and the TLS options`,
-    );
   }
 
   close(): void {
     this.session?.destroy();
     this.session = undefined;
     this.token = undefined;
+  }
+
+  /** Adds the reason of each endpoint that fails to `failures`. */
+  private async tryEachEndpoint(frame: Buffer, failures: string[]): Promise<Message<'RangeResponse'> | undefined> {
+    while (failures.length < this.origins.length) {
+      try {
+        return decodeMessage('RangeResponse', await this.sendWithToken(frame), Infinity);
+      } catch (error) {
+        this.options.signal.throwIfAborted();
+        if (error instanceof EtcdError && permanentCodes.includes(error.code)) throw toKvorumError(error);
+        const { message, cause } = error as Error;
+        failures.push(`${this.origins[0]}: ${cause instanceof Error ? cause.message : message}`);
+        this.close();
+        this.origins.push(...this.origins.splice(0, 1));
+      }
+    }
+    return undefined;
   }
 
   private async sendWithToken(frame: Buffer): Promise<Uint8Array> {
@@ -158,7 +190,7 @@ function toKvorumError({ code, message }: EtcdError): KvorumError {
   }
   return new KvorumError(
     'DENIED',
-    `etcd refused the import (${message}); it needs a user (--etcd-user) or a certificate that may read all keys`,
+    `etcd refused the import (${message}); it needs a user (--etcd-user) or a certificate that may read all keys, or all keys of --prefix`,
   );
 }
 

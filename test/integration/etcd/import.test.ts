@@ -4,7 +4,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { json } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { importFromEtcd } from '../../../src/cli/etcd/import.js';
@@ -68,6 +70,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
       'trusted-ca-file': files.ca,
       'client-cert-auth': true,
       'bcrypt-cost': 4,
+      'max-request-bytes': 4_000_000,
     };
     const child = spawn(
       program,
@@ -119,6 +122,81 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
     const before = writes;
     await run(true);
     expect((await kv.get('moving'))?.text()).toBe(`${before}`);
+  });
+
+  /** Imports a prefix in this process, and calls `meanwhile` after each response of etcd. */
+  async function importPrefix(prefix: string, meanwhile: (call: number) => unknown, from = endpoint): Promise<void> {
+    const common = { timeoutMs: waitTimeoutMs, signal: new AbortController().signal };
+    const source = new EtcdSource({ endpoints: from, ...files, ...common });
+    const range = source.range.bind(source);
+    let calls = 0;
+    source.range = async (query) => {
+      const response = await range(query);
+      await meanwhile(++calls);
+      return response;
+    };
+    try {
+      await importFromEtcd(kv, source, { ...common, prefix, only: 'all', json: true, force: false });
+    } finally {
+      source.close();
+    }
+  }
+
+  const put = (key: string, more = {}): Promise<number> => etcd('kv/put', { key: base64(key), ...more });
+  const remove = (key: string, end = ''): Promise<number> =>
+    etcd('kv/deleterange', { key: base64(key), range_end: base64(end) });
+
+  test('ignores keys outside the prefix and leases that end, and raises the revision past them', async () => {
+    await put('app/a');
+    await etcd('lease/grant', { ID: 7, TTL: 3_600 });
+    await put('app/leased', { lease: 7 });
+    let latest = 0;
+    await importPrefix('app/', async (call) => {
+      if (call === 2) await etcd('lease/revoke', { ID: 7 });
+      if (call === 3) latest = await put('app0');
+    });
+    expect(await kv.count({ prefix: 'app' })).toBe(1);
+    expect((await kv.countWithRevision({})).revision).toBeGreaterThan(latest);
+    await remove('app0');
+  });
+
+  test('fails if a copied key gets a lease or is deleted meanwhile', async () => {
+    for (const change of [() => put('app/a', { lease: '9223372036854775000' }), () => remove('app/a')]) {
+      await put('app/a');
+      await expect(importPrefix('app/', (call) => call === 1 && change())).rejects.toMatchObject({ code: 'CONFLICT' });
+    }
+  });
+
+  test('goes on when its only endpoint loses connections', async () => {
+    const sockets = new Set<Socket>();
+    let refusals = 0;
+    const proxy = createServer((socket) => {
+      if (refusals-- > 0) return void socket.destroy();
+      sockets.add(socket);
+      pipeline(socket, connect(Number(endpoint.split(':')[1]), '127.0.0.1'), socket, () => undefined);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    onCleanup(() => proxy.close());
+    await kv.delete({ prefix: 'k/' });
+    const disconnect = (call: number): void => {
+      if (call !== 2 && call !== 4) return;
+      refusals = 1;
+      for (const socket of sockets) socket.destroy();
+    };
+    await importPrefix('k/', disconnect, `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+    expect([sockets.size, await kv.count({ prefix: 'k/' })]).toEqual([3, 100]);
+  });
+
+  test('lists all keys that are too large, and writes nothing', async () => {
+    await put('big/a');
+    await put(`big/${'k'.repeat(5_000)}`);
+    await put('big/value', { value: base64(Buffer.alloc(1_600_000)) });
+    const before = await kv.countWithRevision({});
+    const { code, stderr } = await runImport('--prefix', 'big/');
+    expect(code).not.toBe(0);
+    expect(stderr).toMatch(/big\/k+\.\.\.: the key has 5004 bytes.*big\/value: the value has 1600000 bytes.*2 keys/s);
+    expect(await kv.countWithRevision({})).toEqual(before);
+    await remove('big/', 'big0');
   });
 
   test('logs in with a user and a password', async () => {
