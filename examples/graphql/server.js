@@ -28,7 +28,7 @@ async function stream(query, response) {
     }
     const results = await subscribe({ schema, document, rootValue: rootValueFor(signal) });
     if (results.errors) return refuse(results.errors);
-    response.writeHead(200, { 'content-type': 'text/event-stream' }).flushHeaders();
+    response.writeHead(200, { 'content-type': 'text/event-stream; charset=utf-8' }).flushHeaders();
     for await (const result of results) {
       if (!response.write(format('next', result))) await once(response, 'drain', { signal });
       // A later cursor would lead the subscriber past the orders that it has not received.

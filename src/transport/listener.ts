@@ -35,14 +35,14 @@ export interface ListenerOptions extends Binding {
 const evictionBatch = 8;
 
 /**
- * A request whose offer to upgrade to HTTP/2 is ignored. Java's HTTP client makes that offer by default, and
- * Node would treat the request as an upgrade, without reading its body.
+ * A request whose offer to upgrade is ignored unless it is for WebSocket (RFC 9110, 7.8). Java's HTTP clients offer
+ * HTTP/2 or TLS by default, and Node would treat such a request as an upgrade, without reading its body.
  */
 class ListenerRequest extends IncomingMessage {
   declare private isUpgrade: boolean;
 
   get upgrade(): boolean {
-    return this.isUpgrade && this.headers.upgrade !== 'h2c';
+    return this.isUpgrade && (this.method === 'CONNECT' || this.headers.upgrade?.toLowerCase() === 'websocket');
   }
 
   set upgrade(isUpgrade: boolean) {

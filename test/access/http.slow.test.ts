@@ -49,6 +49,18 @@ beforeAll(async () => {
 });
 afterAll(() => http.close());
 
+test('a service name in Host is accepted only with a valid token, or for a login that no page sends', async () => {
+  const host = 'kvorum.default.svc:7401';
+  const origin = `http://${host}`;
+  expect((await http.get('/whoami', as('idle', { host }))).status).toBe(200);
+  expect((await http.get('/whoami', bearer('wrong', { host }))).status).toBe(401);
+  for (const authorization of [undefined, 'Basic YTpi'])
+    expect((await http.get('/whoami', { headers: { host, authorization } })).status).toBe(421);
+  const login = { user: 'idle', password: 'wrong' };
+  expect((await http.post('/login', login, { headers: { host } })).status).toBe(401);
+  expect((await http.post('/login', login, bearer('wrong', { host, origin }))).status).toBe(421);
+});
+
 const readers: User[] = ['reader', 'editor', 'admin'];
 const writers: User[] = ['writer', 'editor', 'admin'];
 const editors: User[] = ['editor', 'admin'];

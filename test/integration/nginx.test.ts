@@ -111,6 +111,48 @@ describeWithProgram('nginx', 'nginx in front of three nodes', (nginx) => {
     }
   });
 
+  test('passes a write that was never sent to another node, and stops at the first node that receives it', async () => {
+    const received: string[] = [];
+    const server = createServer((incoming, response) => {
+      void text(incoming).then((body) => {
+        received.push(body);
+        if (incoming.url === '/v1/kv/dies') incoming.socket.destroy();
+        else response.end();
+      });
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    onCleanup(() => server.close());
+    const [down, up] = [...(await freePorts(1)), (server.address() as AddressInfo).port].map(
+      (port) => `127.0.0.1:${port}`,
+    );
+    // A new gateway begins with its first node. The write that dies on a reused connection must not be repeated either.
+    for (const keys of [['lives', 'dies'], ['dies']]) {
+      const sendPastDown = await startGateway(nginx, [down ?? '', up ?? '', up ?? '']);
+      for (const key of keys) {
+        const response = await sendPastDown('PUT', `/v1/kv/${key}`, {}, 'value');
+        expect([response.resume().statusCode, received.splice(0)]).toEqual([key === 'dies' ? 504 : 200, ['value']]);
+      }
+    }
+  });
+
+  test('without any node, a write has the outcome none and an EventSource is asked to reconnect', async () => {
+    const sendToNone = await startGateway(
+      nginx,
+      (await freePorts(3)).map((port) => `127.0.0.1:${port}`),
+    );
+    for (const method of ['PUT', 'DELETE', 'POST']) {
+      const response = await sendToNone(method, '/v1/kv/a');
+      expect([response.statusCode, JSON.parse(await text(response))]).toMatchObject([503, { outcome: 'none' }]);
+    }
+    const response = await sendToNone('GET', '/v1/watch?key=a', { accept: 'text/event-stream' });
+    expect([response.statusCode, response.headers['content-type'], await text(response)]).toEqual([
+      200,
+      'text/event-stream; charset=utf-8',
+      'retry: 500\n\n',
+    ]);
+    expect((await sendToNone('GET', '/v1/watch?key=a')).resume().statusCode).toBe(502);
+  });
+
   test('keeps serving other callers after reads that every node refuses', async () => {
     for (let round = 0; round < 5; round++) {
       const refused = await send('GET', '/v1/kv/a?minRevision=999999999&timeoutMs=1');
@@ -125,7 +167,10 @@ describeWithProgram('nginx', 'nginx in front of three nodes', (nginx) => {
     let [sent, done, connections] = [0, 0, 0];
     const watch = async (): Promise<void> => {
       for (let lastId = '0'; seen.length < increments; await aWhile(10)) {
-        const response = await send('GET', '/v1/watch?key=counter', { 'last-event-id': lastId });
+        const response = await send('GET', '/v1/watch?key=counter', {
+          accept: 'text/event-stream',
+          'last-event-id': lastId,
+        });
         // The watcher also leaves by itself, so that it moves between nodes whichever of them are killed.
         const leaveAt = Math.min(increments, seen.length + increments / 5);
         let rest = '';

@@ -94,7 +94,7 @@ export const httpMutants: readonly Mutant[] = [
   mutant(
     'HT13',
     'any Host is accepted',
-    ['api', 'browserRules.checkHost(request);', ''],
+    ['api', 'if (!mayUseAnyHost(request)) browserRules.checkHost(request);', ''],
     ['bad-input', 'accept only known names in Host, unless the connection has TLS'],
   ),
   mutant(

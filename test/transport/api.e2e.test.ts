@@ -74,13 +74,15 @@ describe('a mounted API', () => {
     await until(first.isClosed, 'the eviction');
   });
 
-  it('serves a request that offers an upgrade to HTTP/2', async () => {
+  it.each(['h2c', 'TLS/1.2', 'h2, HTTP/3'])('serves a request that offers an upgrade to %s', async (protocol) => {
     const { send } = await start(echo);
-    const offer = 'connection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: AAEAAEAA';
+    const offer = `connection: Upgrade, HTTP2-Settings\r\nupgrade: ${protocol}\r\nhttp2-settings: AAEAAEAA`;
     const { socket, text } = await send(`PUT /api HTTP/1.1\r\n${offer}\r\ncontent-length: 3`, 'Ada');
     await until(() => text().endsWith('\r\n\r\nAda'), 'the response', text);
     socket.write(`PUT /api HTTP/1.1\r\nhost: x\r\n${offer}\r\ncontent-length: 3\r\n\r\nBob`);
     await until(() => text().endsWith('\r\n\r\nBob'), 'the second response', text);
+    socket.write(`PUT /api HTTP/1.1\r\nhost: x\r\n${offer}\r\ntransfer-encoding: chunked\r\n\r\n2\r\nCy\r\n0\r\n\r\n`);
+    await until(() => text().endsWith('\r\n\r\nCy'), 'the third response', text);
   });
 
   it('closes the connection without a status if the handler fails', async () => {

@@ -134,7 +134,8 @@ export class Upstream {
       status: response.statusCode ?? 502,
       headers: Object.fromEntries(passed.map(([name, value]) => [name, String(value)])),
     };
-    if (reply.headers['content-type'] === 'text/event-stream') return { ...reply, stream: readUntilError(response) };
+    if (reply.headers['content-type']?.startsWith('text/event-stream') === true)
+      return { ...reply, stream: readUntilError(response) };
     return { ...reply, body: Buffer.concat((await response.toArray()) as Buffer[]) };
   }
 }

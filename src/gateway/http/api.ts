@@ -3,7 +3,7 @@
 
 import type { Report } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { clientAddress, type ApiHandler, type ApiRequest } from '../../base/http.js';
+import { clientAddress, parseBearerToken, type ApiHandler, type ApiRequest } from '../../base/http.js';
 import { anonymous, type Principal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
@@ -11,15 +11,17 @@ import type { Backend } from '../backend.js';
 import { withAddress } from '../context.js';
 import { authenticate, hasCertificateOnly } from './authenticate.js';
 import { BrowserRules, preflightHeaders } from './browser.js';
+import { acceptsOnlyEvents, errorEventReply } from './event-stream.js';
 import { readHeader } from './headers.js';
 import { parseJsonBody } from './json-body.js';
 import { largeBodyBytes, ParseQueue } from './parse-queue.js';
-import { errorReply, HttpError, invalid } from './problem.js';
+import { errorReply, HttpError, invalid, toProblem } from './problem.js';
 import { revisionHeader, type Reply } from './reply.js';
 import { RequestSweeper } from './request-sweeper.js';
 import type { Route } from './route.js';
 import { Router, type Endpoint, type Match } from './router.js';
 import { routes } from './routes/index.js';
+import { watchRoute } from './routes/watch.js';
 
 export const apiPrefix = '/v1';
 
@@ -43,6 +45,7 @@ export interface HttpApi {
 }
 
 const router = new Router(routes);
+const loginPaths = new Set(routes.filter(({ isLogin }) => isLogin === true).map(({ path }) => path));
 const noBytes = new Uint8Array(0);
 
 export function createHttpApi(options: HttpApiOptions): HttpApi {
@@ -57,13 +60,13 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
     let cors: Record<string, string> | undefined;
     let reply: Reply;
     try {
-      browserRules.checkHost(request);
+      if (!mayUseAnyHost(request)) browserRules.checkHost(request);
       cors = browserRules.checkOrigin(request);
       const isPreflight = cors !== undefined && request.method === 'OPTIONS';
       reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, parses, request);
     } catch (error) {
       const isExpected = error instanceof HttpError || KvorumError.is(error);
-      reply = errorReply(isExpected ? error : internalError(request, error, report));
+      reply = failureReply(request, isExpected ? error : internalError(request, error, report));
     }
     reply.headers[revisionHeader] ??= String(backend.cluster()?.revision ?? 0);
     if (cors !== undefined) Object.assign(reply.headers, cors);
@@ -71,6 +74,22 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
     return reply;
   };
   return { handle, browserRules, stop: () => sweeper.stop() };
+}
+
+/**
+ * Whether the request can succeed only with a secret, which a page on a rebound name does not have: a token, which
+ * `authenticate` always verifies, or a password. Such a page must not guess passwords either, and is recognized by
+ * the `Origin` that browsers send with every POST.
+ */
+function mayUseAnyHost({ method, path, headers }: ApiRequest): boolean {
+  const isLogin = method === 'POST' && loginPaths.has(path);
+  return isLogin ? headers['origin'] === undefined : parseBearerToken(headers) !== undefined;
+}
+
+function failureReply(request: ApiRequest, error: KvorumError | HttpError): Reply {
+  if (request.path !== watchRoute.path || !acceptsOnlyEvents(request)) return errorReply(error);
+  const problem = toProblem(error);
+  return problem.status === 429 || problem.status === 503 ? errorEventReply(problem) : errorReply(error);
 }
 
 async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {

@@ -5,16 +5,40 @@
 import { assertNever, defined } from '../../base/assert.js';
 import type { Clock } from '../../base/env.js';
 import type { KvorumError } from '../../base/errors.js';
+import type { ApiRequest } from '../../base/http.js';
 import type { Revision } from '../../kv/commands.js';
 import type { WatchEvent } from '../backend.js';
-import { toProblem } from './problem.js';
-import { eventToJson, recordToJson } from './reply.js';
+import { readHeader } from './headers.js';
+import { toProblem, type Problem } from './problem.js';
+import { eventToJson, recordToJson, type Reply } from './reply.js';
 import { stalledError, type Delivery } from './watch-queue.js';
 
 /** The interval of progress events. It is shorter than the idle timeouts of common proxies. */
 const progressIntervalMs = 15_000;
 /** How long an `EventSource` waits before it reconnects. */
 const retryMs = 500;
+
+export const eventStreamHeaders: Readonly<Record<string, string>> = {
+  // Without a charset, some HTTP clients decode text as Latin-1.
+  'content-type': 'text/event-stream; charset=utf-8',
+  'cache-control': 'no-store',
+  'x-content-type-options': 'nosniff',
+  // Makes nginx pass each event on at once.
+  'x-accel-buffering': 'no',
+};
+
+/** Whether the request is like that of an `EventSource`, which accepts nothing but an event stream. */
+export function acceptsOnlyEvents({ method, headers }: ApiRequest): boolean {
+  return method === 'GET' && /^text\/event-stream[ \t]*(?:;[^,]*)?$/i.test(readHeader(headers, 'accept') ?? '');
+}
+
+/**
+ * A stream that has only the error. An `EventSource` reconnects after it, but gives up after any status other than
+ * 200. The stream has no `id`, so the caller keeps its position.
+ */
+export function errorEventReply(problem: Problem): Reply {
+  return { status: 200, headers: { ...eventStreamHeaders }, body: formatEvent('error', undefined, problem, true) };
+}
 
 type EventOf<Kind> = Extract<WatchEvent, { kind: Kind }>;
 /** Returns the text of one event. */
@@ -122,10 +146,23 @@ export class EventEncoder {
     });
   }
 
-  /** JSON has no raw line breaks, so no key or value can end the event. */
   private event(name: string, id: Revision | undefined, data: () => unknown): Format {
-    const retry = this.isFirst ? `retry: ${retryMs}\n` : '';
+    const { isFirst } = this;
     this.isFirst = false;
-    return () => `event: ${name}\n${id === undefined ? '' : `id: ${id}\n`}data: ${JSON.stringify(data())}\n${retry}\n`;
+    return () => formatEvent(name, id, data(), isFirst);
   }
+}
+
+/**
+ * No key or value can end the event, because JSON has no raw line breaks. Unicode's other line breaks are escaped
+ * too, for readers that split lines as Python does.
+ */
+function formatEvent(name: string, id: Revision | undefined, data: unknown, isFirst: boolean): string {
+  const json = JSON.stringify(data).replace(/[\u0085\u2028\u2029]/g, escapeCharacter);
+  const idLine = id === undefined ? '' : `id: ${id}\n`;
+  return `event: ${name}\n${idLine}data: ${json}\n${isFirst ? `retry: ${retryMs}\n` : ''}\n`;
+}
+
+function escapeCharacter(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }

@@ -1,6 +1,7 @@
 // Watches over HTTP: server-sent events and long polling.
 
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { KvorumError } from '../../../src/base/errors.js';
 import { followerOf } from '../backends.js';
 import { HttpCaller, isolate } from './caller.js';
 import { contentToText, parseEvents, type ServerEvent } from './formats.js';
@@ -80,6 +81,40 @@ describe('server-sent events', () => {
       data: { code: 'UNAVAILABLE', retryable: true },
     });
     expect((await http.get('/watch?key=a', { node })).status).toBe(503);
+  });
+
+  test('give an EventSource an error event instead of a status that a retry can solve', async () => {
+    const [node, headers] = [followerOf(http.cluster), { accept: 'text/event-stream' }];
+    const admit = (): void => {
+      throw new KvorumError('OVERLOADED', 'no slot');
+    };
+    isolate(http.cluster, node);
+    for (const [options, status] of [
+      [{ node }, 503],
+      [{ admit }, 429],
+    ] as const) {
+      const response = await http.get('/watch?key=a', { ...options, headers });
+      expect([response.status, response.headers['content-type']]).toEqual([200, 'text/event-stream; charset=utf-8']);
+      expect(parseEvents(response.text)).toMatchObject([{ event: 'error', data: { status } }]);
+      expect(response.text).toMatch(/^event: error\ndata: .*\nretry: 500\n\n$/);
+    }
+    expect((await http.get('/watch?unknown=a', { headers })).status).toBe(400);
+    expect((await http.get('/kv/a', { admit, headers })).status).toBe(429);
+  });
+
+  test('name their charset, and have no line break of Unicode in their data', async () => {
+    const value = 'Å\u0085\u2028\u2029';
+    await put('a', value);
+    const { headers, stream = [] } = await http.get('/watch?key=a&current');
+    expect(headers['content-type']).toBe('text/event-stream; charset=utf-8');
+    let text = '';
+    const read = async (): Promise<void> => {
+      for await (const part of stream) if ((text += contentToText(part)).includes('"value"')) return;
+    };
+    void read();
+    await http.until(() => text.includes('"value"'));
+    expect(text).not.toMatch(/[\u0085\u2028\u2029]/);
+    expect(parseEvents(text).at(-1)?.data.events).toMatchObject([{ value }]);
   });
 
   test('of one change are encoded once for all streams', async () => {

@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import { EventEncoder } from '../event-stream.js';
+import { EventEncoder, eventStreamHeaders } from '../event-stream.js';
 import { parseLastEventId } from '../headers.js';
 import { flagSchema, integerSchema, keySchema, parseSpan, spanParameters } from '../parameters.js';
 import { invalid } from '../problem.js';
@@ -30,7 +30,7 @@ export const watchRoute = route({
   operationId: 'watch',
   summary: 'Stream the changes of a key or a range',
   description:
-    'The events are changes and resync (a WatchBatch), progress (a revision) and error (a Problem, which ends the stream). To resume on any node, send the last id as Last-Event-ID.',
+    'The events are changes and resync (a WatchBatch), progress (a revision) and error (a Problem, which ends the stream). To resume on any node, send the last id as Last-Event-ID. With Accept: text/event-stream, an error event replaces the statuses 429 and 503, so that an EventSource reconnects.',
   parameters: {
     key: keySchema.optional(),
     ...spanParameters,
@@ -51,16 +51,9 @@ export const watchRoute = route({
     const watch = changesAfter([parseSpan(parameters)], after ?? 0);
     const queue = new WatchQueue(context, { ...watch, from, keysOnly, previous, resync: true });
     const first = await awaitFirstEvents(queue);
-    const headers = {
-      'content-type': 'text/event-stream',
-      'cache-control': 'no-store',
-      'x-content-type-options': 'nosniff',
-      // Makes nginx pass each event on at once.
-      'x-accel-buffering': 'no',
-    };
     return {
       status: 200,
-      headers,
+      headers: { ...eventStreamHeaders },
       stream: stream(queue, first, new EventEncoder(backend.env.clock, keysOnly)),
     };
   },
