@@ -89,7 +89,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:crypto', 'croner'],
   },
   gateway: {
-    code: ['base', 'kv', 'wire', 'certificates', 'transport', 'server', 'kit'],
+    code: ['base', 'kv', 'wire', 'certificates', 'backup', 'transport', 'server', 'kit'],
     files: clientEntries,
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },

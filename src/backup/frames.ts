@@ -22,7 +22,7 @@ import { isEncrypted } from './age-header.js';
 const formatVersionMax = 3;
 const magic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
-const frameHeaderBytes = 16;
+export const frameHeaderBytes = 16;
 
 /** The body size that a writer aims for. */
 export const bodyBytesTarget = 262_144;

@@ -166,6 +166,12 @@ export interface Backend {
   watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle;
 
   /**
+   * Streams a backup file from this node, with every write that completed before the call. The timeout applies to
+   * the wait for each chunk. The backup starts with the first read, and is released when the loop ends.
+   */
+  backup(call: Call): AsyncIterable<Uint8Array>;
+
+  /**
    * Lends the principal's client, for what the client library builds on commands: TTL keys, transaction
    * documents, locks and cluster status. It shares its session and limits with `execute`. `use` must not close
    * the client, and must leave nothing running on it when its promise settles.

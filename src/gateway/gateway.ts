@@ -23,6 +23,7 @@ import type {
   WatchReader,
   WatchRequest,
 } from './backend.js';
+import { readBackup } from './backups.js';
 import { stoppedError, type GatewayContext } from './context.js';
 import { Credentials } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
@@ -95,6 +96,10 @@ export class Gateway implements Backend {
 
   watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
     return this.watches.open(request, principal, creditBytes, reader);
+  }
+
+  backup(call: Call): AsyncIterable<Uint8Array> {
+    return readBackup(this.context, this.callers, call);
   }
 
   async withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T> {

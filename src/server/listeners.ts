@@ -44,7 +44,7 @@ export interface LoadedTls {
 }
 
 /** The paths that the health check listener serves without a certificate. */
-const healthPaths = ['/livez', '/readyz'] as const;
+const healthPathPattern = /^\/(?:livez|readyz|health)(?:\/|$)/;
 
 export class Listeners {
   readonly network: WebSocketNetwork;
@@ -106,8 +106,7 @@ export class Listeners {
     }
     if (this.exposedAddress !== undefined) report({ kind: 'listensInTheOpen', listen: this.exposedAddress });
     if (health === undefined) return;
-    const all = routes();
-    const pages = Object.fromEntries(healthPaths.map((path) => [path, all[path] ?? {}]));
+    const pages = Object.fromEntries(Object.entries(routes()).filter(([path]) => healthPathPattern.test(path)));
     this.health = await HealthListener.open({
       ...splitAddress(health),
       routes: pages,

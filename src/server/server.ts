@@ -277,7 +277,7 @@ async function startInDirectory(
   });
   const backups = nodeBackupScheduler(node, options, report);
   const metrics = createMetrics(node, listeners, logs, { scrubber, backups }, config);
-  const routes = createRoutes(node, metrics);
+  const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false);
   const leases = createAnonymousLeases(listenerOptions, directory, node, report);
   const env = { ...systemEnv, timers: serviceTimers(node) };
   const mounted = mount({ node, env, listeners, metrics, options, report });

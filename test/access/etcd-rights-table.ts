@@ -71,11 +71,11 @@ export function etcdRightsTable(leaderId: bigint): readonly EtcdRow[] {
     // These read all keys.
     row('Maintenance.Hash', ['root']),
     row('Maintenance.HashKV', ['root']),
+    row('Maintenance.Snapshot', ['backup']),
     // These fail for every user: they are not supported, or the member is not a learner.
     row('Cluster.MemberAdd', []),
     row('Cluster.MemberUpdate', []),
     row('Cluster.MemberPromote', [], { ID: leaderId }),
-    row('Maintenance.Snapshot', []),
     row('Maintenance.Downgrade', []),
     { ...row('Auth.AuthDisable', ['root']), isDestructive: true },
     row('Auth.AuthEnable', ['root']),

@@ -15,6 +15,7 @@ import { quotaBackupMutants } from './quota-backups.js';
 import { reserveReplayMutants } from './reserve-replay.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
+import { etcdMigrationMutants } from './etcd-migration.js';
 import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { logDeploymentMutants } from './log-deployments.js';
@@ -97,6 +98,7 @@ export const mutants: readonly Mutant[] = [
   ...taskDeploymentMutants,
   ...httpMutants,
   ...etcdStateMutants,
+  ...etcdMigrationMutants,
   ...accessMutants,
   ...accessOperationMutants,
   ...accessFileMutants,

@@ -127,6 +127,7 @@ describe('a cluster with certificates', () => {
         requested.on('error', reject).end();
       });
     expect(await statusOf('/livez')).toBe(200);
+    expect(await statusOf('/health?serializable=true')).toBe(200);
     await until(async () => (await statusOf('/readyz')) === 200, 'readiness');
     expect(await statusOf('/metrics')).toBe(404);
   });

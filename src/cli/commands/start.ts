@@ -84,7 +84,7 @@ export function addStartCommand(program: Command): void {
     .addOption(
       new Option(
         '--health <host:port>',
-        'serve /livez and /readyz at this address, without TLS or authentication (default: "health" in the cluster file)',
+        'serve /livez, /readyz and /health at this address, without TLS or authentication (default: "health" in the cluster file)',
       ).env('KVORUM_HEALTH'),
     )
     .addOption(

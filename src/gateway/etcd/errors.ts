@@ -84,7 +84,6 @@ const etcdErrorsByCode: Readonly<Partial<Record<ErrorCode, EtcdError>>> = {
   NO_SPACE: etcdErrors.noSpace,
   OVERLOADED: etcdErrors.tooManyRequests,
   SESSION_LIMIT: etcdErrors.tooManyRequests,
-  LEASE_LIMIT: etcdErrors.tooManyRequests,
   COMPACTED: etcdErrors.compacted,
   FUTURE_REVISION: etcdErrors.futureRevision,
   TIMEOUT: etcdErrors.timedOut,
@@ -111,5 +110,7 @@ export function toEtcdError(error: unknown): EtcdError {
   if (known !== undefined) return known;
   const message = `kvorum: ${error.message}`;
   if (error.code === 'INVALID_ARGUMENT') return new EtcdError(grpcCodes.INVALID_ARGUMENT, message);
-  return new EtcdError(grpcCodes[error.code === 'UNSUPPORTED' ? 'FAILED_PRECONDITION' : 'INTERNAL'], message);
+  // Clients retry `too many requests`, which does not help with a lease that is full.
+  const isPermanent = error.code === 'UNSUPPORTED' || error.code === 'LEASE_LIMIT';
+  return new EtcdError(isPermanent ? grpcCodes.FAILED_PRECONDITION : grpcCodes.INTERNAL, message);
 }

@@ -1,4 +1,4 @@
-// etcd's Maintenance service: status, alarms, hashes and leadership transfer.
+// etcd's Maintenance service: status, alarms, hashes, snapshots and leadership transfer.
 
 import { ContentHash, hashRecord } from '../../kv/state-hash.js';
 import { changeMember, isLearner, findNodeId, useCommandError } from './cluster.js';
@@ -8,6 +8,7 @@ import { readLatest, ReadView } from './kv/view.js';
 import type { ResponseOf } from './proto/methods.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall, Handlers } from './service.js';
+import { sendSnapshot } from './snapshot.js';
 
 const storageVersion = '3.5.0';
 
@@ -34,8 +35,7 @@ export function maintenanceService(context: EtcdContext): Handlers {
       await changeMember(context, call, 'transfer', nodeId);
       return { header: context.header() };
     },
-    // etcd's tools could not restore a snapshot of kvorum, so offering one would be false safety.
-    'Maintenance.Snapshot': () => Promise.reject(useCommandError('Snapshot', 'kvorum backup save')),
+    'Maintenance.Snapshot': (_request, call, out) => sendSnapshot(context, call, out),
     'Maintenance.Downgrade': () => {
       throw useCommandError('Downgrade', 'kvorum upgrade to see the format level, which cannot be lowered');
     },

@@ -15,7 +15,7 @@ interface EtcdServers {
   stop(): Promise<void>;
 }
 
-const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version', '/health'];
+const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version'];
 
 export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Promise<void> } {
   const { network } = parts.listeners;

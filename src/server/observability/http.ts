@@ -6,13 +6,12 @@ import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http
 import { anonymous, toPrincipal, type Principal } from '../api/caller.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
+import { createProbeRoutes } from './probes.js';
 
 /** The liveness, readiness and metrics routes. */
-export function createRoutes(node: ServerNode, metrics: Metrics): HttpRoutes {
+export function createRoutes(node: ServerNode, metrics: Metrics, hasEtcdApi = true): HttpRoutes {
   return {
-    // Any response shows that the event loop is running.
-    '/livez': { GET: () => text(200, 'ok') },
-    '/readyz': { GET: () => readiness(node) },
+    ...createProbeRoutes(node, hasEtcdApi),
     '/metrics': {
       GET: async (request) =>
         (await denyMetrics(node, request)) ?? {
@@ -48,13 +47,6 @@ async function denyMetrics(
   if (error.code !== 'DENIED') return text(503, error.message);
   if (token === undefined && principal !== anonymous) return text(403, error.message);
   return { ...text(401, error.message), headers: { 'www-authenticate': 'Bearer' } };
-}
-
-/** 200 if the node can serve a linearizable read now, otherwise 503 with the reason. */
-function readiness(node: ServerNode): Promise<HttpResponse> {
-  return new Promise((resolve) => {
-    node.readiness((reason) => resolve(reason === undefined ? text(200, 'ok') : text(503, reason)));
-  });
 }
 
 function text(status: number, body: string): HttpResponse {

@@ -53,7 +53,7 @@ function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
     unary: (_name: string, _request: unknown, call: EtcdCall) => Promise.resolve(respond(call)),
   };
   const env = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
-  return new JsonGateway(server as EtcdServer, { env, readiness: () => Promise.resolve(undefined) });
+  return new JsonGateway(server as EtcdServer, { env });
 }
 
 function requestOf(path: string, json: object): ApiRequest {

@@ -147,3 +147,13 @@ test('the native lease of another user is denied, not reported as missing', asyn
   expect(await node.open('Lease.LeaseKeepAlive', user('bob')).send({ ID: 99n }).ended()).toBe(denied);
   expect(await statusOf(node.call('Lease.LeaseTimeToLive', { ID: 99n }, user('bob')))).toBe(denied);
 });
+
+test('a full lease gives a permanent error', async () => {
+  const lease = Number((await grant(600)).ID);
+  const puts = (from: number) =>
+    Array.from({ length: 128 }, (_, at) => ({ request_put: { key: `${from + at}`.padEnd(4_096, '.'), lease } }));
+  for (let from = 0; from < 1_024; from += 128) await node.call('KV.Txn', { success: puts(from) });
+  const full = /^9 kvorum: lease \d+ has reached its limit/;
+  expect(await statusOf(node.put('one more', '', { lease }))).toMatch(full);
+  expect(await statusOf(node.call('KV.Txn', { success: puts(1_024) }))).toMatch(full);
+});

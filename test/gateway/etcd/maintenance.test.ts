@@ -1,6 +1,7 @@
 // etcd's Cluster, Maintenance and health services through a follower, in virtual time.
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { BackupVerifier } from '../../../src/backup/verifier.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, statusOf } from './harness.js';
@@ -56,8 +57,38 @@ test('the hash of a revision is the same on every node and at any later time', a
 
 test('calls that cannot be done exactly name the kvorum command', async () => {
   expect(await statusOf(node.call('Cluster.MemberAdd', {}))).toMatch(/^12 .*kvorum start --join/);
-  expect(await node.open('Maintenance.Snapshot').send({}).ended()).toMatch(/^12 .*kvorum backup save/);
   expect(await statusOf(node.call('Maintenance.Alarm', { action: 'ACTIVATE' }))).toMatch(/^12 /);
+});
+
+test('a snapshot is a valid backup with every completed write, in a size that etcdctl accepts', async () => {
+  for (const value of ['', 'v', Buffer.alloc(1_500_000, 'x')]) {
+    const revision = await new EtcdNode(cluster, cluster.leader).put('saved', value);
+    const stream = node.open('Maintenance.Snapshot').send({});
+    expect(await stream.ended()).toBe('OK');
+    const file = Buffer.concat(stream.responses.map(({ blob }) => blob));
+    expect(file.length % 512).toBe(32);
+    const verifier = new BackupVerifier();
+    await verifier.push(file);
+    expect(verifier.end().revision).toBe(revision);
+  }
+});
+
+test('a snapshot waits for its reader, and a cancelled one frees its slot', async () => {
+  const open = async () => {
+    const stream = node.open('Maintenance.Snapshot');
+    stream.setWritable(false);
+    await stream.send({}).take(1);
+    return stream;
+  };
+  for (let round = 0; round < 2; round++) {
+    const streams = [await open(), await open()];
+    expect(await node.open('Maintenance.Snapshot').send({}).ended()).toBe('8 etcdserver: too many requests');
+    for (const stream of streams) {
+      expect(stream.responses).toEqual([]);
+      stream.cancel();
+      await stream.ended();
+    }
+  }
 });
 
 test('a follower has the leader move leadership and remove a member', async () => {
@@ -83,4 +114,5 @@ test('health follows the quorum', async () => {
   cluster.crash(members.find((member) => member.name !== name)?.name ?? '');
   expect(await watch.take(1)).toEqual([{ status: 'NOT_SERVING' }]);
   watch.cancel();
+  expect(await node.open('Maintenance.Snapshot').send({}).ended()).toBe('14 etcdserver: request timed out');
 });

@@ -262,3 +262,18 @@ describe('JSON', () => {
     for (const body of ['{', '{} x', '}{', '{"a":"']) expect(() => parse(body)).toThrow('invalid JSON request');
   });
 });
+
+test('JSON numbers of 64 bits are exact', () => {
+  const parse = (body: string) => parseBody(Buffer.from(body));
+  const leaseId = (number: string) => fromJson('LeaseRevokeRequest', parse(`{"ID": ${number} }`)[0]).ID;
+  for (const id of [2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n)]) expect(leaseId(`${id}`)).toBe(id);
+  for (const invalid of [`${2n ** 63n}`, '9007199254740993.0', '1e18', '09007199254740993', '9'.repeat(30)])
+    expect(() => leaseId(invalid), invalid).toThrow('invalid JSON request');
+  const largest = 2n ** 64n - 1n;
+  expect(fromJson('MemberRemoveRequest', parse(`{"ID":${largest}}`)[0]).ID).toBe(largest);
+  expect(parse(`{"a":[${largest},"é ${largest}",0.12345678901234567]} {"b":${largest}}`)).toEqual([
+    { a: [largest, `é ${largest}`, Number('0.12345678901234567')] },
+    { b: largest },
+  ]);
+  expect(() => fromJson('AuthenticateRequest', parse(`{"name":${largest}}`)[0])).toThrow('must be a string');
+});

@@ -102,7 +102,21 @@ describe('creating and cancelling', () => {
       type: 'DELETE',
       kv: { key: 'gone', mod_revision: revision, create_revision: 0, version: 0 },
     });
-    expect(pairs([event?.prev_kv])).toEqual(['gone=old']);
+    expect(event?.prev_kv).toBeUndefined();
+  });
+
+  test('only the events of the compacted revision lack prev_kv', async () => {
+    await node.put('kept', '1');
+    const revision = await node.put('kept', '2');
+    await node.put('kept', '3');
+    const previous = async (): Promise<string[]> => {
+      const stream = watch({ key: 'kept', start_revision: revision, prev_kv: true });
+      await untilVirtual(cluster, () => eventsOf(stream.responses).length === 2);
+      return pairs(eventsOf(stream.responses).flatMap(({ prev_kv }) => prev_kv ?? []));
+    };
+    expect(await previous()).toEqual(['kept=1', 'kept=2']);
+    await node.call('KV.Compact', { revision });
+    expect(await previous()).toEqual(['kept=2']);
   });
 });
 

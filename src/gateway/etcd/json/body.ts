@@ -6,14 +6,25 @@ import { decodeLimits } from '../proto/schema.js';
 
 const [quote, backslash, comma, openBrace, closeBrace, openBracket, closeBracket] = Buffer.from('"\\,{}[]');
 const space = 0x20;
+const [minus, zero, nine] = [0x2d, 0x30, 0x39];
+const numberBytes = new Set(Buffer.from('0123456789+-.eE'));
+/** Every integer with fewer digits is exact as a JavaScript number. */
+const longDigitsMin = 16;
+const longIntegerPattern = /^-?[1-9]\d{15,19}$/;
+/** A long integer passes through `JSON.parse` as a string with this prefix. */
+const integerMark = '\0integer ';
 
 /**
  * Returns the parsed values; none for an empty body. Their number of elements is bounded before they are
- * parsed, because `JSON.parse` cannot be interrupted.
+ * parsed, because `JSON.parse` cannot be interrupted. An integer of 16 to 20 digits, such as a member's id, becomes
+ * a bigint, because a number would be rounded.
  */
 export function parseBody(bytes: Uint8Array): unknown[] {
   const body = asBuffer(bytes);
   const texts: string[] = [];
+  /** The current value's text before `start`. It is empty unless the value has long integers. */
+  let head = '';
+  let hasLongIntegers = false;
   let start = 0;
   let depth = 0;
   let elements = 0;
@@ -25,14 +36,22 @@ export function parseBody(bytes: Uint8Array): unknown[] {
       if (++elements > decodeLimits.fieldsMax) throw etcdErrors.requestTooLarge;
       if (byte !== comma) depth++;
     } else if ((byte === closeBrace || byte === closeBracket) && --depth === 0) {
-      texts.push(body.toString('utf8', start, at + 1));
-      start = at + 1;
-    } else if (byte <= space && at === start) {
+      texts.push(head + body.toString('utf8', start, at + 1));
+      [head, start] = ['', at + 1];
+    } else if (byte <= space && at === start && head === '') {
       start++;
+    } else if (byte === minus || (byte >= zero && byte <= nine)) {
+      const end = endOfNumber(body, at);
+      const token = end - at < longDigitsMin ? '' : body.toString('latin1', at, end);
+      if (longIntegerPattern.test(token)) {
+        head += body.toString('utf8', start, at) + JSON.stringify(integerMark + token);
+        [start, hasLongIntegers] = [end, true];
+      }
+      at = end - 1;
     }
   }
-  if (start < body.length) texts.push(body.toString('utf8', start));
-  return texts.map(parse);
+  if (start < body.length || head !== '') texts.push(head + body.toString('utf8', start));
+  return texts.map((text) => parse(text, hasLongIntegers));
 }
 
 /** The offset of the quote that ends the string which opens at `from`, or the length of the body. */
@@ -42,10 +61,22 @@ function endOfString(body: Buffer, from: number): number {
   return at;
 }
 
-function parse(text: string): unknown {
+/** The offset after the number that begins at `from`, including its fraction and exponent. */
+function endOfNumber(body: Buffer, from: number): number {
+  let at = from + 1;
+  while (numberBytes.has(body[at] ?? 0)) at++;
+  return at;
+}
+
+function parse(text: string, hasLongIntegers: boolean): unknown {
   try {
-    return JSON.parse(text);
+    return JSON.parse(text, hasLongIntegers ? reviveInteger : undefined);
   } catch (error) {
     throw new EtcdError(grpcCodes.INVALID_ARGUMENT, `invalid JSON request: ${(error as Error).message}`);
   }
+}
+
+function reviveInteger(_name: string, value: unknown): unknown {
+  const digits = typeof value === 'string' && value.startsWith(integerMark) ? value.slice(integerMark.length) : '';
+  return longIntegerPattern.test(digits) ? BigInt(digits) : value;
 }

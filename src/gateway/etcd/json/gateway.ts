@@ -1,4 +1,4 @@
-// etcd's JSON gateway: every method as a POST under `/v3/`, and the pages `/version` and `/health`.
+// etcd's JSON gateway: every method as a POST under `/v3/`, and the page `/version`.
 
 import { STATUS_CODES } from 'node:http';
 import { assert } from '../../../base/assert.js';
@@ -43,10 +43,10 @@ const severalRequests = new EtcdError(grpcCodes.INVALID_ARGUMENT, 'invalid JSON 
 
 export class JsonGateway {
   private readonly server: EtcdServer;
-  private readonly backend: Pick<Backend, 'env' | 'readiness'>;
+  private readonly backend: Pick<Backend, 'env'>;
   private readonly parseQueue: ParseQueue;
 
-  constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'readiness'>) {
+  constructor(server: EtcdServer, backend: Pick<Backend, 'env'>) {
     this.server = server;
     this.backend = backend;
     this.parseQueue = new ParseQueue(backend.env);
@@ -56,7 +56,7 @@ export class JsonGateway {
     try {
       // Browsers send Origin with every POST. Without this check, any web page could write to a local node.
       if (request.headers['origin'] !== undefined) throw originRefused;
-      if (request.path === '/version' || request.path === '/health') return await this.servePage(request);
+      if (request.path === '/version') return serveVersion(request);
       const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
       if (name === undefined) throw notFound;
       if (request.method !== 'POST') throw wrongMethod;
@@ -73,17 +73,6 @@ export class JsonGateway {
       // Older clients read `error`, newer ones `message` (patroni#3525).
       return respond(toHttpStatus(code), { error: message, code, message });
     }
-  }
-
-  private async servePage({ method, path }: ApiRequest): Promise<ApiResponse> {
-    if (method !== 'GET' && method !== 'HEAD') throw wrongMethod;
-    if (path === '/version')
-      return respond(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0') });
-    const reason = await this.backend.readiness();
-    return respond(reason === undefined ? 200 : 503, {
-      health: String(reason === undefined),
-      reason: reason ?? '',
-    });
   }
 
   private createCall(request: ApiRequest): EtcdCall {
@@ -142,6 +131,11 @@ export class JsonGateway {
     await out.readable();
     return { status, headers, stream: out };
   }
+}
+
+function serveVersion({ method }: ApiRequest): ApiResponse {
+  if (method !== 'GET' && method !== 'HEAD') throw wrongMethod;
+  return respond(200, { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0') });
 }
 
 function parseRequests(name: MethodName, body: Uint8Array): Request[] {

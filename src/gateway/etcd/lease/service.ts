@@ -45,7 +45,9 @@ export class LeaseService {
     if (ttlMs > kvLimits.sharedLeaseTtlMsMax) throw etcdErrors.leaseTtlTooLarge;
     const leaseId = ID === 0n ? randomLeaseId(context.backend.env.entropy) : Number(ID);
     const operation = { kind: 'grantLease', leaseId, ttlMs, shared: true } as const;
-    const { code, revision } = await context.backend.execute({ kind: 'write', operation }, context.backendCall(call));
+    const { code, revision } = await context.backend
+      .execute({ kind: 'write', operation }, context.backendCall(call))
+      .catch(rethrowGrantError);
     if (code === 'CONFLICT') throw etcdErrors.leaseExists;
     return { header: context.header(revision), ID: BigInt(leaseId), TTL: ttlMs / 1_000 };
   }
@@ -106,4 +108,9 @@ export class LeaseService {
       if (!page.more) return { header: context.header(), leases };
     }
   }
+}
+
+/** A limit on the number of leases is temporary, because other leases expire. */
+function rethrowGrantError(error: unknown): never {
+  throw KvorumError.is(error, 'LEASE_LIMIT') && error.outcome === 'none' ? etcdErrors.tooManyRequests : error;
 }

@@ -118,8 +118,10 @@ function valueFromJson(type: FieldType, json: unknown, path: string, depth: numb
 }
 
 function integerFromJson(json: unknown, path: string, isSigned: boolean): bigint {
-  const isInteger = typeof json === 'string' ? /^-?\d{1,20}$/.test(json) : Number.isInteger(json);
-  const value = isInteger ? BigInt(json as string | number) : undefined;
+  // A number above 2^53 may have been rounded, and could name another lease or member.
+  const isExact =
+    typeof json === 'string' ? /^-?\d{1,20}$/.test(json) : typeof json === 'bigint' || Number.isSafeInteger(json);
+  const value = isExact ? BigInt(json as string | number | bigint) : undefined;
   if (value !== undefined && value === (isSigned ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value))) {
     return value;
   }

@@ -45,6 +45,16 @@ export function toEventRuns(frames: readonly WatchEvent[]): readonly EventRun[] 
   return runs;
 }
 
+/** The frames without the previous values of the changes at `revision`. Other watches share the originals. */
+export function omitPrevious(frames: readonly WatchEvent[], revision: Revision): readonly WatchEvent[] {
+  if (!frames.some((frame) => frame.kind === 'changes' && frame.revision === revision)) return frames;
+  return frames.map((frame) =>
+    frame.kind === 'changes' && frame.revision === revision
+      ? { ...frame, changes: frame.changes.map((change) => ({ ...change, previous: undefined })) }
+      : frame,
+  );
+}
+
 function toEvent(change: WatchedChange, revision: Revision): Event {
   const { key, value, createRevision, version, leaseId, previous } = change;
   const prev_kv = previous === undefined ? undefined : toKeyValue(previous);

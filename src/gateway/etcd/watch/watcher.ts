@@ -12,7 +12,7 @@ import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import type { Assembler, AssemblyPermit } from './assembly-permit.js';
-import { splitIntoFragments, toEventRuns, type EventRun } from './events.js';
+import { omitPrevious, splitIntoFragments, toEventRuns, type EventRun } from './events.js';
 
 export type WatchResponse = MessageInit<'WatchResponse'>;
 
@@ -72,6 +72,11 @@ export class Watcher implements WatchReader, Assembler {
   private partialBytes = 0;
   /** The part of `partialBytes` that no other watch held before this one, and that its call accounts for. */
   private chargedBytes = 0;
+  /**
+   * Set if the watch starts at the compacted revision. etcd has no previous values there, and Kubernetes recognizes
+   * by their absence that it must list again.
+   */
+  private compactedStart: Revision | undefined;
   private unreturnedCredit = 0;
   private isClosed = false;
 
@@ -101,6 +106,7 @@ export class Watcher implements WatchReader, Assembler {
     const { context, call } = this.owner;
     const only = dropsPuts ? 'deletes' : dropsDeletes ? 'puts' : 'all';
     const previous = wantsPrevious && !this.dropsAllEvents;
+    if (previous && revision + 1 === context.cluster().compactedRevision) this.compactedStart = revision + 1;
     const watch = {
       ranges: [span],
       from: 'place',
@@ -141,7 +147,8 @@ export class Watcher implements WatchReader, Assembler {
     this.unreturnedCredit += bytes;
     if (frames.some((frame) => frame.kind === 'mark' && frame.state === 'stalled'))
       return owner.fail(owner.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.stopped);
-    for (const run of this.dropsAllEvents ? [] : toEventRuns(frames)) {
+    const visible = this.compactedStart === undefined ? frames : omitPrevious(frames, this.compactedStart);
+    for (const run of this.dropsAllEvents ? [] : toEventRuns(visible)) {
       this.collect(run);
       if (this.partialBytes > revisionBytesMax)
         return this.cancel({ compact_revision: (this.partialRuns[0] ?? run).revision + 1 });

@@ -1,8 +1,11 @@
 // etcdctl works against a node, beginning with the commands of the guide.
 
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { cleanUpAll, connectTo, startProgram, untilPrints } from '../../../e2e/processes.js';
+import { root } from '../../../e2e/doc-examples.js';
+import { cleanUpAll, connectTo, startProgram, temporaryDirectory, untilPrints } from '../../../e2e/processes.js';
+import { freePorts } from '../../../ports.js';
 import { aWhile, until, waitTimeoutMs } from '../../../waiting.js';
 import { describeWithProgram } from '../../programs.js';
 import { startKvorum } from './node.js';
@@ -73,6 +76,19 @@ describeWithProgram('etcdctl', 'etcdctl', (program) => {
     expect(await run('member', 'list')).toContain(`started, n1, http://${address}`);
     const [endpoint, , , , isLeader] = (await run('endpoint', 'status')).split(', ');
     expect([endpoint, isLeader]).toEqual([address, 'true']);
+  });
+
+  test('saves a snapshot that kvorum restores', async () => {
+    await run('put', 'saved', 'yes');
+    const directory = temporaryDirectory();
+    const [file, cluster] = [join(directory, 'snapshot.db'), join(directory, 'cluster.json')];
+    await run('snapshot', 'save', file);
+    const [port] = await freePorts(1);
+    writeFileSync(cluster, JSON.stringify({ members: [{ id: 'n1', address: `127.0.0.1:${port}` }] }));
+    const flags = ['--cluster', cluster, '--node', 'n1', '--data-dir', join(directory, 'n1'), '--restore', file];
+    startProgram(process.execPath, [join(root, 'bin/kvorum.js'), 'start', ...flags]);
+    const kv = await connectTo([`127.0.0.1:${port}`]);
+    expect((await kv.get('saved'))?.text()).toBe('yes');
   });
 
   test('reports what replaces an unsupported call', async () => {

@@ -1,0 +1,48 @@
+// etcd's Snapshot call, which sends a kvorum backup. The node verifies the backup while it sends it, because etcd's
+// clients cannot: the last frame is sent only if the file can be restored.
+
+import { FrameWriter, type Frame } from '../../backup/frames.js';
+import { padEndBody } from '../../backup/padding.js';
+import { BackupVerifier } from '../../backup/verifier.js';
+import type { EtcdContext } from './context.js';
+import { etcdErrors } from './errors.js';
+import type { ResponseOf } from './proto/methods.js';
+import type { EtcdCall, ResponseStream } from './service.js';
+
+/** etcd's snapshots are whole sectors and a SHA-256 digest. Its clients discard a file of any other size. */
+const sectorBytes = 512;
+const digestBytes = 32;
+/** The longest wait for the next bytes. The first ones wait for a quorum and for a flush of the store. */
+const chunkTimeoutMs = 15_000;
+
+export async function sendSnapshot(
+  context: EtcdContext,
+  call: EtcdCall,
+  out: ResponseStream<ResponseOf<'Maintenance.Snapshot'>>,
+): Promise<void> {
+  // Lets the node serve other requests between the steps of the verification.
+  const step = async (): Promise<void> => {
+    await new Promise<void>((resolve) => context.backend.env.timers.defer(resolve));
+    if (call.isCancelled) throw etcdErrors.cancelled;
+  };
+  const verifier = new BackupVerifier({ step });
+  const writer = new FrameWriter();
+  try {
+    for await (const chunk of context.backend.backup(context.backendCall(call, chunkTimeoutMs))) {
+      for await (const frame of verifier.check(chunk)) {
+        out.send({ header: context.header(), blob: encodeFrame(writer, frame) });
+        await out.drained();
+        await step();
+      }
+    }
+    verifier.end();
+  } finally {
+    await verifier.close();
+  }
+}
+
+function encodeFrame(writer: FrameWriter, { kind, body, compression, version, offset }: Frame): Uint8Array {
+  writer.version = version;
+  if (kind !== 'end') return writer.write(kind, body, compression);
+  return writer.write(kind, padEndBody(body, offset, sectorBytes, digestBytes), 'deflated');
+}
