@@ -2,8 +2,10 @@
 
 import { createHash } from 'node:crypto';
 import { escapeKey } from '../../base/escapes.js';
+import { checkKey, checkValue } from '../../client/arguments.js';
+import { allowLargeValue } from '../../client/copied-value.js';
+import { KvorumError } from '../../client/index.js';
 import type { Message } from '../../gateway/etcd/proto/schema.js';
-import { kvLimits } from '../../kv/commands.js';
 import type { EtcdSource } from './source.js';
 
 export type KeyValue = Message<'KeyValue'>;
@@ -64,8 +66,12 @@ export async function summarizeKeys(keys: AsyncIterable<KeyValue>): Promise<Scan
 }
 
 function findExceededLimit({ key, value }: KeyValue): string | undefined {
-  const { keyBytesMax, largeValueBytesMax } = kvLimits;
-  if (key.length > keyBytesMax) return `the key has ${key.length} bytes, and the limit is ${keyBytesMax}`;
-  if (value.length <= largeValueBytesMax) return undefined;
-  return `the value has ${value.length} bytes, and the limit is ${largeValueBytesMax}`;
+  try {
+    checkKey(Buffer.from(key, 'latin1'), 'the key');
+    checkValue(allowLargeValue(value), 'the value');
+    return undefined;
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    return error.message;
+  }
 }
