@@ -27,6 +27,7 @@ import {
   readAfterWrite,
   readKeyValues,
   rethrowPutError,
+  writeTimeoutMs,
 } from './writes.js';
 
 export class KvService {
@@ -118,7 +119,10 @@ export class KvService {
     if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
     const command = { kind: 'write', operation: toDeleteOperation(span) } as const;
-    const { revision, count: deleted } = await context.backend.execute(command, context.backendCall(call));
+    const { revision, count: deleted } = await context.backend.execute(
+      command,
+      context.backendCall(call, writeTimeoutMs([span])),
+    );
     const header = context.header(revision);
     if (!request.prev_kv || deleted === 0) return { header, deleted };
     const before = new ReadView(context, call, revision - 1);

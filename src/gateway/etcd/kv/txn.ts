@@ -15,7 +15,7 @@ import { parseSpan } from './keys.js';
 import { buildRangeResponse, readRange, viewFor } from './range.js';
 import { allLeaves, toCheckedOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
 import { readLatest, ReadView } from './view.js';
-import { checkNotLagging, readAfterWrite, readKeyValues, rethrowPutError } from './writes.js';
+import { checkNotLagging, readAfterWrite, readKeyValues, rethrowPutError, writeTimeoutMs } from './writes.js';
 
 type TxnResponse = MessageInit<'TxnResponse'>;
 
@@ -58,8 +58,9 @@ async function write(
     await checkMayRead(context, call, leaves.filter(needsRead).map(spanOfStep));
     checkNotLagging(context);
   }
+  const timeoutMs = writeTimeoutMs(leaves.flatMap((step) => (step.kind === 'delete' ? [step.span] : [])));
   const { revision, path, results } = await context.backend
-    .execute(command, context.backendCall(call))
+    .execute(command, context.backendCall(call, timeoutMs))
     .catch(rethrowPutError);
   const header = context.header(revision);
   let reached = 0;

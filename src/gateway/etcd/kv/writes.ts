@@ -9,7 +9,7 @@ import {
   type PutOperation,
   type Revision,
 } from '../../../kv/commands.js';
-import type { EtcdContext } from '../context.js';
+import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import { isLeaseId, randomLeaseId } from '../lease/ids.js';
 import type { Message } from '../proto/schema.js';
@@ -22,6 +22,8 @@ import { awaitApplied, type ReadView } from './view.js';
  * more lag it could not build the response in time.
  */
 const lagRevisionsMax = 5_000;
+/** Deleting the largest range takes a few seconds of CPU time, and on a busy machine more than `stepTimeoutMs`. */
+const rangeDeleteTimeoutMs = 45_000;
 
 export function toPutOperation(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
   const { key, value, lease, ignore_value, ignore_lease } = request;
@@ -38,6 +40,11 @@ export function toPutOperation(context: EtcdContext, request: Message<'PutReques
 
 export function toDeleteOperation(span: KeySpan): DeleteOperation | DeleteRangeOperation {
   return isOneKey(span) ? { kind: 'delete', key: span.start } : { kind: 'deleteRange', ...span, bulk: true };
+}
+
+/** The longest wait for a write that deletes these spans. */
+export function writeTimeoutMs(deleted: readonly (KeySpan | undefined)[]): number {
+  return deleted.some((span) => span !== undefined && !isOneKey(span)) ? rangeDeleteTimeoutMs : stepTimeoutMs;
 }
 
 /**
