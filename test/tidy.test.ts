@@ -136,7 +136,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
       'src/base/platform.ts',
       'src/base/text.ts',
     ],
-    modules: ['node:*', 'commander', 'yaml'],
+    modules: ['node:*', 'commander', 'yaml', 'csv-parse', 'dotenv', 'jsonc-parser'],
   },
 };
 

@@ -3,11 +3,18 @@
 
 import { Command, CommanderError, Option } from 'commander';
 import { readFileSync } from 'node:fs';
-import { asksForJson, checkArguments, checkCommandName } from './terminal/arguments.js';
+import {
+  asksForJson,
+  checkArguments,
+  checkCommandName,
+  checkOptionPositions,
+  checkRangeOptions,
+} from './terminal/arguments.js';
 import { normalizeEnvironment, parseBooleanVariables } from './terminal/environment.js';
 import { ErrorReporter } from './terminal/errors.js';
 import { escapeLines } from '../base/escapes.js';
 import { UsageError } from './terminal/exit-codes.js';
+import { configureHelpLayout, describeCommands } from './terminal/help.js';
 import { endOnBrokenPipe } from './terminal/output.js';
 import { withoutSecretOption } from './terminal/token.js';
 
@@ -17,7 +24,7 @@ interface CommandGroup {
   readonly load: () => Promise<(program: Command) => unknown>;
 }
 
-/** The command groups, in the order in which the help lists them. */
+/** The modules that define commands. `cli/terminal/help.ts` orders the commands in the help. */
 const commandGroups: readonly CommandGroup[] = [
   { names: ['--version', '-V'], load: async () => () => undefined },
   { names: ['start'], load: async () => (await import('./commands/start.js')).addStartCommand },
@@ -87,9 +94,11 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
       writeErr: (text) => void (isQuiet || process.stderr.write(escapeLines(withoutSecretOption(text)))),
     })
     .exitOverride();
+  configureHelpLayout(program);
   const matching = commandGroups.filter(({ names }) => names.some((name) => name === argv[0]));
   const added = await Promise.all((matching.length === 0 ? commandGroups : matching).map(({ load }) => load()));
   for (const addTo of added) addTo(program);
+  describeCommands(program);
   for (const command of runnableCommands(program)) configureCommand(command);
   return program;
 }
@@ -137,7 +146,9 @@ export async function run(argv: readonly string[]): Promise<void> {
     normalizeEnvironment(process.env);
     checkArguments(argv);
     checkCommandName(argv);
+    checkRangeOptions(argv);
     const program = await createProgram(argv, json);
+    checkOptionPositions(program, argv);
     await program.parseAsync(argv, { from: 'user' });
   } catch (error) {
     process.exitCode = errors.report(error);

@@ -34,10 +34,12 @@ export function mountAdapters(backend: Backend, parts: NodeParts, devOrigin?: st
       devOrigin: parts.options.cluster.tls ? undefined : devOrigin,
     };
     network.mount(apiPrefix, http.handle);
-    network.mount('/console', async (request) => {
-      const { servePage } = await importPages();
-      return servePage(request, http.browserRules, page);
-    });
+    for (const path of ['/console', '/']) {
+      network.mount(path, async (request) => {
+        const { servePage } = await importPages();
+        return servePage(request, http.browserRules, page);
+      });
+    }
   }
   const adapters: MountedAdapter[] = [mountEtcdApi(backend, parts), http];
   return adapters;

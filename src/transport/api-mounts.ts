@@ -86,7 +86,7 @@ export class ApiMounts {
     return this.openConnections.values();
   }
 
-  /** Serves `prefix` itself and every path under it. A prefix has no slash at its end: `/v1`. */
+  /** Serves `prefix` itself and every path under it. A prefix has no slash at its end: `/v1`. `/` is only the root. */
   mount(prefix: string, handler: ApiHandler): void {
     this.mounts.push({ prefix, handler });
   }
@@ -97,6 +97,7 @@ export class ApiMounts {
 
   findHandler(path: string): ApiHandler | undefined {
     for (const { prefix, handler } of this.mounts) {
+      if (prefix === '/' && path !== '/') continue;
       if (path.startsWith(prefix) && (path.length === prefix.length || path[prefix.length] === '/')) return handler;
     }
     return undefined;

@@ -3,9 +3,9 @@
 import { PassThrough } from 'node:stream';
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LineError, parseEntryLine } from '../../src/cli/backups/entry-lines.js';
+import { LineError, parseEntryLine } from '../../src/cli/import/entry-lines.js';
 import { importEntries } from '../../src/cli/backups/import.js';
-import { readLines } from '../../src/cli/backups/text-lines.js';
+import { readLines } from '../../src/cli/import/text-lines.js';
 import { toJsonLine, bytesToJson } from '../../src/base/escapes.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { iterations } from '../iterations.js';
@@ -30,7 +30,9 @@ test.each([
   ['{"key":"a" "value":"1"}', 12, 'a comma, or the end'],
   ['{"key":"a","value":"1",}', 24, 'a name in quotes'],
   ["{'key':'a'}", 2, 'a name in quotes'],
-  ['{"key":"a","value":{"b":1}}', 20, 'text in quotes, or a number'],
+  ['{"key":"a","value":{b:1}}', 20, 'not valid JSON'],
+  ['{"key":"a","value":[{"b":1}', 28, 'the rest of the value'],
+  ['{"key":{},"value":"1"}', 8, 'must be text'],
   ['{"key":"a","value":"1"} x', 25, 'expected the end of the line'],
   ['["a","1"]', 1, 'expected an object'],
   ['', 1, 'expected an object'],
@@ -38,7 +40,7 @@ test.each([
   ['{"key":"a","key":"b","value":"1"}', 12, 'duplicate field "key"'],
   ['{"key":"a","value":"1","valueBase64":"MQ=="}', 38, 'duplicate field "value"'],
   ['{"key":"a"}', 1, 'missing "value"'],
-  ['{"key":"a","value":1}', 20, 'must be text'],
+  ['{"key":"a","value":null}', 20, 'must be text'],
   ['{"key":"","value":"1"}', 8, 'must not be empty'],
   ['{"key":"a","value":"\\ud800"}', 20, 'unpaired surrogate'],
   ['{"key":"a","valueBase64":"M?"}', 26, 'is not valid base64'],

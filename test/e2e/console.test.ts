@@ -24,6 +24,7 @@ test('a node serves at most 80 kB under a strict policy, and has no fault contro
   });
   onCleanup(() => server.stop());
   const url = `http://${address}/console/`;
+  expect((await fetch(new URL('/', url))).url).toBe(url);
   const page = await fetch(url.slice(0, -1));
   expect([page.url, page.headers.get('content-encoding')]).toEqual([url, 'gzip']);
   expect(page.headers.get('content-security-policy')).toBe("default-src 'self'; frame-ancestors 'none'");

@@ -1,17 +1,17 @@
 // Tests `time: 'real'`, which paces a test cluster by the real clock.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/sim/index.js';
+import { aWhile } from '../waiting.js';
 import { errorOf } from './test-cluster-fixture.js';
 
 test('virtual time does not outrun a handler that does real I/O', async () => {
   await using cluster = await testCluster({ time: 'real' });
   const [realMs, virtualMs] = [performance.now(), cluster.now];
   const mails = task(cluster.client(), 'mails/', { input: z.number() });
-  mails.work(() => sleep(200));
+  mails.work(() => aWhile(200));
   await (await mails.start(1)).result();
   // The cluster may have been up to 100 ms behind at the start.
   expect(performance.now() - realMs).toBeGreaterThan(cluster.now - virtualMs - 102);
@@ -22,7 +22,7 @@ test('time passes without a pending call, and stops when the cluster is closed',
   await new Promise((resolve) => cluster.client().clock.setTimer(50, resolve));
   await cluster.close();
   const { now } = cluster;
-  await sleep(30);
+  await aWhile(30);
   expect(cluster.now).toBe(now);
 });
 
@@ -31,7 +31,7 @@ test('a stall of the process is not made up for', async () => {
   const { now } = cluster;
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500);
   const resumedMs = performance.now();
-  await sleep(20);
+  await aWhile(20);
   expect(performance.now() - resumedMs).toBeGreaterThan(cluster.now - now - 102);
 });
 

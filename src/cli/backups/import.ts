@@ -1,33 +1,26 @@
-// `kvorum import`: writes JSON lines to the cluster in batched transactions. Keys that already have their
+// `kvorum import`: writes the keys of a file to the cluster in batched transactions. Keys that already have their
 // value are skipped, so an interrupted import can be repeated without duplicate watch events. Each condition
 // is checked in the same transaction as its write.
 
-import { createReadStream, statSync } from 'node:fs';
-import { addAbortSignal } from 'node:stream';
-import { KvorumError, type KvorumClient } from '../../client/index.js';
-import { escapeKey } from '../../base/escapes.js';
-import { exitCodes, UsageError } from '../terminal/exit-codes.js';
+import { KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
+import { bytesToJson, escapeBytes, escapeKey } from '../../base/escapes.js';
+import { exitCodes } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
-import { LineError, parseEntryLine, type EntryLine } from './entry-lines.js';
+import type { NumberedLine } from '../import/entry-lines.js';
 import { bumpRevisionOrWarn } from '../../mirror/raise-revision.js';
-import { readLines } from './text-lines.js';
+import { openSource, type Source, type SourceOptions } from '../import/source.js';
 
-export interface ImportOptions {
-  /** `-` means stdin. */
-  readonly file: string;
-  /** Which keys to write: all, those that do not exist, or those that are unmodified since the export. */
-  readonly only: 'all' | 'absent' | 'unchanged';
+export interface ImportOptions extends SourceOptions {
+  /** Print the keys instead of writing them. */
+  readonly isDryRun?: boolean;
   /** Do not move the cluster's revision forward to the newest `modRevision` of the export. */
   readonly keepRevision?: boolean;
   readonly json: boolean;
   readonly timeoutMs: number;
-  readonly signal: AbortSignal;
 }
 
-export interface NumberedLine extends EntryLine {
-  readonly lineNumber: number;
-}
+export type { NumberedLine };
 
 /** Limits of one batch. A larger value gets a batch of its own. */
 const batchKeysMax = 500;
@@ -44,16 +37,18 @@ export interface ImportCounts {
 }
 
 export async function importEntries(client: KvorumClient, options: ImportOptions): Promise<void> {
-  const { file, only, json } = options;
-  // A regular file can be read twice, so validate all of it before the first write.
+  const { only, json } = options;
+  const source = await openSource(options);
+  // Unless the source is a pipe, validate all of it before the first write.
   let last = 0;
   let newest = 0;
-  if (isFile(file)) {
-    for await (const { lineNumber, modRevision = 0 } of readEntries(options)) {
-      last = lineNumber;
+  if (source.isRepeatable) {
+    for await (const { lineNumber, modRevision = 0 } of source.entries()) {
+      last = Math.max(last, lineNumber);
       newest = Math.max(newest, modRevision);
     }
   }
+  if (options.isDryRun === true) return printEntries(client, source, options);
   // With --if-unchanged, the cluster's revision need not be moved forward, because only keys whose exported
   // revisions came from this cluster are written.
   let raised: RevisionBump = { reachedRevision: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
@@ -61,11 +56,9 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   let through = 0;
   const progress = json
     ? undefined
-    : new Progress(`importing ${displayName(file)}`, () =>
-        last === 0 ? `line ${through}` : progressBar(through, last),
-      );
+    : new Progress(`importing ${source.name}`, () => (last === 0 ? `line ${through}` : progressBar(through, last)));
   try {
-    for await (const batch of splitIntoBatches(readEntries(options))) {
+    for await (const batch of splitIntoBatches(source.entries())) {
       newest = Math.max(newest, ...batch.map(({ modRevision = 0 }) => modRevision));
       if (newest > raised.reachedRevision) raised = await bumpRevisionTo(client, newest, options);
       await writeBatch(client, batch, options, counts);
@@ -83,6 +76,26 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
   if (json) await writeJson(counts);
   else await writeLine(summarizeImport(counts, only));
   if (only === 'unchanged' && counts.left > 0) process.exitCode = exitCodes.conflict;
+}
+
+/** Prints the keys that an import would set. Only a condition needs the cluster. */
+async function printEntries(client: KvorumClient, source: Source, options: ImportOptions): Promise<void> {
+  const { only, json, timeoutMs, signal } = options;
+  let count = 0;
+  for await (const batch of splitIntoBatches(source.entries())) {
+    const found =
+      only === 'all' ? [] : await Promise.all(batch.map(({ key }) => client.get(key, { timeoutMs, signal })));
+    for (const { key, value } of batch.filter((line, at) => isWanted(only, line, found[at]))) {
+      count++;
+      if (json) await writeJson({ ...bytesToJson('key', key), ...bytesToJson('value', value) });
+      else await writeLine(`${escapeKey(key)}\t${escapeBytes(value)}`);
+    }
+  }
+  if (!json) printMessage(`dry run: would import ${count} ${count === 1 ? 'key' : 'keys'}; nothing was written`);
+}
+
+function isWanted(only: ImportOptions['only'], { modRevision }: NumberedLine, current: Entry | undefined): boolean {
+  return only === 'all' || (only === 'absent' ? current === undefined : current?.modRevision === modRevision);
 }
 
 interface RevisionBump {
@@ -134,14 +147,12 @@ export async function writeBatch(
             left: 0,
             skippedKeys: [],
           };
-          for (const [at, { key, value, modRevision }] of batch.entries()) {
+          for (const [at, line] of batch.entries()) {
+            const { key, value } = line;
             const entry = found[at];
             if (entry !== undefined && Buffer.compare(entry.value, value) === 0) {
               now.same++;
-            } else if (
-              only === 'all' ||
-              (only === 'absent' ? entry === undefined : entry?.modRevision === modRevision)
-            ) {
+            } else if (isWanted(only, line, entry)) {
               tx.put(key, value);
               now.written++;
             } else {
@@ -166,7 +177,9 @@ export async function writeBatch(
   }
 }
 
-export async function* splitIntoBatches(entries: AsyncIterable<NumberedLine>): AsyncGenerator<NumberedLine[], void> {
+export async function* splitIntoBatches(
+  entries: AsyncIterable<NumberedLine> | Iterable<NumberedLine>,
+): AsyncGenerator<NumberedLine[], void> {
   let batch = new Map<string, NumberedLine>();
   let bytes = 0;
   for await (const entry of entries) {
@@ -182,35 +195,4 @@ export async function* splitIntoBatches(entries: AsyncIterable<NumberedLine>): A
     bytes += entry.key.length + entry.value.length;
   }
   if (batch.size > 0) yield [...batch.values()];
-}
-
-async function* readEntries({ file, only, signal }: ImportOptions): AsyncGenerator<NumberedLine, void> {
-  const name = displayName(file);
-  // A terminal or pipe may block forever, so the read must be abortable.
-  const source = addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
-  let lineNumber = 0;
-  for await (const line of readLines(source, name)) {
-    lineNumber++;
-    signal.throwIfAborted();
-    if (line.trim() === '') continue;
-    try {
-      const entry = parseEntryLine(line);
-      if (only === 'unchanged' && entry.modRevision === undefined) {
-        throw new LineError(1, 'missing "modRevision", which --if-unchanged requires');
-      }
-      yield { ...entry, lineNumber };
-    } catch (error) {
-      if (!(error instanceof LineError)) throw error;
-      throw new UsageError(`${name}, line ${lineNumber}, column ${error.column}: ${error.message}`);
-    }
-  }
-}
-
-/** Whether this is a regular file, which unlike a pipe can be read twice. */
-function isFile(file: string): boolean {
-  return file !== '-' && statSync(file, { throwIfNoEntry: false })?.isFile() === true;
-}
-
-function displayName(file: string): string {
-  return file === '-' ? 'stdin' : file;
 }

@@ -1,11 +1,13 @@
-// Defines `kvorum export` and `kvorum import`, which transfer keys as JSON lines. Their implementation is
+// Defines `kvorum export` and `kvorum import`, which transfer keys to and from files. Their implementation is
 // loaded only when one runs.
 
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { parseKey } from '../../base/escapes.js';
 import type * as Export from '../backups/export.js';
 import type * as Import from '../backups/import.js';
 import type * as EtcdImport from '../etcd/import.js';
 import type * as Source from '../etcd/source.js';
+import { importFormats, type ImportFormat } from '../import/formats.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import {
@@ -47,6 +49,11 @@ function addExportCommand(program: Command): void {
 }
 
 interface ImportFlags extends ClientFlags {
+  readonly format?: ImportFormat;
+  readonly prefix?: string;
+  readonly keyColumn?: string;
+  readonly delimiter?: string;
+  readonly dryRun?: boolean;
   readonly ifAbsent?: boolean;
   readonly ifUnchanged?: boolean;
   readonly keepRevision?: boolean;
@@ -63,10 +70,19 @@ interface ImportFlags extends ClientFlags {
 function addImportCommand(program: Command): void {
   addClientFlags(program.command('import'))
     .description(
-      'import the keys of an export or of a running etcd; keys that already have the value are skipped, so the same command resumes an interrupted import',
+      'import the keys of a file (.env, JSON, YAML, CSV, or an export of kvorum or Consul) or of a running etcd; keys that already have the value are skipped, so the same command resumes an interrupted import',
     )
     .usage('[options] <file>\n       kvorum import [options] --from-etcd <endpoints>')
-    .argument('[file]', 'export file, validated completely before any write; - streams it from stdin')
+    .argument('[file]', 'validated completely before any write; - reads stdin, from which an export is streamed')
+    .addOption(
+      new Option('--format <format>', "the file's format, if its name or content does not show it").choices(
+        importFormats,
+      ),
+    )
+    .option('--prefix <prefix>', 'put this before every key of the file')
+    .option('--key-column <name>', 'for CSV: the column with the keys; each row becomes a JSON value', parseNonEmpty)
+    .option('--delimiter <character>', 'for CSV: the delimiter (default: a comma, semicolon, tab or |)', parseDelimiter)
+    .option('--dry-run', 'print the keys and values instead of writing them')
     .option('--if-absent', 'skip keys that already exist')
     .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')
     .option('--keep-revision', "do not raise the cluster's revision past the newest modRevision of the export")
@@ -93,16 +109,37 @@ function addImportCommand(program: Command): void {
       if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
       const { importEntries }: typeof Import = await import('../backups/import.js');
-      await interruptible(({ signal }) =>
-        withClient(flags, (client) => importEntries(client, { file, only, keepRevision, json, timeoutMs, signal })),
-      );
+      const { format, keyColumn, delimiter, dryRun: isDryRun = false } = flags;
+      const prefix = flags.prefix === undefined ? undefined : parseKey(flags.prefix);
+      const options = {
+        file,
+        format,
+        prefix,
+        keyColumn,
+        delimiter,
+        isDryRun,
+        only,
+        keepRevision,
+        json,
+        timeoutMs,
+      } as const;
+      await interruptible(({ signal }) => withClient(flags, (client) => importEntries(client, { ...options, signal })));
     });
+}
+
+function parseDelimiter(text: string): string {
+  if (text === '\\t') return '\t';
+  if (/^[^"\r\n]$/.test(text)) return text;
+  throw new InvalidArgumentError('It must be one character other than a quote or line break, or \\t for a tab.');
 }
 
 async function runEtcdImport(file: string | undefined, endpoints: string, flags: ImportFlags): Promise<void> {
   const { ifAbsent, keepRevision = false, force = false, json = false, timeout: timeoutMs } = flags;
   if (file !== undefined) throw new UsageError('give either a file or --from-etcd, not both');
   if (flags.ifUnchanged) throw new UsageError('--if-unchanged cannot be used with --from-etcd');
+  if ((flags.format ?? flags.keyColumn ?? flags.delimiter ?? flags.dryRun) !== undefined) {
+    throw new UsageError('--format, --key-column, --delimiter and --dry-run cannot be used with --from-etcd');
+  }
   const [, user, password = flags.etcdPassword] = /^([^:]+)(?::(.*))?$/s.exec(flags.etcdUser ?? '') ?? [];
   if (flags.etcdUser !== undefined && (user === undefined || password === undefined)) {
     throw new UsageError('--etcd-user needs a name, and a password in KVORUM_ETCD_PASSWORD or --etcd-password');

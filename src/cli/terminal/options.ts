@@ -8,6 +8,7 @@ import { connect, type ConsistencyLevel, type KvorumClient } from '../../client/
 import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
+import { ownOptionsHeading, sharedOptionsHeading } from './help.js';
 import { tokenFromEnvironment } from './token.js';
 
 /** Where a cluster of `kvorum dev` with default settings listens. */
@@ -32,6 +33,7 @@ export interface ClientFlags {
 export function addClientFlags(command: Command): Command {
   return (
     command
+      .optionsGroup(sharedOptionsHeading)
       .addOption(
         new Option('--endpoints <list>', 'host:port or wss://host:port of one or more nodes, separated by commas')
           .env('KVORUM_ENDPOINTS')
@@ -52,6 +54,7 @@ export function addClientFlags(command: Command): Command {
       )
       .addOption(timeoutOption('give up after this long', defaultTimeoutMs))
       .option('--json', 'print JSON: one document, or one line per record')
+      .optionsGroup(ownOptionsHeading)
       .hook('preAction', (_command, called) => {
         applyNamedCluster(called);
         if (process.env['KVORUM_TOKEN'] !== undefined) called.setOptionValue('tokenVariable', 'KVORUM_TOKEN');

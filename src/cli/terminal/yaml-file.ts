@@ -9,6 +9,7 @@ export type Path = readonly (string | number)[];
 
 export interface YamlFile {
   readonly document: Document;
+  readonly lines: LineCounter;
   /** Throws a `UsageError` that names the file, line and column. */
   readonly reject: Reject;
 }
@@ -23,10 +24,11 @@ const unquotedTextErrorCodes: readonly ErrorCode[] = [
 ];
 
 /** `name` is the file name for error messages. Binary data is written as `!!binary` with base64. */
-export function parseYamlFile(bytes: Uint8Array, name: string): YamlFile {
+export function parseYamlFile(bytes: Uint8Array, name: string, { uniqueKeys = true } = {}): YamlFile {
   const lines = new LineCounter();
-  const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false };
-  const document = parseDocument(decodeYamlText(bytes, name), options);
+  const options = { lineCounter: lines, customTags: ['binary' as const], prettyErrors: false, uniqueKeys };
+  const text = decodeYamlText(bytes, name);
+  const document = parseDocument(text, options);
   const reject: Reject = (offset, message) => {
     const { line, col } = lines.linePos(offset);
     throw new UsageError(`${name}, line ${line}, column ${col}: ${message}`);
@@ -35,13 +37,16 @@ export function parseYamlFile(bytes: Uint8Array, name: string): YamlFile {
   // value.
   const [problem] = [...document.errors, ...document.warnings.filter(({ code }) => code !== 'BAD_DIRECTIVE')];
   if (problem !== undefined) {
+    if (/^[^\n]*:\u00a0/.test(text.slice(problem.pos[0]))) {
+      reject(problem.pos[0], 'a colon is followed by a no-break space (U+00A0); replace it with a space');
+    }
     const advice = unquotedTextErrorCodes.includes(problem.code) ? `; ${quotingAdvice}` : '';
     const message =
       problem.code === 'MULTIPLE_DOCS' ? 'the file must hold one YAML document, not several' : problem.message;
     return reject(problem.pos[0], `${message}${advice}`);
   }
   checkSyntax(document, reject);
-  return { document, reject };
+  return { document, lines, reject };
 }
 
 /** The document as plain values. */

@@ -57,7 +57,7 @@ export async function servePage(request: ApiRequest, rules: BrowserRules, config
 }
 
 async function pageReply({ method, path, headers: given }: ApiRequest, config: PageConfig): Promise<Reply> {
-  const name = /^\/console\/?$/.test(path) ? 'index.html' : path.replace(/^\/console\//, '');
+  const name = /^\/(console\/?)?$/.test(path) ? 'index.html' : path.replace(/^\/console\//, '');
   const mediaType = mediaTypes.get(name);
   if (mediaType === undefined && name !== 'config.json')
     throw new HttpError(404, 'UNKNOWN_ROUTE', 'the console has no such page; open /console/');
@@ -67,6 +67,7 @@ async function pageReply({ method, path, headers: given }: ApiRequest, config: P
     });
   // The address is relative, so that it also works behind a proxy that adds a path.
   if (path === '/console') return { status: 308, headers: { location: 'console/' } };
+  if (path === '/') return { status: 307, headers: { location: 'console/' } };
   if (mediaType === undefined) return jsonReply(config);
   const { uncompressed, gzipped, etag } = await loadPageFile(name);
   const { devOrigin, nodeId } = config;

@@ -1,5 +1,6 @@
 // Streams the lines of a text that may not fit in memory. Errors include the file name and line number.
 
+import { detectEncoding } from '../../base/text.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 /**
@@ -24,7 +25,7 @@ export async function* readLines(source: AsyncIterable<unknown>, name: string): 
   let parts: Buffer[] = [];
   let bytes = 0;
   try {
-    for await (const chunk of source as AsyncIterable<Buffer>) {
+    for await (const chunk of toUtf8(source as AsyncIterable<Buffer>, name)) {
       let from = 0;
       for (let end = chunk.indexOf(lineFeed); end >= 0; end = chunk.indexOf(lineFeed, from)) {
         yield decoded(Buffer.concat([...parts, chunk.subarray(from, end)]));
@@ -43,4 +44,23 @@ export async function* readLines(source: AsyncIterable<unknown>, name: string): 
     throw new UsageError(`cannot read ${name}: ${error.message}`);
   }
   if (bytes > 0) yield decoded(Buffer.concat(parts));
+}
+
+/** Converts UTF-16, which `>` writes in Windows PowerShell. */
+async function* toUtf8(source: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer, void> {
+  let encoding: string | undefined;
+  let decoder: InstanceType<typeof TextDecoder> | undefined;
+  const convert = (chunk?: Buffer): Buffer => {
+    try {
+      return Buffer.from(decoder?.decode(chunk, { stream: chunk !== undefined }) ?? '');
+    } catch {
+      throw new UsageError(`${name}: invalid UTF-16; save the file as UTF-8`);
+    }
+  };
+  for await (const chunk of source) {
+    encoding ??= detectEncoding(chunk);
+    if (encoding !== 'utf-8') decoder ??= new TextDecoder(encoding, { fatal: true });
+    yield decoder === undefined ? chunk : convert(chunk);
+  }
+  yield convert();
 }

@@ -13,6 +13,10 @@ export interface EntryLine {
   readonly modRevision: number | undefined;
 }
 
+export interface NumberedLine extends EntryLine {
+  readonly lineNumber: number;
+}
+
 /** An error in a line. Columns count from 1. */
 export class LineError extends Error {
   override readonly name = 'LineError';
@@ -39,12 +43,17 @@ type FieldName = (typeof fieldNames)[number];
 
 interface Field {
   readonly value: unknown;
+  /** The value's JSON text. */
+  readonly source: string;
   /** The column where the value starts. */
   readonly column: number;
 }
 
 const spacePattern = /[ \t\r]*/y;
 const stringPattern = /"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4}))*"/y;
+const openingPattern = /[[{]/y;
+const closingPattern = /[\]}]/y;
+const unquotedPattern = /[^"[\]{}]+/y;
 const scalarPattern = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
 /** Throws `LineError`. */
@@ -79,7 +88,10 @@ function decodeBytesField(
   if (plain !== undefined && encoded !== undefined) {
     throw new LineError(encoded.column, `duplicate field "${name}"`);
   }
-  const { value, column } = field;
+  const { column } = field;
+  // Any JSON but null may be the value, and is stored as written.
+  const isJson = name === 'value' && field === plain && field.value !== null && typeof field.value !== 'string';
+  const value = isJson ? field.source : field.value;
   if (typeof value !== 'string') throw new LineError(column, `the ${name} must be text`);
   if (/\p{Surrogate}/u.test(value)) throw new LineError(column, `the ${name} contains an unpaired surrogate`);
   const bytes = Buffer.from(value, encoded === undefined ? 'utf8' : 'base64');
@@ -95,7 +107,7 @@ function decodeBytesField(
   return bytes;
 }
 
-/** Parses one line that contains a flat JSON object. */
+/** Parses one line that contains a JSON object. */
 class JsonLineParser {
   private readonly line: string;
   private offset = 0;
@@ -116,7 +128,7 @@ class JsonLineParser {
       }
       if (fields.has(name)) throw new LineError(column, `duplicate field "${name}"`);
       this.expect(':', 'a colon');
-      fields.set(name, this.value('text in quotes, or a number'));
+      fields.set(name, this.nested() ?? this.value('text in quotes, or another JSON value'));
     } while (this.next(','));
     this.expect('}', 'a comma, or the end of the object');
     return this.end(fields);
@@ -133,7 +145,27 @@ class JsonLineParser {
     const column = this.offset + 1;
     const found = this.take(stringPattern) ?? this.take(scalarPattern);
     if (found === undefined) throw this.syntaxError(expected);
-    return { value: JSON.parse(found) as unknown, column };
+    return { value: JSON.parse(found) as unknown, source: found, column };
+  }
+
+  /** Reads an object or array, if one starts here. */
+  private nested(): Field | undefined {
+    this.take(spacePattern);
+    const start = this.offset;
+    if (this.take(openingPattern) === undefined) return undefined;
+    for (let depth = 1; depth > 0;) {
+      if (this.take(openingPattern) !== undefined) depth++;
+      else if (this.take(closingPattern) !== undefined) depth--;
+      else if ((this.take(stringPattern) ?? this.take(unquotedPattern)) === undefined) {
+        throw this.syntaxError('the rest of the value');
+      }
+    }
+    const source = this.line.slice(start, this.offset);
+    try {
+      return { value: JSON.parse(source) as unknown, source, column: start + 1 };
+    } catch {
+      throw new LineError(start + 1, 'the value is not valid JSON');
+    }
   }
 
   private next(character: string): boolean {

@@ -1,0 +1,149 @@
+// Reads a CSV file: each row becomes a JSON object of its cells as text, under the key in one column. The header is the
+// first row that names that column, which also reveals the delimiter and any title above the table.
+
+import { CsvError, parse } from 'csv-parse/sync';
+import { FileError, quote, type FileEntry, type Warn } from './entries.js';
+
+export interface CsvOptions {
+  readonly keyColumn?: string | undefined;
+  /** Default: detected. */
+  readonly delimiter?: string | undefined;
+}
+
+interface Row {
+  readonly cells: readonly string[];
+  readonly lineNumber: number;
+}
+
+/** A possible header. */
+interface Header extends Row {
+  readonly delimiter: string;
+  /** Where it starts in the text. */
+  readonly offset: number;
+}
+
+const knownDelimiters = [',', ';', '\t', '|'];
+const totalPattern = /^(?:grand |sub)?(?:totals?|sum):?$/i;
+const titleLinesMax = 50;
+const headerCharactersMax = 65_536;
+
+const isBlank = (cell: string): boolean => cell.trim() === '';
+const countFilled = ({ cells }: Row): number => cells.filter((cell) => !isBlank(cell)).length;
+const normalizeName = (name: string): string => name.trim().normalize().toLowerCase();
+
+export function* readCsv(text: string, options: CsvOptions, warn: Warn): Generator<FileEntry, void> {
+  if (isBlank(text)) return;
+  const { keyColumn = '' } = options;
+  const header = findHeader(text, options);
+  const names = header.cells.map((cell) => cell.trim());
+  const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at);
+  if (twice !== undefined) throw new FileError(header.lineNumber, `two columns are named ${quote(twice)}`);
+  const keyAt = names.includes(keyColumn) ? names.indexOf(keyColumn) : findColumn(header, keyColumn);
+  if (/[^\s,;|"]/.test(text.slice(0, header.offset)))
+    warn(`ignored the text above the header on line ${header.lineNumber}`);
+  const lastNamedAt = names.findLastIndex((name) => name !== '');
+  const rows = parseRows(text, header).filter((row) => countFilled(row) > 0);
+  for (const row of rows.slice(1)) {
+    const { cells, lineNumber } = row;
+    // Files that were joined repeat their header.
+    const isHeader = names.length > 1 && names.every((name, at) => cells[at]?.trim() === name);
+    if (isHeader) continue;
+    if (row === rows.at(-1) && totalPattern.test(cells[keyAt] ?? '') && countFilled(row) < countFilled(header)) {
+      throw new FileError(
+        lineNumber,
+        'the last row looks like a row of totals; remove it, or move it up if it is data',
+      );
+    }
+    const strayAt = cells.findIndex((cell, at) => !isBlank(cell) && (names[at] ?? '') === '');
+    if (strayAt >= 0) {
+      const advice = `name the column, or put a cell that contains ${quote(header.delimiter)} in quotes`;
+      throw new FileError(lineNumber, `column ${strayAt + 1} has a value, but no name in the header; ${advice}`);
+    }
+    if (cells.length <= lastNamedAt) {
+      throw new FileError(lineNumber, `the row has ${cells.length} of the header's ${lastNamedAt + 1} cells`);
+    }
+    const fields = names.flatMap((name, at) =>
+      name === '' ? [] : `${JSON.stringify(name)}:${JSON.stringify(cells[at])}`,
+    );
+    yield { key: checkKeyCell(cells[keyAt] ?? '', keyColumn, lineNumber), value: `{${fields.join(',')}}`, lineNumber };
+  }
+}
+
+function checkKeyCell(cell: string, keyColumn: string, lineNumber: number): string {
+  if (isBlank(cell)) throw new FileError(lineNumber, `the key column ${quote(keyColumn)} is empty`);
+  if (cell === cell.trim()) return cell;
+  throw new FileError(lineNumber, `the key ${quote(cell)} starts or ends with white space; remove it`);
+}
+
+function findColumn({ cells }: Row, name: string): number {
+  return cells.findIndex((cell) => normalizeName(cell) === normalizeName(name));
+}
+
+function findHeader(text: string, { keyColumn, delimiter }: CsvOptions): Header {
+  const rows = listPossibleHeaders(text, delimiter === undefined ? knownDelimiters : [delimiter]);
+  const naming = keyColumn === undefined ? [] : rows.filter((row) => findColumn(row, keyColumn) >= 0);
+  // A title may be the same word as the key column, so prefer a row with several names.
+  const header = naming.find((row) => countFilled(row) > 1) ?? naming[0];
+  if (header === undefined) {
+    const [widest] = rows.sort((a, b) => countFilled(b) - countFilled(a));
+    const columns = widest?.cells.map((cell) => quote(cell.trim())).join(', ') ?? 'unreadable';
+    const problem =
+      keyColumn === undefined
+        ? 'name the column of the keys with --key-column'
+        : `no column is named ${quote(keyColumn)}`;
+    throw new FileError(widest?.lineNumber ?? 1, `${problem}; the columns are ${columns}`);
+  }
+  const other = naming.find((row) => row !== header && row.offset === header.offset && countFilled(row) > 1);
+  if (other === undefined) return header;
+  const both = `${quote(header.delimiter)} or ${quote(other.delimiter)}`;
+  throw new FileError(header.lineNumber, `the delimiter could be ${both}; give --delimiter`);
+}
+
+/** The row that starts on each of the first lines, for each delimiter with which it can be parsed. */
+function listPossibleHeaders(text: string, delimiters: readonly string[]): Header[] {
+  const rows: Header[] = [];
+  let offset = 0;
+  for (const [at, line] of text.split('\n', titleLinesMax + 1).entries()) {
+    for (const delimiter of isBlank(line) ? [] : delimiters) {
+      try {
+        const start = text.slice(offset, offset + headerCharactersMax);
+        const [cells = []] = parse(start, { delimiter, to: 1, ltrim: isPadded(line, delimiter) });
+        rows.push({ cells, lineNumber: at + 1, delimiter, offset });
+      } catch (error) {
+        if (!(error instanceof CsvError)) throw error;
+      }
+    }
+    offset += line.length + 1;
+  }
+  return rows;
+}
+
+/** Whether a header has a space after each delimiter, as in `id, name`. Such spaces are then not part of any cell. */
+function isPadded(line: string, delimiter: string): boolean {
+  const [, ...cells] = line.split(delimiter);
+  return delimiter !== '\t' && cells.length > 0 && cells.every((cell) => cell.startsWith(' '));
+}
+
+/** Parses the header and the rows below it. */
+function parseRows(text: string, { delimiter, offset, lineNumber: firstLineNumber }: Header): Row[] {
+  const table = text.slice(offset);
+  const rows: Row[] = [];
+  let lineNumber = firstLineNumber;
+  try {
+    parse(table, {
+      delimiter,
+      ltrim: isPadded(table.split('\n', 1)[0] ?? '', delimiter),
+      relax_column_count: true,
+      on_record: (cells: string[], { lines }) => {
+        rows.push({ cells, lineNumber });
+        lineNumber = firstLineNumber + lines;
+        return null;
+      },
+    });
+  } catch (error) {
+    if (!(error instanceof CsvError)) throw error;
+    const problem = error.code === 'CSV_QUOTE_NOT_CLOSED' ? 'a quote is not closed' : 'a quote is misplaced';
+    throw new FileError(lineNumber, `${problem}; put the whole cell in quotes, and double each quote inside it`);
+  }
+  return rows;
+}

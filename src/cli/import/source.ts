@@ -1,0 +1,128 @@
+// Opens the file of an import: determines its format, and yields its entries with the target prefix.
+
+import { createReadStream, statSync } from 'node:fs';
+import { addAbortSignal, type Readable } from 'node:stream';
+import { storeLimits } from '../../client/engine/limits.js';
+import { LineError, parseEntryLine, type NumberedLine } from '../import/entry-lines.js';
+import { readLines } from '../import/text-lines.js';
+import { UsageError } from '../terminal/exit-codes.js';
+import { printMessage } from '../terminal/output.js';
+import type { CsvOptions } from './csv.js';
+import { formatFromName, type ImportFormat } from './formats.js';
+
+export interface SourceOptions extends CsvOptions {
+  /** `-` means stdin. */
+  readonly file: string;
+  /** Default: from the file's name and first line. */
+  readonly format?: ImportFormat | undefined;
+  /** Put before every key. */
+  readonly prefix?: Uint8Array | undefined;
+  /** Which keys to write: all, those that do not exist, or those that are unmodified since the export. */
+  readonly only: 'all' | 'absent' | 'unchanged';
+  readonly signal: AbortSignal;
+}
+
+export interface Source {
+  readonly name: string;
+  /** Whether `entries` may be called more than once. */
+  readonly isRepeatable: boolean;
+  entries(): AsyncIterable<NumberedLine> | Iterable<NumberedLine>;
+}
+
+/** Only exports are streamed. The YAML parser needs about a hundred times a file's size in memory. */
+const documentMiBMax = 64;
+const yamlMiBMax = 8;
+
+/** Throws `UsageError`. A format other than `export` is validated completely. */
+export async function openSource(options: SourceOptions): Promise<Source> {
+  const { file, keyColumn, delimiter, prefix = new Uint8Array() } = options;
+  const name = file === '-' ? 'stdin' : file;
+  const format = options.format ?? (await detectFormat(options, name));
+  if (format !== 'csv' && (keyColumn ?? delimiter) !== undefined) {
+    throw new UsageError(`--key-column and --delimiter are for CSV, but ${name} is read as ${format}; see --format`);
+  }
+  if (format === 'export') return { name, isRepeatable: isFile(file), entries: () => readExport(options, name) };
+  if (options.only === 'unchanged') {
+    throw new UsageError(`--if-unchanged needs the revisions of an export, but ${name} is read as ${format}`);
+  }
+  const bytes = await readWhole(options, name, format === 'yaml' ? yamlMiBMax : documentMiBMax);
+  const { readDocument } = await import('./document.js');
+  const warn = (message: string): void => printMessage(`${name}: ${message}`);
+  const isGuessed = options.format === undefined;
+  const entries = readDocument(bytes, { name, format, isGuessed, prefix, keyColumn, delimiter, warn });
+  return { name, isRepeatable: true, entries: () => entries };
+}
+
+/** An export may have any name, so its first line decides before the name does. */
+async function detectFormat(options: SourceOptions, name: string): Promise<ImportFormat> {
+  const named = formatFromName(options.file) ?? (options.keyColumn === undefined ? 'export' : 'csv');
+  if (named === 'export') return named;
+  if (!isFile(options.file)) return options.keyColumn === undefined ? 'export' : 'csv';
+  try {
+    for await (const line of readLines(openStream(options), name)) {
+      if (line.trim() === '') continue;
+      parseEntryLine(line);
+      return 'export';
+    }
+  } catch (error) {
+    if (error instanceof LineError || error instanceof UsageError) return named;
+    throw error;
+  }
+  return options.keyColumn === undefined ? 'export' : named;
+}
+
+async function* readExport(options: SourceOptions, name: string): AsyncGenerator<NumberedLine, void> {
+  const { file, format, only, prefix, signal } = options;
+  let isKnownExport = (format ?? formatFromName(file)) === 'export';
+  let lineNumber = 0;
+  for await (const line of readLines(openStream(options), name)) {
+    lineNumber++;
+    signal.throwIfAborted();
+    if (line.trim() === '') continue;
+    try {
+      const entry = parseEntryLine(line);
+      isKnownExport = true;
+      if (only === 'unchanged' && entry.modRevision === undefined) {
+        throw new LineError(1, 'missing "modRevision", which --if-unchanged requires');
+      }
+      const key = prefix === undefined ? entry.key : Buffer.concat([prefix, entry.key]);
+      if (key.length > storeLimits.keyBytesMax) {
+        throw new LineError(
+          1,
+          `with --prefix the key has ${key.length} bytes; its limit is ${storeLimits.keyBytesMax}`,
+        );
+      }
+      yield { ...entry, key, lineNumber };
+    } catch (error) {
+      if (!(error instanceof LineError)) throw error;
+      const advice = isKnownExport ? '' : '; if this is not an export, give --format';
+      throw new UsageError(`${name}, line ${lineNumber}, column ${error.column}: ${error.message}${advice}`);
+    }
+  }
+}
+
+async function readWhole(options: SourceOptions, name: string, sizeMiBMax: number): Promise<Uint8Array> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  try {
+    for await (const chunk of openStream(options) as AsyncIterable<Buffer>) {
+      chunks.push(chunk);
+      if ((bytes += chunk.length) <= sizeMiBMax * 1_048_576) continue;
+      throw new UsageError(`${name} exceeds this format's limit of ${sizeMiBMax} MiB; split it, or use JSON lines`);
+    }
+  } catch (error) {
+    if (!(error instanceof Error) || !('syscall' in error)) throw error;
+    throw new UsageError(`cannot read ${name}: ${error.message}`);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** A terminal or pipe may block forever, so the read must be abortable. */
+function openStream({ file, signal }: SourceOptions): Readable {
+  return addAbortSignal(signal, file === '-' ? process.stdin : createReadStream(file));
+}
+
+/** Whether this is a regular file, which unlike a pipe can be read twice. */
+function isFile(file: string): boolean {
+  return file !== '-' && statSync(file, { throwIfNoEntry: false })?.isFile() === true;
+}

@@ -1,0 +1,94 @@
+// Parses a YAML file into a tree that keeps scalars as written, with aliases and merge keys resolved.
+
+import { isAlias, isMap, isNode, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
+import { quotingAdvice, truncatedValuePattern } from '../terminal/transaction-yaml.js';
+import { parseYamlFile, type YamlFile } from '../terminal/yaml-file.js';
+import { FileError } from './entries.js';
+import { checkDepth, checkUniqueNames, type Field, type Tree } from './tree.js';
+
+/** Limits on what a document expands to. A few nested aliases can stand for billions of values. */
+const nodesMax = 2_000_000;
+const charactersMax = 64 * 1_048_576;
+const jsonLiteralPattern = /^(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)$/;
+
+/** Returns `undefined` for a file without data. */
+export function parseYamlTree(text: string, name: string): Tree | undefined {
+  // The parser compares keys by their resolved values, so it would take 007 and 7 for duplicates.
+  const file = parseYamlFile(Buffer.from(text), name, { uniqueKeys: false });
+  const { contents } = file.document;
+  if (contents === null || (isScalar(contents) && contents.source === '')) return undefined;
+  return new TreeBuilder(file).build(contents, 1, 0);
+}
+
+class TreeBuilder {
+  private readonly file: YamlFile;
+  /** The parser searches the whole document for each alias. */
+  private readonly targets = new Map<Node, Node | undefined>();
+  private nodeCount = 0;
+  private characterCount = 0;
+
+  constructor(file: YamlFile) {
+    this.file = file;
+  }
+
+  build(given: unknown, parentLineNumber: number, depth: number): Tree {
+    const lineNumber = this.findLine(given) ?? parentLineNumber;
+    const node = this.resolve(given);
+    checkDepth(depth, lineNumber);
+    this.characterCount += isScalar(node) ? (node.source?.length ?? 0) : 0;
+    if (++this.nodeCount > nodesMax || this.characterCount > charactersMax) {
+      throw new FileError(lineNumber, `the document expands to more than ${nodesMax} values or 64 MiB`);
+    }
+    if (isMap(node)) return { kind: 'object', lineNumber, fields: this.buildFields(node.items, lineNumber, depth + 1) };
+    if (!isSeq(node)) return buildScalar(isScalar(node) ? node : undefined, lineNumber);
+    return { kind: 'list', lineNumber, items: node.items.map((item) => this.build(item, lineNumber, depth + 1)) };
+  }
+
+  private buildFields(pairs: readonly Pair[], parentLineNumber: number, depth: number): Field[] {
+    const own: Field[] = [];
+    const merged: Tree[] = [];
+    for (const pair of pairs) {
+      const key = this.build(pair.key, parentLineNumber, depth);
+      const { lineNumber } = key;
+      if (key.kind !== 'scalar' || typeof key.value !== 'string') {
+        throw new FileError(lineNumber, `a key must be text, not a mapping, a list or binary data; ${quotingAdvice}`);
+      }
+      const value = this.build(pair.value, lineNumber, depth);
+      const isMerge = key.value === '<<' && isScalar(pair.key) && pair.key.type === 'PLAIN';
+      if (isMerge) merged.push(...(value.kind === 'list' ? value.items : [value]));
+      else own.push({ name: key.value, lineNumber, value });
+    }
+    checkUniqueNames(own);
+    // A mapping's own keys override merged ones, and earlier merged ones override later ones.
+    const fields = new Map(own.map((field) => [field.name, field]));
+    for (const tree of merged) {
+      if (tree.kind !== 'object') throw new FileError(tree.lineNumber, '<< can only merge mappings');
+      for (const field of tree.fields) if (!fields.has(field.name)) fields.set(field.name, field);
+    }
+    return [...fields.values()];
+  }
+
+  private resolve(node: unknown): unknown {
+    if (!isAlias(node)) return node;
+    if (!this.targets.has(node)) this.targets.set(node, node.resolve(this.file.document));
+    return this.targets.get(node);
+  }
+
+  private findLine(node: unknown): number | undefined {
+    const offset = isNode(node) ? node.range?.[0] : undefined;
+    return offset === undefined ? undefined : this.file.lines.linePos(offset).line;
+  }
+}
+
+function buildScalar(node: Scalar | undefined, lineNumber: number): Tree {
+  const text = node?.source ?? '';
+  if (node?.value instanceof Uint8Array) {
+    return { kind: 'scalar', lineNumber, value: node.value, json: JSON.stringify(text.replace(/\s/g, '')) };
+  }
+  if (node?.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? '')) {
+    const advice = `${quotingAdvice}, and otherwise put a space after the #`;
+    throw new FileError(lineNumber, `the value would end before a #, which YAML reads as a comment; ${advice}`);
+  }
+  const isLiteral = typeof node?.value !== 'string' && jsonLiteralPattern.test(text);
+  return { kind: 'scalar', lineNumber, value: text, json: isLiteral ? text : JSON.stringify(text) };
+}
