@@ -9,7 +9,7 @@ const parsedFiles = new Map<string, ts.SourceFile | undefined>();
 const soundFiles = new Set<string>();
 
 /** The compiler errors of programs that use the package, under strict settings. */
-export function compileErrorsOf(examples: readonly string[]): string[] {
+export function compileErrorsOf(examples: readonly string[], moreOptions: ts.CompilerOptions = {}): string[] {
   const options: ts.CompilerOptions = {
     strict: true,
     target: ts.ScriptTarget.ES2022,
@@ -18,6 +18,7 @@ export function compileErrorsOf(examples: readonly string[]): string[] {
     noEmit: true,
     // Check the package's declarations too, since a user's compiler may do so.
     skipLibCheck: false,
+    ...moreOptions,
   };
   const sources = new Map(examples.map((text, index) => [join(root, `test/e2e/example-of-page-${index}.ts`), text]));
   const host = ts.createCompilerHost(options);

@@ -1,0 +1,77 @@
+// Runs the services of the recipes page against a real node.
+
+import ts from 'typescript';
+import { afterEach, expect, test } from 'vitest';
+import { isFullRun } from '../iterations.js';
+import { freePorts } from '../ports.js';
+import { until } from '../waiting.js';
+import { compileErrorsOf } from './compile-examples.js';
+import { blocksOf, readPage, root } from './doc-examples.js';
+import { cleanUpAll, startProgram, startSingleNode, type RunningCommand } from './processes.js';
+
+afterEach(cleanUpAll);
+
+const [fastify = '', nest = ''] = readPage('guides/recipes.md')
+  .split('## NestJS')
+  .map((part) => blocksOf(part, 'ts').join('\n'));
+const decorators = { experimentalDecorators: true };
+
+interface Service {
+  readonly command: RunningCommand;
+  request(path: string, init?: RequestInit): Promise<[status: number, body: string]>;
+}
+
+async function startService(source: string, endpoints: readonly string[]): Promise<Service> {
+  const [port] = await freePorts(1);
+  const options = { ...decorators, module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
+  const args = ['--input-type=module', '--eval', ts.transpile(source.replace('3000', `${port}`), options)];
+  const environment = { KVORUM_ENDPOINTS: endpoints.join() };
+  const command = startProgram(process.execPath, args, { cwd: root, environment });
+  const request: Service['request'] = async (path, init) => {
+    const response = await fetch(`http://127.0.0.1:${port}${path}`, init);
+    return [response.status, await response.text()];
+  };
+  const isReady = async (): Promise<boolean> => (await request('/ready').catch(() => []))[0] === 200;
+  await until(isReady, 'the service to be ready', () => command.stderr());
+  return { command, request };
+}
+
+test.runIf(isFullRun)('the recipes compile', () => {
+  expect(compileErrorsOf([fastify, nest], decorators)).toEqual([]);
+});
+
+test('the services keep sessions, limit rates, follow flags, report an outage and shut down', async () => {
+  const { cluster, client } = await startSingleNode();
+  const services = [
+    await startService(fastify, cluster.endpoints),
+    await startService(nest, cluster.endpoints),
+  ] as const;
+  const [{ request }] = services;
+
+  const login = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"user":"ada"}' };
+  const [, id] = await request('/session', login);
+  const headers = { 'x-session': id };
+  expect(await request('/session', { headers })).toEqual([200, login.body]);
+  expect((await client.get(`sessions/${id}`))?.leaseId).toBeGreaterThan(0);
+  await request('/session', { method: 'DELETE', headers });
+  expect(await request('/session', { headers })).toEqual([401, '']);
+
+  const searches = await Promise.all(Array.from({ length: 7 }, () => request('/search')));
+  expect(searches.map(([status]) => status).sort()).toEqual([200, 200, 200, 200, 200, 429, 429]);
+  expect((await client.get('rates/127.0.0.1'))?.leaseId).toBeGreaterThan(0);
+
+  expect(await request('/home')).toEqual([200, 'stable']);
+  await client.put('flags/beta', 'on');
+  await until(async () => (await request('/home'))[1] === 'beta', 'the flag to arrive');
+
+  await client.close();
+  await cluster.stopAll();
+  expect(await request('/home')).toEqual([200, 'beta']);
+  for (const service of services) expect((await service.request('/ready'))[0]).toBe(503);
+  for (const { command } of services) command.child.kill('SIGTERM');
+  // Fastify's process ends because nothing is left open. Nest raises the signal again after its hooks.
+  expect(await Promise.all(services.map(({ command }) => command.result))).toMatchObject([
+    { code: 0, stderr: '' },
+    { signal: 'SIGTERM', stderr: '' },
+  ]);
+});
