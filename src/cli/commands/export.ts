@@ -58,7 +58,6 @@ interface ImportFlags extends ClientFlags {
   readonly ifUnchanged?: boolean;
   readonly keepRevision?: boolean;
   readonly fromEtcd?: string;
-  readonly prefix?: string;
   readonly etcdCa?: string;
   readonly etcdCert?: string;
   readonly etcdKey?: string;
@@ -79,7 +78,10 @@ function addImportCommand(program: Command): void {
         importFormats,
       ),
     )
-    .option('--prefix <prefix>', 'put this before every key of the file')
+    .option(
+      '--prefix <prefix>',
+      'put this before every key of the file; with --from-etcd, copy only the keys that begin with it',
+    )
     .option('--key-column <name>', 'for CSV: the column with the keys; each row becomes a JSON value', parseNonEmpty)
     .option('--delimiter <character>', 'for CSV: the delimiter (default: a comma, semicolon, tab or |)', parseDelimiter)
     .option('--dry-run', 'print the keys and values instead of writing them')
@@ -91,7 +93,6 @@ function addImportCommand(program: Command): void {
       'instead of a file, copy the keys without a lease from etcd at these host:port or URLs',
       parseNonEmpty,
     )
-    .option('--prefix <prefix>', 'with --from-etcd: copy only the keys that begin with this')
     .addOption(fileOption('--etcd-ca <file>', 'connect to etcd with TLS, and trust these CA certificates'))
     .addOption(fileOption('--etcd-cert <file>', 'client certificate for etcd'))
     .addOption(fileOption('--etcd-key <file>', 'the private key of --etcd-cert'))
@@ -104,7 +105,6 @@ function addImportCommand(program: Command): void {
       if ((flags.force ?? flags.etcdCa ?? flags.etcdCert ?? flags.etcdKey ?? flags.etcdUser) !== undefined) {
         throw new UsageError('--force and the --etcd options need --from-etcd');
       }
-      if (flags.prefix !== undefined) throw new UsageError('--prefix needs --from-etcd');
       const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
       if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
       const only = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
