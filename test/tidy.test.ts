@@ -149,7 +149,7 @@ const entryPoints = [
   'src/chaos/report/timeline.js',
   'src/console/main.tsx',
   'src/cli/main.ts',
-  'src/cli/children/watchdog-process.ts',
+  'src/local/children/watchdog-process.ts',
 ];
 const pureDirectories = ['raft', 'kv', 'wire'];
 const bannedInPureDirectories = new Set(

@@ -96,6 +96,8 @@ export interface ServerOptions {
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Only for `kvorum chaos`: the directory where the node records how far each file is synced. */
   readonly chaosFolder?: string;
+  /** Only for `kvorum chaos`: by node name, the addresses that clients are given. @internal */
+  readonly clientProxies?: ReadonlyMap<string, string> | undefined;
 }
 
 /** The options after the defaults of `cluster` are filled in. */
@@ -267,7 +269,7 @@ async function startInDirectory(
     software: currentFormatSupport,
     nodeId: memberId,
     name: nodeId,
-    view: new ClusterView(memberId, members, nodeId),
+    view: new ClusterView(memberId, members, nodeId, options.clientProxies),
     config,
     stores: directory.stores,
     topics: { [scrubTopic]: scrubber },

@@ -1,7 +1,7 @@
 // Finding a job's processes in a simulated /proc, where a process changes at an exact point of a scan.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { runningJobs, signalJob } from '../../src/cli/children/job.js';
+import { runningJobs, signalJob } from '../../src/local/children/job.js';
 
 interface FakeProcess {
   environment: string;

@@ -3,7 +3,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { runningJobs, signalJob } from '../../src/cli/children/job.js';
+import { runningJobs, signalJob } from '../../src/local/children/job.js';
 import { cleanUpAll, onCleanup, processRuns, startProgram, untilGone, untilPrints } from './processes.js';
 
 afterEach(cleanUpAll);
@@ -57,7 +57,7 @@ describe.runIf(process.platform === 'linux')('with /proc', () => {
   });
 
   test('a watchdog that has fallen behind still kills the last command', async () => {
-    const built = (name: string) => new URL(`../../dist/cli/children/${name}.js`, import.meta.url).href;
+    const built = (name: string) => new URL(`../../dist/local/children/${name}.js`, import.meta.url).href;
     // The lists of 150 jobs overflow the pipe. The watchdog drains it before the kill only if `ready` waits.
     const program = `import { Supervisor } from '${built('supervisor')}';
       import { processTable } from '${built('process-table')}';

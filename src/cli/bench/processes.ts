@@ -2,7 +2,7 @@
 // Linux.
 
 import type { KvorumClient } from '../../client/index.js';
-import { readProcFile } from '../children/process-table.js';
+import { readProcFile } from '../../local/children/process-table.js';
 
 export interface ProcessMemory {
   readonly id: string;

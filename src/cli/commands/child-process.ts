@@ -4,7 +4,7 @@
 
 import { once } from 'node:events';
 import type { Term } from '../../client/index.js';
-import { Supervisor } from '../children/supervisor.js';
+import { Supervisor } from '../../local/children/supervisor.js';
 import { escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { guardText } from '../terminal/guard.js';

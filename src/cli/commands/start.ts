@@ -33,6 +33,8 @@ interface StartFlags extends BackupFlags, StartConfigFlags {
    * faults use.
    */
   readonly chaosFolder?: string;
+  /** Set by `kvorum chaos`: the addresses that clients are given, as `n1=host:port,n2=host:port`. */
+  readonly chaosProxies?: ReadonlyMap<string, string>;
   /** Set by `kvorum dev`: the origin at which it serves its fault controls. */
   readonly devOrigin?: string;
 }
@@ -98,9 +100,14 @@ export function addStartCommand(program: Command): void {
     .addOption(auditFileOption())
     .addOption(logLevelOption())
     .addOption(new Option('--chaos-dir, --chaos-folder <directory>').hideHelp())
+    .addOption(new Option('--chaos-proxies <list>').argParser(parseProxies).hideHelp())
     .addOption(new Option('--dev-origin <origin>').hideHelp())
     .action(runStart);
   addBackupFlags(command);
+}
+
+function parseProxies(text: string): Map<string, string> {
+  return new Map(new URLSearchParams(text.replaceAll(',', '&')));
 }
 
 function logLevelOption(): Option {
@@ -202,6 +209,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       // Not a flag, because every user on the machine can read command lines.
       passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
       ...(flags.chaosFolder === undefined ? {} : { chaosFolder: flags.chaosFolder }),
+      clientProxies: flags.chaosProxies,
     });
   } catch (error) {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;

@@ -3,7 +3,7 @@
 
 import { once } from 'node:events';
 import type { Entry } from '../../client/index.js';
-import type { Supervisor } from '../children/supervisor.js';
+import type { Supervisor } from '../../local/children/supervisor.js';
 import { decodeText, escapeKey, toJsonLine } from '../../base/escapes.js';
 import { exitCodes, ResultError } from '../terminal/exit-codes.js';
 import { noticeToJson, type Notice } from './watch-notices.js';

@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander';
 import type { KvorumClient, Watch, WatchOptions } from '../../client/index.js';
-import { Supervisor } from '../children/supervisor.js';
+import { Supervisor } from '../../local/children/supervisor.js';
 import { toJsonLine, parseKey } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import {

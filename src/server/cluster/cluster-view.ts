@@ -66,6 +66,8 @@ export class ClusterView {
   private readonly uncommittedReportsByPeer = new Map<NodeId, ReportedMembers>();
   /** Members that were unreachable at the address given by an uncommitted entry of the local log. */
   private readonly unreachableIds = new Set<NodeId>();
+  /** By node name. `kvorum chaos` sets it, so that no client learns an address that bypasses the faults. */
+  private readonly clientProxies: ReadonlyMap<string, string> | undefined;
   private admittedIds: readonly NodeId[] = [];
   private readonly membersByConfiguration = new WeakMap<Configuration, ClusterMembers>();
 
@@ -73,7 +75,13 @@ export class ClusterView {
    * `name` is this node's name in the cluster file. It differs from `nodeId` if another member has used it as
    * an id.
    */
-  constructor(nodeId: NodeId, members: readonly Member[], name: string = nodeId) {
+  constructor(
+    nodeId: NodeId,
+    members: readonly Member[],
+    name: string = nodeId,
+    clientProxies?: ReadonlyMap<string, string>,
+  ) {
+    this.clientProxies = clientProxies;
     this.nodeId = nodeId;
     this.name = name;
     const listed = this.resolveListedMembers(members);
@@ -94,10 +102,17 @@ export class ClusterView {
   /** The members advertised to clients: all except those still catching up after a join and those leaving. */
   get servingMembers(): Member[] {
     const roleOf = new Map(this.effectiveMembers?.members.map(({ nodeId, role }) => [nodeId, role]));
-    return this.members.filter(({ nodeId }) => {
+    const serving = this.members.filter(({ nodeId }) => {
       const role = roleOf.get(nodeId);
       return role !== 'newcomer' && role !== 'leaving';
     });
+    return serving.map(({ nodeId, address }) => ({ nodeId, address: this.proxyForClients(nodeId) ?? address }));
+  }
+
+  /** The address that clients are given in place of the member's own, if any. */
+  proxyForClients(nodeId: NodeId): string | undefined {
+    // A replacement's id is its name plus a suffix, such as `n3.1f0c77ab`.
+    return this.clientProxies?.get(nodeId.replace(/\..*/, ''));
   }
 
   /**

@@ -14,7 +14,7 @@ export function memberList(context: MemberChangesContext, promoter: AutoPromoter
     const { nodeId, role } = member;
     const progress = progressOf.get(nodeId);
     const entriesBehind = progress === undefined ? 0 : raft.lastIndex - progress.matchIndex;
-    const address = view.addressOf(nodeId) ?? member.address;
+    const address = view.proxyForClients(nodeId) ?? view.addressOf(nodeId) ?? member.address;
     const trouble = nodeId === own ? '' : memberWarning(context, promoter, member, progress);
     return { nodeId, address, role, isLeader: nodeId === own, entriesBehind, trouble };
   });

@@ -1,5 +1,5 @@
-// Runs users' commands for `lock`, `elect` and `watch --exec`. The supervisor forwards signals to every
-// process of a command and waits for those processes to exit. If kvorum itself is killed, the watchdog
+// Runs users' commands for `lock`, `elect`, `watch --exec` and `chaos`. The supervisor forwards signals to
+// every process of a command and waits for those processes to exit. If kvorum itself is killed, the watchdog
 // kills them.
 
 import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
@@ -24,12 +24,19 @@ const pruneMs = 1_000;
 const keyboardSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGQUIT'];
 const terminatingSignals: readonly NodeJS.Signals[] = [...keyboardSignals, 'SIGHUP'];
 
+export interface SupervisorOptions {
+  /** Keeps the commands away from the terminal and its signals, and also ends the daemons that they start. */
+  readonly isIsolated?: boolean;
+}
+
 export class Supervisor implements AsyncDisposable {
   /**
    * Whether commands run in kvorum's own process group. They do on a terminal, because Ctrl-Z and password
    * prompts work only in the foreground group, and on Windows, which has no process groups.
    */
-  readonly #sharesGroup = process.platform === 'win32' || [0, 1, 2].some((descriptor) => isatty(descriptor));
+  readonly #sharesGroup: boolean;
+  readonly #includesDaemons: boolean;
+  readonly #jobByChild = new WeakMap<ChildProcess, Job>();
   readonly #watchdog = new Watchdog();
   readonly #pruneTimer = setInterval(() => this.#prune(), pruneMs).unref();
   /** The signals that the jobs have received. */
@@ -39,9 +46,13 @@ export class Supervisor implements AsyncDisposable {
    * The job that `spawn` starts next. The watchdog receives it in advance, because a command runs before its
    * pid can be reported, and kvorum may be killed in between.
    */
-  #nextJob = this.#createJob();
+  #nextJob: Job;
 
-  constructor() {
+  constructor({ isIsolated = false }: SupervisorOptions = {}) {
+    const hasTerminal = !isIsolated && [0, 1, 2].some((descriptor) => isatty(descriptor));
+    this.#sharesGroup = process.platform === 'win32' || hasTerminal;
+    this.#includesDaemons = isIsolated;
+    this.#nextJob = this.#createJob();
     this.#setJobs([]);
   }
 
@@ -51,6 +62,7 @@ export class Supervisor implements AsyncDisposable {
     const child = spawn(program, args, { ...options, env, detached: !this.#sharesGroup });
     if (child.pid === undefined) return child;
     const job: Job = { ...this.#nextJob, pid: child.pid };
+    this.#jobByChild.set(child, job);
     this.#nextJob = this.#createJob();
     this.#setJobs([...this.#jobs, job]);
     child.once('exit', () => {
@@ -76,6 +88,29 @@ export class Supervisor implements AsyncDisposable {
   async terminate(graceMs: number): Promise<void> {
     this.#send('SIGTERM');
     await this.#killAfter(graceMs);
+  }
+
+  /** Signals every process of the one command that `spawn` returned `child` for. */
+  signalCommand(child: ChildProcess, signal: NodeJS.Signals): void {
+    const job = this.#runningJob(child);
+    if (job === undefined) return;
+    signalJob(job, signal);
+    // A stopped process handles SIGTERM only after it continues.
+    if (signal === 'SIGTERM' && hasSignals) signalJob(job, 'SIGCONT');
+  }
+
+  /** Like `terminate`, for one command. With a `graceMs` of 0 it sends only SIGKILL. */
+  async terminateCommand(child: ChildProcess, graceMs: number): Promise<void> {
+    const deadlineMs = performance.now() + graceMs;
+    if (graceMs > 0) this.signalCommand(child, 'SIGTERM');
+    for (this.#prune(); this.#runningJob(child) !== undefined; this.#prune()) {
+      if (performance.now() >= deadlineMs) this.signalCommand(child, 'SIGKILL');
+      await sleep(pollMs);
+    }
+  }
+
+  #runningJob(child: ChildProcess): Job | undefined {
+    return this.#jobs.find((job) => job === this.#jobByChild.get(child));
   }
 
   /** Terminates any processes that the commands have left running. Resolves when all of them have exited. */
@@ -129,6 +164,7 @@ export class Supervisor implements AsyncDisposable {
     return {
       marker: `KVORUM_JOB_${randomBytes(8).toString('hex')}`,
       sharesGroup: this.#sharesGroup,
+      includesDaemons: this.#includesDaemons,
       session: processInfo(process.pid)?.sessionId,
       hasExited: false,
     };

@@ -10,7 +10,7 @@ import type { Job } from './job.js';
  * The path of the watchdog's script. It goes through the package root to dist, so that it also resolves when
  * this file runs from src.
  */
-const watchdogScriptPath = fileURLToPath(new URL('../../../dist/cli/children/watchdog-process.js', import.meta.url));
+const watchdogScriptPath = fileURLToPath(new URL('../../../dist/local/children/watchdog-process.js', import.meta.url));
 
 export class Watchdog {
   readonly #input: Socket;

@@ -1,5 +1,6 @@
 // Finds and signals the processes of a job, which is a user's command together with every process that the
-// command has started. A process that starts its own session (a daemon) is no longer part of the job.
+// command has started. A process that starts its own session (a daemon) is no longer part of the job,
+// unless the job `includesDaemons`.
 
 import { hasVariable, processTable, type ProcessInfo } from './process-table.js';
 
@@ -17,6 +18,8 @@ export interface Job {
    * the process group that its first process leads.
    */
   readonly sharesGroup: boolean;
+  /** Whether sessions that the job's processes have started belong to it too. Ignored with `sharesGroup`. */
+  readonly includesDaemons?: boolean;
   /** The ID of kvorum's session, if the system reports it. */
   readonly session: number | undefined;
   /** True once the first process has exited. From then on, `pid` may belong to an unrelated process. */
@@ -55,9 +58,14 @@ function killTargets(
     if (table === undefined) return job.pid === undefined ? [] : [-job.pid];
     // Without the pid, the job's session cannot be distinguished from that of a daemon which it has started.
     const others = table.filter(({ sessionId }) => sessionId !== job.session);
-    const sessions = job.pid === undefined ? others.filter(isMarked).map(({ sessionId }) => sessionId) : [job.pid];
+    const marked = job.pid === undefined || job.includesDaemons === true ? others.filter(isMarked) : [];
+    const sessions = new Set([
+      ...(job.pid === undefined ? [] : [job.pid]),
+      ...marked.map(({ sessionId }) => sessionId),
+    ]);
+    if (job.includesDaemons === true) addChildSessions(sessions, others);
     // Programs such as `timeout` start further groups within the session.
-    const groups = table.filter(({ sessionId }) => sessions.includes(sessionId)).map(({ groupId }) => groupId);
+    const groups = table.filter(({ sessionId }) => sessions.has(sessionId)).map(({ groupId }) => groupId);
     // To kill(2), 0 means the caller's group and -1 means every process.
     return [...new Set(groups)].filter((group) => group > 1).map((group) => -group);
   }
@@ -68,6 +76,14 @@ function killTargets(
   // that it adds, so it finds descendants at any depth.
   for (const ancestor of pids) for (const { pid, parentPid } of inSession) if (parentPid === ancestor) pids.add(pid);
   return [...pids];
+}
+
+/** Finds daemons that have cleared their environment, as long as their parent lives. */
+function addChildSessions(sessions: Set<number>, table: readonly ProcessInfo[]): void {
+  for (const session of sessions) {
+    const members = new Set(table.filter(({ sessionId }) => sessionId === session).map(({ pid }) => pid));
+    for (const { parentPid, sessionId } of table) if (members.has(parentPid)) sessions.add(sessionId);
+  }
 }
 
 /**
