@@ -72,6 +72,7 @@ const commandGroups: readonly CommandGroup[] = [
   },
   { names: ['bench'], load: async () => (await import('./commands/bench.js')).addBenchCommand },
   { names: ['sim'], load: async () => (await import('./commands/sim.js')).addSimCommand },
+  { names: ['fault'], load: async () => (await import('./commands/fault.js')).addFaultCommands },
   { names: ['chaos'], load: async () => (await import('./commands/chaos.js')).addChaosCommand },
   { names: ['chaos-load'], load: async () => (await import('./commands/chaos-load.js')).addChaosLoadCommand },
 ];
@@ -115,8 +116,8 @@ function configureCommand(command: Command): void {
     );
   });
   parseBooleanVariables(command);
-  if (takesArguments) return;
-  // This command takes no arguments, so -V cannot be mistaken for a key or a value.
+  if (takesArguments && command.name() !== 'chaos') return;
+  // This command takes no arguments before `--`, so -V cannot be mistaken for a key or a value.
   command.addOption(new Option('-V, --version').hideHelp());
   command.on('option:version', () => {
     process.stdout.write(`${packageVersion()}\n`);

@@ -122,6 +122,10 @@ describe('parsing', () => {
       'access export',
       'access apply',
       'bench',
+      'fault kill',
+      'fault restart',
+      'fault partition',
+      'fault heal',
     ]);
     for (const [name, { flags, description }] of options) {
       if (/<time>|<duration>/.test(flags)) expect(description, `${name} ${flags}`).toContain('ms, s, m, h or d');

@@ -93,7 +93,8 @@ describe('README', () => {
         'member replace,member remove,member transfer,member move,upgrade,raise-revision,scrub,backup save,export,import,mirror,' +
         'access enable,access disable,access check,access user list,access user put,access user remove,access user password,' +
         'access role list,access role put,access role remove,access token create,access token list,' +
-        'access token revoke,access login,access logout,access whoami,access explain,access export,access apply',
+        'access token revoke,access login,access logout,access whoami,access explain,access export,access apply,' +
+        'fault kill,fault restart,fault partition,fault heal',
     );
   });
 

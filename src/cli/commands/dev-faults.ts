@@ -10,12 +10,21 @@ import type { LocalCluster } from '../../local/local-cluster.js';
 type Role = 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';
 
 /** A node's state from `atMs` until its next sample. */
-interface NodeStateSample {
+export interface NodeStateSample {
   readonly atMs: number;
   readonly node: string;
   readonly role: Role;
   readonly term: number;
   readonly isPartitioned: boolean;
+}
+
+/** What the controls respond with. */
+export interface DevState {
+  readonly nowMs: number;
+  /** The `kvorum dev` process. */
+  readonly pid: number;
+  readonly nodes: readonly NodeStateSample[];
+  readonly timeline: readonly NodeStateSample[];
 }
 
 const samplesMax = 500;
@@ -47,9 +56,9 @@ export class DevFaults implements FaultControls {
     return this.cluster.nodes.filter(({ id }) => rankOf(id) === best).map(({ address }) => address);
   }
 
-  state(): object {
+  state(): DevState {
     const nodes = this.nodeIds.flatMap((id) => this.latestSampleByNode.get(id) ?? []);
-    return { nowMs: Date.now(), nodes, timeline: this.samples };
+    return { nowMs: Date.now(), pid: process.pid, nodes, timeline: this.samples };
   }
 
   inject(fault: Fault, nodeId: string): void {

@@ -14,6 +14,7 @@ import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 import { LocalCluster, findPortInUse, type NodeExit } from '../../local/local-cluster.js';
 import { localCertificates } from '../certificates/local.js';
+import { controlFileName, defaultDevDirectory, removeControlFile, writeControlFile } from './dev-control-file.js';
 import { savedPorts, savedTls } from './dev-directory.js';
 import { readableLogLine } from '../../local/log-lines.js';
 import { defaultDevPort } from '../terminal/endpoints.js';
@@ -45,7 +46,7 @@ export function addDevCommand(program: Command): void {
     .addOption(
       new Option('--data-dir <directory>', 'directory for the data of all nodes, which is kept across restarts')
         .env('KVORUM_DATA_DIR')
-        .default(join('.kvorum', 'dev')),
+        .default(defaultDevDirectory),
     )
     .addOption(
       new Option(
@@ -62,7 +63,12 @@ export function addDevCommand(program: Command): void {
       const ports = choosePorts(flags);
       await checkPortsFree(ports);
       makeDirectory('--data-dir', flags.dataDir);
-      ignoreInGit(flags.dataDir, ['/cluster.json', '/certs/', ...ports.map((_port, at) => `/n${at + 1}/`)]);
+      ignoreInGit(flags.dataDir, [
+        '/cluster.json',
+        '/certs/',
+        `/${controlFileName}`,
+        ...ports.map((_port, at) => `/n${at + 1}/`),
+      ]);
       const session = new DevSession(flags.dataDir, ports, flags.tls === true || savedTls(flags.dataDir));
       if (flags.stopWithParent === true) onParentExit(() => session.stop());
       process.exitCode = await session.run();
@@ -150,6 +156,9 @@ class DevSession {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => this.onSignal());
     this.localConsole = await this.serveConsole();
     this.cluster.startAll();
+    const { directory, endpoints } = this.cluster;
+    const { origin, ownerSession: session } = this.localConsole;
+    writeControlFile(directory, { origin, session, pid: process.pid, endpoints });
     this.progress = new Progress(
       `starting ${this.cluster.nodes.length} nodes`,
       () => `(${secondsSince(this.startedAtMs)}, waiting for a leader)`,
@@ -161,6 +170,7 @@ class DevSession {
     this.progress.end();
     stopListening();
     this.localConsole.close();
+    removeControlFile(directory);
     if (this.isReady) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
     await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
     if (this.isReady) printMessage(`stopped; the data stays in ${shortPath(this.cluster.directory)}`);

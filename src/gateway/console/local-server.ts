@@ -40,6 +40,8 @@ export interface LocalConsoleOptions extends UpstreamOptions {
 
 export interface LocalConsole {
   readonly origin: string;
+  /** A session for `kvorum fault`, if requests need one. */
+  readonly ownerSession: string | undefined;
   /** The address to open, with the current secret if there is one. */
   url(): string;
   close(): void;
@@ -73,7 +75,8 @@ export async function startLocalConsole(options: LocalConsoleOptions): Promise<L
     const [path = ''] = (request.url ?? '').split('?', 1);
     void mounts.serve((exchange) => routes.handle(exchange), request, response, path);
   });
-  return { origin, url: () => routes.url(), close: () => server.close().closeAllConnections() };
+  const ownerSession = routes.sessions?.ownerSession;
+  return { origin, ownerSession, url: () => routes.url(), close: () => server.close().closeAllConnections() };
 }
 
 class LocalRoutes {
@@ -81,7 +84,7 @@ class LocalRoutes {
   private readonly upstream: Upstream;
   private readonly origin: string;
   private readonly rules: BrowserRules;
-  private readonly sessions: ConsoleSessions | undefined;
+  readonly sessions: ConsoleSessions | undefined;
 
   constructor(options: LocalConsoleOptions, upstream: Upstream, origin: string) {
     this.options = options;

@@ -15,6 +15,8 @@ const sha256 = (text: string): string => createHash('sha256').update(text).diges
 export class ConsoleSessions {
   /** The secret that opens the next session. */
   secret = randomText();
+  /** A session that never ends, for a program that the owner of this process hands it to. */
+  readonly ownerSession = randomText();
   private digests: string[] = [];
 
   /** Returns a new session, and replaces the secret. */
@@ -30,7 +32,7 @@ export class ConsoleSessions {
   }
 
   check(session: string | undefined): void {
-    if (session !== undefined && this.digests.includes(sha256(session))) return;
+    if (session !== undefined && [...this.digests, sha256(this.ownerSession)].includes(sha256(session))) return;
     throw new HttpError(403, 'DENIED', 'this tab has no console session; open the newest link in the terminal');
   }
 }
