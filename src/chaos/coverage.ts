@@ -82,20 +82,22 @@ function unexplainedChanges({ changes }: LeadershipAnalysis): readonly LeaderCha
 }
 
 function computeMeasures(
-  { plan, loadFromNs, loadToNs }: ChaosEvidence,
+  { plan, loadFromNs, loadToNs, programs }: ChaosEvidence,
   stats: ChaosStats,
   changes: number,
 ): CoverageMeasure[] {
   // An interrupted run is measured against its actual duration.
   const lengthMs = Math.min(plan.durationMs, (loadToNs - loadFromNs) / 1e6);
   const due = plan.faults.filter(({ atMs }) => atMs < lengthMs);
+  // A command that exits before the first fault has been tested by none.
+  const faultsMin = programs === undefined ? 0 : Math.min(1, plan.faults.length);
   const half = Math.max(1, Math.ceil((lengthMs / 1_000) * (operationsPerSecond / 2) * acknowledgedShareMin));
   const endsLeader = ({ kind, scope }: PlannedFault): boolean =>
     scope === 'leader' && faultKinds[kind].holds === 'process' && kind !== 'pause';
   return [
     { name: 'writes', found: stats.acknowledgedWrites, least: half },
     { name: 'reads', found: stats.acknowledgedReads, least: half },
-    { name: 'faults', found: stats.faultsDone, least: Math.floor(due.length * faultsShareMin) },
+    { name: 'faults', found: stats.faultsDone, least: Math.max(faultsMin, Math.floor(due.length * faultsShareMin)) },
     {
       name: 'leader changes',
       found: changes,
@@ -125,14 +127,16 @@ function describeShortfall(
   missed: readonly CoverageMeasure[],
   stats: ChaosStats,
   { gaps, ledShare }: LeadershipAnalysis,
-  { loadFromNs }: ChaosEvidence,
+  { loadFromNs, programs = [] }: ChaosEvidence,
 ): string {
   const facts = missed.map(
     ({ name, found, least }) => `${formatNumber(found)} ${name} (minimum ${formatNumber(least)})`,
   );
   const [longest] = [...gaps].sort((a, b) => b.toNs - b.fromNs - (a.toNs - a.fromNs));
   let why = `The median latency was ${formatDuration(stats.latencyMsP50)}.`;
-  if (longest !== undefined && ledShare < 1 / 2) {
+  if (stats.faultsDone === 0 && programs.some(({ role }) => role === 'command')) {
+    why = 'The faults end when the command exits: keep it running for KVORUM_CHAOS_SECONDS.';
+  } else if (longest !== undefined && ledShare < 1 / 2) {
     const { fromNs, toNs, reason } = longest;
     const when = `began at ${formatRunTime((fromNs - loadFromNs) / 1e6)} and lasted ${formatDuration((toNs - fromNs) / 1e6)}`;
     why = `There was no leader for ${formatPercent(1 - ledShare)} of the time. The longest gap ${when}: ${reason}.`;

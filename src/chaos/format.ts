@@ -1,4 +1,4 @@
-// Formats numbers and durations for the report, the CLI summary and the messages of a chaos run. No side
+// Formats numbers, durations and commands for the report, the CLI summary and the messages of a chaos run. No side
 // effects.
 
 /** `12,345`. */
@@ -33,4 +33,11 @@ export function formatCount(count: number, one: string, many = `${one}s`): strin
 /** Formats a fraction from 0 to 1: `42 %`. */
 export function formatPercent(share: number): string {
   return `${Math.round(share * 100)} %`;
+}
+
+/** Joins words into a command line for a POSIX shell. */
+export function formatCommand(words: readonly string[]): string {
+  return words
+    .map((word) => (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`))
+    .join(' ');
 }

@@ -1,4 +1,4 @@
-// The network of a chaos run: one proxy from each node and load process to each other node. A fault is a rule
+// The network of a chaos run: one proxy from each node, load process and program to each other node. A fault is a rule
 // about directed pairs, and the effects of concurrent rules combine. A link that no rule matches is
 // unaffected.
 
@@ -30,15 +30,28 @@ interface Link {
 /** The dialer ID of a proxy that all members share, so that the real dialer is unknown. */
 export const anyDialer = '*';
 
+/**
+ * The dialer ID of the proxies that nodes advertise to the user's programs. They suffer the faults of every
+ * program, so a program gains nothing by leaving its own endpoints for them.
+ */
+export const anyProgram = '*programs';
+
 export class Links {
+  private readonly programIds: readonly string[];
   private readonly links: Link[] = [];
   private readonly rules = new Set<LinkRule>();
 
   /**
    * Creates a proxy from each of `dialers` to every other node. Dialers are load processes, and also nodes if
-   * peer links are proxied. No port is open until `listen`.
+   * peer links are proxied. `programIds` are the dialers that `anyProgram` stands for. No port is open until `listen`.
    */
-  constructor(nodes: readonly LinkNode[], dialers: readonly string[], seed: number) {
+  constructor(
+    nodes: readonly LinkNode[],
+    dialers: readonly string[],
+    seed: number,
+    programIds: readonly string[] = [],
+  ) {
+    this.programIds = programIds;
     const prng = new Prng(seed);
     for (const from of dialers) {
       for (const { id, address } of nodes) {
@@ -58,6 +71,11 @@ export class Links {
     const link = this.links.find((candidate) => candidate.from === from && candidate.to === to);
     if (link === undefined) throw new Error(`there is no proxy from ${from} to ${to}`);
     return link.address;
+  }
+
+  /** How many connections `from` has opened so far. */
+  dialCount(from: string): number {
+    return this.links.reduce((count, link) => count + (link.from === from ? link.proxy.dialCount : 0), 0);
   }
 
   add(rule: LinkRule): void {
@@ -92,8 +110,9 @@ export class Links {
 
   private apply(): void {
     for (const { from, to, proxy } of this.links) {
-      proxy.setRefusing([...this.rules].some((rule) => rule.refuses?.(from, to) === true));
-      if (from !== anyDialer) proxy.setFlows(this.flow(from, to), this.flow(to, from));
+      const dialers = from === anyProgram ? this.programIds : [from];
+      proxy.setRefusing([...this.rules].some((rule) => dialers.some((dialer) => rule.refuses?.(dialer, to))));
+      if (from !== anyDialer) proxy.setFlows(this.flow(dialers, [to]), this.flow([to], dialers));
       else proxy.setFlows(this.leastImpairedFlow(to, 'arriving'), this.leastImpairedFlow(to, 'leaving'));
     }
   }
@@ -106,7 +125,7 @@ export class Links {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);
     const flows = [...others].map((other) =>
-      direction === 'arriving' ? this.flow(other, node) : this.flow(node, other),
+      direction === 'arriving' ? this.flow([other], [node]) : this.flow([node], [other]),
     );
     const [first = unimpairedFlow, ...more] = flows;
     return more.reduce(
@@ -115,9 +134,13 @@ export class Links {
     );
   }
 
-  private flow(from: string, to: string): Flow {
+  /** Combines the rules that affect any of the pairs. Each rule counts once. */
+  private flow(senders: readonly string[], receivers: readonly string[]): Flow {
     let flow = unimpairedFlow;
-    for (const rule of this.rules) flow = combineFlows(flow, rule.flow?.(from, to) ?? {});
+    for (const rule of this.rules) {
+      const [effect = {}] = senders.flatMap((from) => receivers.flatMap((to) => rule.flow?.(from, to) ?? []));
+      flow = combineFlows(flow, effect);
+    }
     return flow;
   }
 }

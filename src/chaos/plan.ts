@@ -11,7 +11,7 @@ interface FaultKind {
   /** A short description for users. */
   readonly description: string;
   readonly group: 'process' | 'network' | 'clients' | 'disk';
-  /** The relative frequency. 0 means once per run. */
+  /** The relative frequency. 0 means once per run, or in turn for the faults on services. */
   readonly weight: number;
   /** Shortest and longest duration. */
   readonly ms: readonly [number, number];
@@ -29,6 +29,8 @@ interface FaultKind {
 /** The defaults of a fault that stops or pauses its nodes, and of one that leaves them running. */
 const onProcesses = { victims: 'scope', holds: 'process', destroysData: false, needsOwnNodes: true } as const;
 const onRunningNodes = { ...onProcesses, holds: 'nothing' } as const;
+
+const onApps = { ...onRunningNodes, group: 'process', weight: 0, scopes: ['any'] } as const;
 
 /**
  * Every fault, by the name that `--faults` takes. A new entry does not compile until the injector handles it.
@@ -215,6 +217,9 @@ export const faultKinds = {
     ...onProcesses,
     victims: 'all',
   },
+  'app-kill': { description: 'SIGKILL to a service of --app, then a restart', ms: [200, 2_000], ...onApps },
+  'app-restart': { description: 'SIGTERM to a service of --app, then a restart', ms: [100, 1_000], ...onApps },
+  'app-pause': { description: 'SIGSTOP to a service of --app, then SIGCONT', ms: [500, 6_000], ...onApps },
 } as const satisfies Record<string, FaultKind>;
 
 export type FaultName = keyof typeof faultKinds;
@@ -223,6 +228,9 @@ export const faultNames = Object.keys(faultKinds) as FaultName[];
 
 /** Faults that destroy the cluster, which is then restored. A run has at most one. */
 export const fatalFaults: readonly FaultName[] = ['loss', 'rescue'];
+
+/** Faults on the user's services. */
+export const appFaults: readonly FaultName[] = ['app-kill', 'app-restart', 'app-pause'];
 
 /** Faults that need a cluster with TLS. */
 export const tlsFaults: readonly FaultName[] = ['certificates'];
@@ -234,7 +242,7 @@ export const tlsFaults: readonly FaultName[] = ['certificates'];
  * recovers.
  */
 export const defaultFaults: readonly FaultName[] = faultNames.filter(
-  (name) => name !== 'rot' && !fatalFaults.includes(name) && !tlsFaults.includes(name),
+  (name) => name !== 'rot' && ![...fatalFaults, ...tlsFaults, ...appFaults].includes(name),
 );
 
 /** The faults that affect only client links, and so work on an external cluster. */
@@ -266,7 +274,7 @@ export interface PlanOptions {
   readonly nodes: number;
   /** The duration of the load, excluding startup and healing. */
   readonly durationMs: number;
-  /** The fault kinds to choose from. The list must not be empty. */
+  /** The fault kinds to choose from. */
   readonly faults: readonly FaultName[];
 }
 
@@ -281,9 +289,44 @@ const fatalFaultBudgetMs = 12_000;
 const faultsPerBurst = 8;
 const burstPauseMs = 5_000;
 
-export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions): ChaosPlan {
+/** The time between the end of one fault on a service and the start of the next. */
+const appFaultGapRangeMs = [2_000, 5_000] as const;
+
+export function makePlan(options: PlanOptions): ChaosPlan {
+  const { seed, nodes, durationMs } = options;
+  const planned = [...planClusterFaults(options), ...planAppFaults(options)].sort((a, b) => a.atMs - b.atMs);
+  const faults = planned.map((fault, index) => ({ id: index + 1, ...fault }));
+  return { version: 1, seed, nodes, durationMs, faults };
+}
+
+type UnnumberedFault = Omit<PlannedFault, 'id'>;
+
+/**
+ * The faults on services have a schedule of their own and take turns, so that a short run has each kind, and
+ * adding a service does not change the other faults of a seed.
+ */
+function planAppFaults({ seed, durationMs, faults: names }: PlanOptions): UnnumberedFault[] {
+  const prng = new Prng(seed ^ 0xa995);
+  const kinds = names.filter((name) => appFaults.includes(name));
+  const endMs = durationMs - faultFreeMarginMs;
+  const faults: UnnumberedFault[] = [];
+  let atMs = 0;
+  while (kinds.length > 0) {
+    for (const kind of prng.shuffle(kinds)) {
+      atMs += prng.integer(appFaultGapRangeMs[0], appFaultGapRangeMs[1]);
+      if (atMs >= endMs) return faults;
+      const [minMs, maxMs] = faultKinds[kind].ms;
+      const lengthMs = Math.min(prng.integer(minMs, maxMs), endMs - atMs);
+      faults.push({ kind, atMs, durationMs: lengthMs, scope: 'any', dice: prng.uint32() });
+      atMs += lengthMs;
+    }
+  }
+  return faults;
+}
+
+function planClusterFaults({ seed, durationMs, faults: names }: PlanOptions): UnnumberedFault[] {
   const prng = new Prng(seed);
-  const faults: PlannedFault[] = [];
+  const faults: UnnumberedFault[] = [];
   const deck = names.flatMap((name) => Array.from({ length: faultKinds[name].weight }, () => name));
   const endMs = durationMs - faultFreeMarginMs;
   const fatalAtMs = Math.max(faultFreeMarginMs, Math.round(fatalFaultStartFraction * durationMs));
@@ -295,7 +338,6 @@ export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions
     const kind = due ?? prng.pick(deck);
     const { ms, scopes } = faultKinds[kind];
     const fault = {
-      id: faults.length + 1,
       kind,
       atMs,
       durationMs: prng.integer(ms[0], ms[1]),
@@ -311,5 +353,5 @@ export function makePlan({ seed, nodes, durationMs, faults: names }: PlanOptions
     }
     if (faults.length % faultsPerBurst === 0) atMs += burstPauseMs;
   }
-  return { version: 1, seed, nodes, durationMs, faults };
+  return faults;
 }

@@ -1,6 +1,6 @@
-// Drives one chaos run: starts the nodes and the load, executes the fault plan, heals, waits for convergence,
-// reads every key, and stops everything. It collects the evidence that `verdict.ts` checks. It stops every
-// process that it started, even after an error or `interrupt`.
+// Drives one chaos run: starts the nodes, the load and the user's programs, executes the fault plan, heals,
+// waits for convergence, reads every key, and stops everything. It collects the evidence that `verdict.ts`
+// checks. It stops every process that it started, even after an error or `interrupt`.
 
 import { connect, KvorumError, type KvorumClient, type TlsOptions } from '../client/index.js';
 import { assertNever } from '../base/assert.js';
@@ -26,6 +26,7 @@ import { readFinalInventory } from './load/shop.js';
 import { Observer, type Leadership, type NodePhase, type ObservedNode, type NodeWarning } from './observer.js';
 import type { FinalInventory, OrderRecord } from './order-check.js';
 import { fatalFaults, type ChaosPlan } from './plan.js';
+import type { ProgramControl, ProgramRecord } from './programs.js';
 import type { LockRecord } from './lock-check.js';
 import type { LeaseRecord } from './lease-check.js';
 import type { WatcherRecord } from './watch-check.js';
@@ -48,6 +49,10 @@ export interface ChaosOptions {
   readonly control: NodeControl | undefined;
   /** `undefined` if the run has no mirror. */
   readonly mirror: MirrorControl | undefined;
+  /** `undefined` if the run has no programs of the user. */
+  readonly programs: ProgramControl | undefined;
+  /** The command line that repeats the plan. */
+  readonly repeatCommand: string;
   readonly launchLoad: LaunchLoad;
   onOperations(operations: readonly HistoryOperation[]): void;
   onOrders(orders: readonly OrderRecord[]): void;
@@ -88,6 +93,10 @@ export interface ChaosEvidence {
   /** Set if the cluster was lost and restored from a backup. */
   readonly loss?: ClusterLoss;
   readonly mirrored?: MirrorResult;
+  /** Set if the run had programs of the user. */
+  readonly programs?: readonly ProgramRecord[];
+  /** The command line that repeats the plan. */
+  readonly repeatCommand: string;
   readonly phases: readonly NodePhase[];
   /** The periods in which each node led, in the order in which they were noticed. */
   readonly leaderships: readonly Leadership[];
@@ -97,7 +106,7 @@ export interface ChaosEvidence {
   readonly exits: readonly UnexpectedExit[];
   readonly detectedCorruptions: readonly DetectedCorruption[];
   readonly convergence: Convergence;
-  /** The store's final revision. Set only if the store started empty and all nodes agree. */
+  /** The store's final revision. Set only if the store started empty, only the load wrote, and all nodes agree. */
   readonly finalRevision: number | undefined;
   /** Keys whose final read failed. */
   readonly unreadKeys: readonly string[];
@@ -133,6 +142,8 @@ export class ChaosRun {
   private mirrorResult: MirrorResult | undefined;
   private readonly injector: FaultInjector;
   private readonly interruptController = new AbortController();
+  /** Aborted when the faults must end before their time. */
+  private readonly faultsController = new AbortController();
   private readonly operations: HistoryOperation[] = [];
   private readonly orders: OrderRecord[] = [];
   private readonly watcherRecords: WatcherRecord[] = [];
@@ -148,17 +159,20 @@ export class ChaosRun {
   private loadProblem: string | undefined;
   /** Set if a load process exited unexpectedly. Its last operations are missing. */
   private loadFailure: string | undefined;
+  /** How long the run waited for the cluster before the programs finished. It is part of the convergence time. */
+  private recoveryNs = 0;
   private isInterrupted = false;
   private isStopping = false;
 
   constructor(options: ChaosOptions) {
     this.options = options;
-    const { nodes, loadIds, control, links } = options;
+    const { nodes, loadIds, control, links, programs } = options;
     this.observer = new Observer(nodes, options.tls, this.clock);
     this.injector = new FaultInjector({
       nodeIds: nodes.map(({ id }) => id),
-      clientIds: loadIds,
+      clientIds: [...loadIds, ...(programs?.dialerIds ?? [])],
       control,
+      apps: programs,
       links,
       clock: this.clock,
       leader: () => this.observer.leader,
@@ -218,7 +232,7 @@ export class ChaosRun {
    * Rejects with `UNAVAILABLE` if the cluster does not start, and with `INTERNAL` if a load process fails.
    */
   async run(): Promise<ChaosEvidence> {
-    const { plan, mirror, onPhase } = this.options;
+    const { plan, mirror, programs, onPhase } = this.options;
     const { signal } = this.interruptController;
     try {
       await this.startNodes();
@@ -227,18 +241,20 @@ export class ChaosRun {
       onPhase('running the load and injecting faults', true);
       const loadFromNs = this.clock.nowNs();
       if (!signal.aborted) await this.startLoads();
-      await Promise.all([this.injector.run(plan.faults), pause(plan.durationMs, signal)]);
+      await this.startPrograms();
+      await Promise.all([this.injector.run(plan.faults), pause(plan.durationMs, this.faultsController.signal)]);
       onPhase('healing');
       this.injector.heal();
       await this.stopLoads();
       const loadToNs = this.clock.nowNs();
+      await this.finishPrograms();
       const problem = this.loadProblem ?? (this.isInterrupted ? undefined : this.loadFailure);
       if (problem !== undefined) throw new KvorumError('INTERNAL', problem);
       const convergence = await this.converge();
       const unreadKeys = convergence.kind === 'skipped' ? [] : await this.readAll(convergence);
       if (convergence.kind === 'converged') await this.switchOver();
-      // A restore shifts revisions, so they no longer count the writes.
-      const isOwn = this.options.control !== undefined && this.loss === undefined;
+      // A restore shifts revisions, and programs write without a record, so revisions no longer count the writes.
+      const isOwn = this.options.control !== undefined && this.loss === undefined && programs === undefined;
       const isCounted = convergence.kind === 'converged' && isOwn;
       const finalRevision = isCounted ? this.observer.report(this.firstNode)?.revision : undefined;
       return this.evidence({ convergence, finalRevision, unreadKeys, loadFromNs, loadToNs });
@@ -250,7 +266,7 @@ export class ChaosRun {
   private evidence(
     part: Pick<ChaosEvidence, 'convergence' | 'finalRevision' | 'unreadKeys' | 'loadFromNs' | 'loadToNs'>,
   ): ChaosEvidence {
-    const { plan, clients, keys } = this.options;
+    const { plan, clients, keys, programs, repeatCommand } = this.options;
     const seen = this.observerBeforeLoss === undefined ? [this.observer] : [this.observerBeforeLoss, this.observer];
     const {
       operations,
@@ -278,6 +294,8 @@ export class ChaosRun {
       faults,
       ...(this.loss === undefined ? {} : { loss: this.loss }),
       ...(this.mirrorResult === undefined ? {} : { mirrored: this.mirrorResult }),
+      ...(programs === undefined ? {} : { programs: programs.records() }),
+      repeatCommand,
       phases: seen.flatMap(({ phases }) => phases),
       leaderships: seen.flatMap(({ leaderships }) => leaderships),
       warnings: seen.flatMap(({ warnings }) => warnings),
@@ -306,14 +324,57 @@ export class ChaosRun {
 
   /** Waits for the nodes to converge. On a timeout, returns the reason why they have not. */
   private async waitForConvergence(timeoutMs: number): Promise<string | undefined> {
+    const isConverged = await this.waitUntil(() => this.disagreement() === undefined, timeoutMs);
+    return isConverged ? undefined : this.disagreement();
+  }
+
+  /** Returns false on a timeout, or if the run is interrupted first. */
+  private async waitUntil(condition: () => boolean | Promise<boolean>, timeoutMs: number): Promise<boolean> {
     const { signal } = this.interruptController;
     const endNs = this.clock.nowNs() + timeoutMs * 1e6;
-    let reason = this.disagreement();
-    while (reason !== undefined && this.clock.nowNs() < endNs && !signal.aborted) {
+    while (!(await condition())) {
+      if (signal.aborted || this.clock.nowNs() >= endNs) return false;
       await pause(50, signal);
-      reason = this.disagreement();
     }
-    return reason;
+    return true;
+  }
+
+  private async startPrograms(): Promise<void> {
+    const { programs } = this.options;
+    if (programs === undefined) return;
+    // A command may exit at once, and a history without a successful operation would be inconclusive.
+    await this.waitUntil(() => this.operations.some(({ out }) => out.st === 'ok'), bootstrapTimeoutMs);
+    if (!this.interruptController.signal.aborted) programs.start(this.clock, () => this.endFaults());
+  }
+
+  /**
+   * Lets the programs finish on a recovered cluster, so that a slow recovery does not count against them. They
+   * must then stop, because the nodes' states cannot be compared while a service writes.
+   */
+  private async finishPrograms(): Promise<void> {
+    const { programs, onPhase } = this.options;
+    if (programs === undefined) return;
+    const healedNs = this.clock.nowNs();
+    const hasRecovered = await this.waitForRecovery(healedNs);
+    this.recoveryNs = this.clock.nowNs() - healedNs;
+    if (hasRecovered) await programs.finish(this.interruptController.signal, onPhase);
+    onPhase('stopping the programs');
+    await programs.stopAll();
+  }
+
+  /** Waits until the cluster serves reads and every node is a running voter. */
+  private async waitForRecovery(healedNs: number): Promise<boolean> {
+    const { nodes, tls, control, keyPrefix } = this.options;
+    const { signal } = this.interruptController;
+    const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, lazy: true });
+    try {
+      return await this.waitUntil(async () => {
+        if (!(await canRead(client, keyPrefix, signal))) return false;
+        return control?.nonVoters.length === 0 && nodes.every(({ id }) => this.observer.isHealthy(id, healedNs));
+      }, convergeTimeoutMs);
+    } finally {
+      await client.close();
+    }
   }
 
   private disagreement(): string | undefined {
@@ -354,7 +415,8 @@ export class ChaosRun {
           seed: seeds.uint32(),
           clockBase: this.clock.serializedOrigin,
           pauseMs: (clients / operationsPerSecond) * 1_000,
-          compacts: this.options.control !== undefined,
+          // Compaction would also remove the history of the programs' keys.
+          compacts: this.options.control !== undefined && this.options.programs === undefined,
         };
         return new Promise<void>((resolve) => {
           const load = launchLoad((report) => {
@@ -419,6 +481,11 @@ export class ChaosRun {
 
   private endEarly(): void {
     this.interruptController.abort();
+    this.endFaults();
+  }
+
+  private endFaults(): void {
+    this.faultsController.abort();
     this.injector.stop();
   }
 
@@ -438,7 +505,7 @@ export class ChaosRun {
     const reason = await this.waitForConvergence(convergeTimeoutMs);
     if (this.interruptController.signal.aborted) return { kind: 'skipped' };
     if (reason !== undefined) return { kind: 'not', reason: `after ${convergeTimeoutMs} ms: ${reason}` };
-    return { kind: 'converged', afterMs: (this.clock.nowNs() - startNs) / 1e6 };
+    return { kind: 'converged', afterMs: (this.recoveryNs + this.clock.nowNs() - startNs) / 1e6 };
   }
 
   /**
@@ -494,16 +561,32 @@ export class ChaosRun {
   }
 
   private async stopAll(): Promise<void> {
-    const { control, links, mirror, onPhase } = this.options;
+    const { control, links, mirror, programs, onPhase } = this.options;
     this.isStopping = true;
     onPhase('stopping');
     for (const load of this.loadProcesses) load.kill();
     await Promise.all(this.loadProcesses.map((load) => load.ended));
+    await programs?.stopAll();
     await this.pendingChange;
     await this.observer.stop();
     await mirror?.stop();
     links.heal();
     await control?.stopAll();
     links.close();
+  }
+}
+
+/** Throws `CONFIG` if access control denies the read, which must not be reported as a cluster that is down. */
+async function canRead(client: KvorumClient, key: string, signal: AbortSignal): Promise<boolean> {
+  try {
+    await client.get(key, { signal });
+    return true;
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    if (error.code !== 'DENIED') return false;
+    throw new KvorumError(
+      'CONFIG',
+      'a program turned access control on, and kvorum chaos can no longer check the cluster: pass --tls, and give the user "me" the role root first',
+    );
   }
 }

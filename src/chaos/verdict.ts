@@ -17,6 +17,7 @@ import { finalReadClientId, type ChaosEvidence } from './run.js';
 import { computeCoverage, type Coverage } from './coverage.js';
 import { checkLockRecords, lockRevisionBounds } from './lock-check.js';
 import { checkLeaseRecords, leaseRevisionBounds } from './lease-check.js';
+import { checkProgram } from './program-check.js';
 import { checkWatcherRecords } from './watch-check.js';
 import { formatCount, formatDuration, formatNumber } from './format.js';
 
@@ -27,8 +28,8 @@ export const linearizableName = 'linearizable';
 
 export interface Check {
   readonly name: string;
-  /** What a violation means: a wrong response, no recovery, or an unexpected process exit. */
-  readonly about: 'safety' | 'liveness' | 'processes';
+  /** What a violation means: a wrong response, no recovery, an unexpected exit of a node, or a failed program. */
+  readonly about: 'safety' | 'liveness' | 'processes' | 'programs';
   readonly result: CheckResult;
   /** A description of the result. */
   readonly words: string;
@@ -37,8 +38,11 @@ export interface Check {
 }
 
 export interface Verdict {
-  /** `interrupted`: no violation was found, but the run ended early. */
-  readonly result: 'holds' | 'violated' | 'undecided' | 'interrupted';
+  /**
+   * `failed`: no violation was found, but one of the user's programs failed. `interrupted`: neither was found, but
+   * the run ended early.
+   */
+  readonly result: 'holds' | 'violated' | 'failed' | 'undecided' | 'interrupted';
   /** A one-sentence summary. */
   readonly words: string;
   readonly checks: readonly Check[];
@@ -79,7 +83,29 @@ export function evaluateRun(evidence: ChaosEvidence): Verdict {
     ...about('processes', [checkExits(evidence)]),
   ];
   const tested = computeCoverage(evidence);
-  return { ...overallVerdict(evidence, checks, tested), checks, tested };
+  const ofPrograms = about(
+    'programs',
+    (evidence.programs ?? []).map((record) => ({ name: record.id, proof: [], ...checkProgram(record) })),
+  );
+  const overall = withPrograms(overallVerdict(evidence, checks, tested), ofPrograms);
+  return { ...overall, checks: [...ofPrograms, ...checks], tested };
+}
+
+type Summary = Pick<Verdict, 'result' | 'words'>;
+
+/** A violation by kvorum comes first, because it may be the reason why a program failed. */
+function withPrograms(ofCluster: Summary, checks: readonly Check[]): Summary {
+  const { result, words } = ofCluster;
+  if (checks.length === 0 || result === 'violated') return ofCluster;
+  const failed = checks.filter((check) => check.result === 'violated').map(({ name }) => name);
+  if (failed.length > 0) {
+    const cluster = result === 'holds' ? 'No guarantee of kvorum was violated.' : words;
+    return { result: 'failed', words: `Your test failed: ${failed.join(', ')}. ${cluster}` };
+  }
+  if (result !== 'holds') return ofCluster;
+  const unfinished = checks.filter((check) => check.result !== 'holds').map(({ name }) => name);
+  if (unfinished.length === 0) return { result, words: `Your test passed. ${words}` };
+  return { result: 'undecided', words: `Inconclusive: the cluster recovered too late for ${unfinished.join(', ')}.` };
 }
 
 type CheckOutcome = Omit<Check, 'about'>;
@@ -104,11 +130,7 @@ function downgradeIfInconclusive(evidence: ChaosEvidence, check: CheckOutcome): 
   return check;
 }
 
-function overallVerdict(
-  evidence: ChaosEvidence,
-  checks: readonly Check[],
-  { isEnough }: Coverage,
-): Pick<Verdict, 'result' | 'words'> {
+function overallVerdict(evidence: ChaosEvidence, checks: readonly Check[], { isEnough }: Coverage): Summary {
   const { interrupted, operations, faults, loadFailure } = evidence;
   const done = faults.filter((fault) => fault.done === 'done').length;
   const through = `${formatCount(operations.length, 'operation')} through ${formatCount(done, 'fault')}`;

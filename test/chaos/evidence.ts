@@ -109,6 +109,7 @@ export function evidence(part: Partial<ChaosEvidence> = {}): ChaosEvidence {
     plan: makePlan({ seed: 7, nodes: 3, durationMs: 8_000, faults: ['kill', 'split'] }),
     clients: 2,
     keys: 1,
+    repeatCommand: 'kvorum chaos --seed 7 --nodes 3 --seconds 8 --clients 2 --keys 1',
     operations: validOperations(),
     orders: soundOrders,
     watcherRecords: soundWatched,

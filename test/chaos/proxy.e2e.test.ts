@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { Links } from '../../src/chaos/links.js';
+import { anyProgram, Links } from '../../src/chaos/links.js';
 import { unimpairedFlow, Proxy } from '../../src/chaos/faults/proxy.js';
 import { aWhile, until } from '../waiting.js';
 
@@ -219,4 +219,27 @@ describe('links', () => {
     await until(() => first.text === 'x', 'the link that was cut');
     expect(() => links.addressSeenBy('c1', 'n2')).toThrow('no proxy from c1 to n2');
   });
+});
+
+test('an advertised proxy has the faults of every program', async () => {
+  const { node } = await startWorld();
+  const nodes = [{ id: 'n1', address: `127.0.0.1:${(node.address() as { port: number }).port}` }];
+  const links = new Links(nodes, ['app1', 'app2', anyProgram], 1, ['app1', 'app2']);
+  cleanups.push(() => links.close());
+  await links.listen();
+  const send = (from: string): Dialer => {
+    const dialer = new Dialer(Number(links.addressSeenBy(from, 'n1').split(':')[1]));
+    dialer.socket.write('x');
+    return dialer;
+  };
+  links.add({ flow: (_from, to) => (to === 'app2' ? { mode: 'hold' } : undefined) });
+  const [advertised, unaffected] = [send(anyProgram), send('app1')];
+  await until(() => unaffected.received.length === 1, 'the echo for app1');
+  await aWhile();
+  expect(advertised.received).toHaveLength(0);
+  links.heal();
+  await until(() => advertised.received.length === 1, 'the held echo');
+  links.add({ refuses: (from) => from === 'app2' });
+  const refused = send(anyProgram);
+  await until(() => refused.closed, 'a reset');
 });

@@ -3,6 +3,7 @@
 import { accessFileMutants } from './access-file.js';
 import { accessOperationMutants } from './access-operations.js';
 import { accessMutants } from './access.js';
+import { chaosProgramMutants } from './chaos-programs.js';
 import { consoleMutants } from './console.js';
 import { bufferPoolMutants } from './buffer-pool.js';
 import { certificateMutants } from './certificates.js';
@@ -101,6 +102,7 @@ export const mutants: readonly Mutant[] = [
   ...etcdMigrationMutants,
   ...accessMutants,
   ...accessOperationMutants,
+  ...chaosProgramMutants,
   ...accessFileMutants,
   ...consoleMutants,
 ];

@@ -12,13 +12,15 @@ import { corruptLog, setSyncsBlocked, corruptTable, setDiskFull, tearTail } from
 import type { LinkRule, Links } from '../links.js';
 import { loseAllNodes, loseMajority, type ClusterLoss, type ClusterLossContext } from './cluster-loss.js';
 import { networkFault, type NetworkFault } from './network-faults.js';
-import { faultKinds, fatalFaults, type FaultName, type PlannedFault, type FaultScope } from '../plan.js';
+import type { AppControl } from '../programs.js';
+import { AppFaults } from './app-faults.js';
+import { appFaults, faultKinds, fatalFaults, type FaultName, type PlannedFault, type FaultScope } from '../plan.js';
 
 /** The outcome of a planned fault: one line of faults.jsonl. */
 export interface FaultRecord {
   readonly id: number;
   readonly kind: FaultName;
-  /** The target nodes. */
+  /** The target nodes. Empty for a fault on a service. */
   readonly nodes: readonly string[];
   /** Pairs of nodes whose traffic was disturbed, in either direction. */
   readonly pairs: readonly (readonly [string, string])[];
@@ -37,6 +39,8 @@ export interface InjectorOptions {
   readonly clientIds: readonly string[];
   /** `undefined` for an external cluster, whose processes the run does not control. */
   readonly control: NodeControl | undefined;
+  /** The user's services, if any. */
+  readonly apps?: AppControl | undefined;
   readonly links: Links;
   readonly clock: RunClock;
   /** The current leader, if known. */
@@ -76,8 +80,11 @@ export class FaultInjector {
   /** Nodes that lost synced data and have not been seen healthy since, with the time of the loss. */
   private readonly dataLossTimeByNode = new Map<string, number>();
 
+  private readonly appFaults: AppFaults | undefined;
+
   constructor(options: InjectorOptions) {
     this.options = options;
+    this.appFaults = options.apps && new AppFaults(options.apps, options.links, options.clock);
     // Every active fault listens to this signal.
     setMaxListeners(0, this.stopController.signal);
   }
@@ -122,10 +129,11 @@ export class FaultInjector {
     const fromNs = clock.nowNs();
     const prng = new Prng(fault.dice);
     const usesProcess = faultKinds[kind].holds === 'process';
-    const nodes = this.chooseNodes(kind, fault.scope, prng).sort();
+    const isOnApp = appFaults.includes(kind);
+    const nodes = isOnApp ? [] : this.chooseNodes(kind, fault.scope, prng).sort();
     const record = (done: FaultRecord['done'], { words: description, pairs = [] }: FaultEffect): void =>
       onRecord({ id, kind, nodes, pairs, words: description, done, fromNs, toNs: clock.nowNs() });
-    if (nodes.length === 0) {
+    if (nodes.length === 0 && !isOnApp) {
       record('skipped', { words: 'no target node was available because of other faults' });
       return;
     }
@@ -145,6 +153,7 @@ export class FaultInjector {
     prng: Prng,
   ): Promise<FaultEffect | undefined> {
     const wait = (): Promise<void> => pause(durationMs, this.stopController.signal);
+    const { signal } = this.stopController;
     const names = nodes.join(', ');
     switch (kind) {
       case 'kill':
@@ -179,14 +188,12 @@ export class FaultInjector {
         await wait();
         await this.forEachNode(nodes, (node) => setDiskFull(node, false));
         return { words: `disk full on ${names}` };
-      case 'certificates': {
-        const description = await this.options.control?.renewCertificates(
-          prng.chance(0.5),
-          durationMs,
-          this.stopController.signal,
-        );
-        return description === undefined ? undefined : { words: description };
-      }
+      case 'certificates':
+        return toEffect(await this.options.control?.renewCertificates(prng.chance(0.5), durationMs, signal));
+      case 'app-kill':
+      case 'app-restart':
+      case 'app-pause':
+        return toEffect(await this.appFaults?.inject(kind, prng, wait));
       case 'reset': {
         const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
         const count = this.options.links.reset(isTheirs);
@@ -263,8 +270,7 @@ export class FaultInjector {
       this.dataLossTimeByNode.clear();
       this.options.onLoss(loss);
     };
-    const description = await destroy({ control, clock, signal, onLoss });
-    return description === undefined ? undefined : { words: description };
+    return toEffect(await destroy({ control, clock, signal, onLoss }));
   }
 
   /** Kills the nodes, modifies their files while they are down, and restarts them. */
@@ -384,6 +390,10 @@ export class FaultInjector {
     const others = free.filter((node) => node !== leader);
     return [prng.pick(scope === 'follower' && others.length > 0 ? others : free)];
   }
+}
+
+function toEffect(description: string | undefined): FaultEffect | undefined {
+  return description === undefined ? undefined : { words: description };
 }
 
 const diskFaults = { 'torn-tail': tearTail, damage: corruptLog, rot: corruptTable } as const;

@@ -14,7 +14,7 @@ export type NetworkFault = Extract<
 export interface NetworkFaultContext {
   /** All nodes. */
   readonly nodes: readonly string[];
-  /** All load processes. */
+  /** All load processes and programs. */
   readonly clients: readonly string[];
   /** The target nodes. Never empty. */
   readonly victims: readonly string[];

@@ -42,6 +42,8 @@ export interface ProxyTarget {
 }
 
 export class Proxy {
+  /** All connections so far, including refused ones. */
+  dialCount = 0;
   private readonly target: ProxyTarget;
   private readonly prng: Prng;
   private readonly server: Server;
@@ -96,6 +98,7 @@ export class Proxy {
   }
 
   private accept(dialer: Socket): void {
+    this.dialCount += 1;
     if (this.isRefusing) {
       dialer.on('error', () => undefined);
       reset(dialer);

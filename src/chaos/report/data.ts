@@ -49,6 +49,11 @@ export function timelineData(evidence: ChaosEvidence, proof: ReadonlySet<History
           to: ms(toNs),
         };
       }),
+    programs: (evidence.programs ?? []).map(({ id, processes, lines }) => ({
+      id,
+      processes: processes.map(({ fromNs, toNs, ...ending }) => ({ ...ending, from: ms(fromNs), to: ms(toNs) })),
+      lines: lines.map(({ atNs, text }) => [ms(atNs), text] as const),
+    })),
     phases: evidence.phases.map(({ node, state, term, fromNs, toNs }) => {
       return [nodes.indexOf(node), state, term, ms(fromNs), ms(toNs)] as const;
     }),

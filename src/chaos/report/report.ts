@@ -11,6 +11,7 @@ import type { FaultRecord } from '../faults/injector.js';
 import { faultKinds } from '../plan.js';
 import { renderCharts } from './charts.js';
 import { samplingNote, timelineData } from './data.js';
+import { renderProgramLog } from './programs.js';
 import { renderProofs } from './proof.js';
 import type { TimelineData } from './timeline-format.js';
 import { reportStyle } from './style.js';
@@ -38,10 +39,14 @@ export function renderReport(evidence: ChaosEvidence, verdict: Verdict): string 
 ${renderHead(evidence, verdict, stats)}
 ${renderProofs(verdict.checks, evidence.loadFromNs)}
 ${renderTimeline(data, verdict)}
+${renderProgramLog(evidence)}
 <section aria-label="Charts"><h2>Load</h2>${renderCharts(evidence)}</section>
 ${renderCoverage(verdict.tested, stats, evidence.loadFromNs)}
 <section aria-label="Checks"><h2>What was checked</h2><ul class="checks">
-${verdict.checks.map(renderCheck).join('\n')}</ul></section>
+${verdict.checks
+  .filter(({ about }) => about !== 'programs')
+  .map(renderCheck)
+  .join('\n')}</ul></section>
 ${renderFaults(evidence, stats)}
 ${renderFooter(evidence)}
 </main>
@@ -51,14 +56,16 @@ ${renderFooter(evidence)}
 `;
 }
 
-const resultSymbols: Readonly<Record<CheckResult | 'interrupted', { readonly sign: string; readonly label: string }>> =
-  {
-    holds: { sign: '✓', label: 'passed' },
-    violated: { sign: '✗', label: 'failed' },
-    undecided: { sign: '?', label: 'undecided' },
-    skipped: { sign: '–', label: 'not checked' },
-    interrupted: { sign: '–', label: 'interrupted' },
-  };
+const resultSymbols: Readonly<
+  Record<CheckResult | Verdict['result'], { readonly sign: string; readonly label: string }>
+> = {
+  holds: { sign: '✓', label: 'passed' },
+  violated: { sign: '✗', label: 'failed' },
+  failed: { sign: '✗', label: 'your test failed' },
+  undecided: { sign: '?', label: 'undecided' },
+  skipped: { sign: '–', label: 'not checked' },
+  interrupted: { sign: '–', label: 'interrupted' },
+};
 
 function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats): string {
   const { plan } = evidence;
@@ -75,8 +82,14 @@ function renderHead(evidence: ChaosEvidence, verdict: Verdict, stats: ChaosStats
 <p>${escapeHtml(summarizeRun(evidence, stats))}</p>
 </div>
 <div class="verdict ${tested.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(tested.words)}</p></div>
+${renderProgramChecks(verdict)}
 <dl class="facts">${summaryRows(evidence, stats, tested).map(renderSummaryRow).join('')}</dl>
 </header>`;
+}
+
+function renderProgramChecks({ checks }: Verdict): string {
+  const items = checks.filter(({ about }) => about === 'programs').map(renderCheck);
+  return items.length === 0 ? '' : `<ul class="checks programs">${items.join('\n')}</ul>`;
 }
 
 /** Summarizes the run in a few sentences. */
@@ -156,12 +169,21 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
   const left = samplingNote(data);
   const isProven = checks.some(({ proof }) => proof.length > 0);
   const proof: [string, string][] = isProven ? [['k-proof', 'part of the proof']] : [];
+  const hasPrograms = data.programs.length > 0;
+  const ofPrograms: [string, string][] = hasPrograms
+    ? [
+        ['k-output', 'output'],
+        ['k-good', 'exit code 0'],
+        ['k-proof', 'program failed'],
+      ]
+    : [];
   const keys: [string, string][] = [
     ['k-write', 'write'],
     ['k-read', 'read'],
     ['k-failed', 'rejected or condition false'],
     ['k-unknown', 'unknown'],
     ...proof,
+    ...ofPrograms,
     ['g-process', 'process fault'],
     ['g-network', 'network'],
     ['g-clients', 'client links'],
@@ -171,7 +193,7 @@ function renderTimeline(data: TimelineData, { checks }: Verdict): string {
   const what = `${formatCount(nodes.length, 'node')} and ${formatCount(clients.length, 'client')}`;
   const label = `Timeline of faults, ${what}`;
   return `<section aria-label="Timeline"><h2>Timeline</h2>
-<p>The timeline has rows for the faults, the state of each node, and the operations of each client.${left} Drag or use the arrow keys to pan. To zoom, pinch, scroll with Ctrl held, or press + and −.</p>
+<p>The timeline has rows for the faults, the state of each node, ${hasPrograms ? 'the output and exits of each program, ' : ''}and the operations of each client.${left} Drag or use the arrow keys to pan. To zoom, pinch, scroll with Ctrl held, or press + and −.</p>
 <div class="tools"><button type="button" data-zoom="0.5">Zoom in</button>
 <button type="button" data-zoom="2">Zoom out</button>
 <button type="button" data-zoom="all">Whole run</button></div>
@@ -205,14 +227,11 @@ function renderFault({ kind, words: description, fromNs, toNs, done }: FaultReco
 <td>${done === 'done' ? button : ''}</td></tr>`;
 }
 
-function renderFooter({ plan, clients, keys }: ChaosEvidence): string {
+function renderFooter({ plan, repeatCommand }: ChaosEvidence): string {
   const kinds = [...new Set(plan.faults.map(({ kind }) => kind))];
-  const command =
-    `kvorum chaos --seed ${plan.seed} --nodes ${plan.nodes} ` +
-    `--seconds ${Math.round(plan.durationMs / 1_000)} --clients ${clients} --keys ${keys}`;
   return `<footer><h2>Repeat this run</h2>
 <p>The same seed plans the same ${formatCount(plan.faults.length, 'fault')} of ${formatCount(kinds.length, 'kind')} at
 the same times. The processes are real, so the results differ from run to run.</p>
-<pre><code>${escapeHtml(command)}</code></pre>
-<p>Other files in this directory: history.jsonl (one operation per line, for other checkers), faults.jsonl (the injected faults), plan.json (the planned faults), verdict.json (this verdict as JSON) and logs (the log of each node).</p></footer>`;
+<pre><code>${escapeHtml(repeatCommand)}</code></pre>
+<p>Other files in this directory: history.jsonl (one operation per line, for other checkers), faults.jsonl (the injected faults), plan.json (the planned faults), verdict.json (this verdict as JSON) and logs (the output of each process).</p></footer>`;
 }

@@ -30,7 +30,7 @@ pre{margin:8px 0;padding:10px 12px;background:var(--card);border-radius:8px;whit
 .verdict{border-left:5px solid var(--tone);margin:14px 0 0;padding:4px 0 4px 18px}
 .verdict p:last-child{margin:0}
 .verdict .sign{color:var(--tone);font-weight:650;font-size:14px;margin:0}
-.holds{--tone:var(--good)}.violated{--tone:var(--bad)}.undecided,.interrupted,.skipped{--tone:var(--warn)}
+.holds{--tone:var(--good)}.violated,.failed{--tone:var(--bad)}.undecided,.interrupted,.skipped{--tone:var(--warn)}
 .facts{display:grid;grid-template-columns:repeat(4,1fr);gap:10px;margin:22px 0 0;padding:0}
 .facts div{background:var(--card);border-radius:10px;padding:12px 14px}
 .facts dt{color:var(--soft);font-size:13px;line-height:1.35}
@@ -43,6 +43,11 @@ pre{margin:8px 0;padding:10px 12px;background:var(--card);border-radius:8px;whit
   border-bottom:1px solid var(--line)}
 .checks b{font-weight:600}.checks b span{color:var(--tone);margin-right:7px}
 .checks p{margin:0;overflow-wrap:anywhere}
+.checks.programs{margin-top:18px}.k-output{--c:var(--ink)}.k-good{--c:var(--good)}
+.log{max-height:520px;overflow-y:auto;border:1px solid var(--line);border-radius:10px;padding:0 12px}
+.log td{padding:2px 14px 2px 0;border:0;white-space:nowrap}.log .wide{width:100%;white-space:pre-wrap}
+.log .output .wide{font:13px/1.6 ui-monospace,SFMono-Regular,Menlo,Consolas,monospace}
+.log .fault{color:var(--network)}.log .event{color:var(--soft)}.log .failure{color:var(--bad);font-weight:600}
 .legend{display:flex;flex-wrap:wrap;gap:2px 14px;list-style:none;margin:0;padding:0;color:var(--soft);
   font-size:13px}
 .key{display:inline-block;width:11px;height:11px;border-radius:3px;margin-right:6px;vertical-align:-1px;

@@ -22,8 +22,21 @@ export interface TimelineData {
   /** The sampling of operations that failed or have an unknown outcome. */
   readonly othersOneIn: number;
   readonly faults: readonly TimelineFault[];
+  readonly programs: readonly TimelineProgram[];
   /** `node` is an index into `nodes`. `from` and `to` are in milliseconds. */
   readonly phases: readonly (readonly [node: number, condition: string, term: number, from: number, to: number])[];
+}
+
+/** One of the user's programs. Times are in milliseconds. */
+export interface TimelineProgram {
+  readonly id: string;
+  readonly processes: readonly {
+    readonly from: number;
+    readonly to: number;
+    readonly outcome: 'succeeded' | 'failed' | 'stopped';
+    readonly description: string;
+  }[];
+  readonly lines: readonly (readonly [at: number, text: string])[];
 }
 
 export interface TimelineFault {

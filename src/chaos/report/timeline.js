@@ -1,5 +1,5 @@
-// The browser script of the chaos report. It draws faults, node states and client operations on one time axis,
-// and handles hovering, zooming and panning. `report.ts` inlines this file, so it must not import anything at
+// The browser script of the chaos report. It draws faults, node states, programs and client operations on one
+// time axis, and handles hovering, zooming and panning. `report.ts` inlines this file, so it must not import anything at
 // run time. It writes only plain text, so that data can never become markup.
 //
 // It is JavaScript so that the same file serves from src and from dist. `tsconfig.browser.json` type-checks it.
@@ -109,6 +109,7 @@ function readColors() {
     'failed',
     'unknown',
     'bad',
+    'good',
     'leader',
     'follower',
     'other',
@@ -126,8 +127,7 @@ function readColors() {
 function layout() {
   const width = canvas.clientWidth;
   const ratio = window.devicePixelRatio || 1;
-  const height =
-    6 + faultRows * faultHeight + gap + data.nodes.length * rowHeight + gap + lanes.length * rowHeight + axisHeight;
+  const height = laneTop(lanes.length) + axisHeight;
   canvas.style.height = height + 'px';
   canvas.width = Math.round(width * ratio);
   canvas.height = Math.round(height * ratio);
@@ -157,8 +157,12 @@ function nodeTop(index) {
   return 6 + faultRows * faultHeight + gap + index * rowHeight;
 }
 /** @param {number} index */
-function laneTop(index) {
+function programTop(index) {
   return nodeTop(data.nodes.length) + gap + index * rowHeight;
+}
+/** @param {number} index */
+function laneTop(index) {
+  return programTop(data.programs.length) + (data.programs.length === 0 ? 0 : gap) + index * rowHeight;
 }
 
 function schedule() {
@@ -181,6 +185,7 @@ function draw() {
   context.clip();
   drawBands();
   drawNodes();
+  data.programs.forEach(drawProgram);
   lanes.forEach(drawLane);
   drawFaults();
   context.restore();
@@ -278,6 +283,23 @@ function drawNodes() {
 }
 
 /**
+ * Draws a bar for each start, a tick for each line of output, and a mark for each exit.
+ * @param {TimelineData['programs'][number]} program
+ * @param {number} index
+ */
+function drawProgram({ processes, lines }, index) {
+  const top = programTop(index);
+  context.fillStyle = colors.down;
+  processes.forEach(({ from, to }) => context.fillRect(x(from), top + 7, x(to) - x(from), 4));
+  context.fillStyle = colors.ink;
+  lines.forEach(([at]) => context.fillRect(x(at), top + 4, 1, rowHeight - 8));
+  processes.forEach(({ to, outcome }) => {
+    context.fillStyle = colors[{ succeeded: 'good', failed: 'bad', stopped: 'down' }[outcome]];
+    context.fillRect(x(to) - 2, top + 1, 6, rowHeight - 2);
+  });
+}
+
+/**
  * The drawing order of an operation, and the index of its color in `drawLane`.
  * @param {number} flags
  */
@@ -345,6 +367,9 @@ function drawNames() {
   data.nodeLabels.forEach((name, index) => {
     context.fillText(name, size.left - 6, nodeTop(index) + rowHeight / 2, size.left - 8);
   });
+  data.programs.forEach(({ id }, index) => {
+    context.fillText(id, size.left - 6, programTop(index) + rowHeight / 2, size.left - 8);
+  });
   lanes.forEach((lane, index) => {
     context.fillText(lane.name, size.left - 6, laneTop(index) + rowHeight / 2, size.left - 8);
   });
@@ -360,7 +385,7 @@ function updateReadout(px, py) {
 }
 
 /**
- * Describes the fault, node state or operation under the pointer, if any.
+ * Describes the fault, node state, program or operation under the pointer, if any.
  * @param {number} at
  * @param {number} py
  */
@@ -371,7 +396,7 @@ function describeItemAt(at, py) {
     const fault = faults.findLast(({ row, from, to }) => row === pointedRow && at >= from - slack && at <= to + slack);
     return fault && `fault ${fault.id}, ${fault.kind}: ${fault.label} (${formatSpan(fault.from, fault.to)})`;
   }
-  if (py < laneTop(0)) {
+  if (py < programTop(0)) {
     const pointedNode = Math.floor((py - nodeTop(0)) / rowHeight);
     const phase = data.phases.findLast(([node, , , from, to]) => node === pointedNode && at >= from && at <= to);
     if (phase === undefined) return undefined;
@@ -379,6 +404,7 @@ function describeItemAt(at, py) {
     const state = condition === 'down' ? 'no response' : `${condition} in term ${term}`;
     return `${data.nodes[node]}: ${state} (${formatSpan(from, to)})`;
   }
+  if (py < laneTop(0)) return describeProgramAt(Math.floor((py - programTop(0)) / rowHeight), at, slack);
   const lane = lanes.at(Math.floor((py - laneTop(0)) / rowHeight));
   if (lane === undefined) return undefined;
   for (let i = lowerBound(lane.from, at + slack) - 1; i >= 0 && lane.from[i] >= at - slack - lane.longest; i--) {
@@ -387,6 +413,25 @@ function describeItemAt(at, py) {
     return `${lane.name}: ${operationLabel(lane, i)}, ${status} (${formatSpan(lane.from[i], lane.to[i])})`;
   }
   return undefined;
+}
+
+/**
+ * Describes the exit or the nearest line of output within `slack` of the time, if any.
+ * @param {number} index
+ * @param {number} at
+ * @param {number} slack
+ */
+function describeProgramAt(index, at, slack) {
+  const program = data.programs.at(index);
+  if (program === undefined) return undefined;
+  const near = program.lines.filter(([lineAt]) => Math.abs(lineAt - at) <= slack);
+  const line = near.sort((a, b) => Math.abs(b[0] - at) - Math.abs(a[0] - at)).at(-1);
+  const exit = program.processes.find(({ to }) => Math.abs(to - at) <= slack);
+  const parts = [
+    ...(line === undefined ? [] : [`${program.id} at ${formatTime(line[0], 10)}: ${line[1]}`]),
+    ...(exit === undefined ? [] : [`${program.id} at ${formatTime(exit.to, 10)} ${exit.description}`]),
+  ];
+  return parts.length === 0 ? undefined : parts.join(' · ');
 }
 
 /**
@@ -403,7 +448,7 @@ function operationLabel(lane, index) {
  */
 function formatSpan(from, to) {
   const ms = to - from;
-  return `at ${formatTime(from, 10)}, ${ms < 1000 ? `${ms.toFixed(1)} ms` : `${(ms / 1000).toFixed(1)} s`}`;
+  return `at ${formatTime(Math.max(0, from), 10)}, ${ms < 1000 ? `${ms.toFixed(1)} ms` : `${(ms / 1000).toFixed(1)} s`}`;
 }
 
 /**

@@ -15,7 +15,7 @@ import type {
 } from '../control.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { pause } from '../clock.js';
-import { anyDialer, type Links } from '../links.js';
+import { anyDialer, anyProgram, type Links } from '../links.js';
 import type { LoadReport } from '../load/messages.js';
 import type { NodeEventKind } from '../../server/events.js';
 import { usesProcessGroups, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
@@ -51,6 +51,8 @@ export interface ChaosClusterOptions {
   readonly logDirectory: string;
   readonly ports: readonly number[];
   readonly links: Links;
+  /** Whether the nodes give clients the addresses of the `anyProgram` proxies in place of their own. */
+  readonly advertisesProxies: boolean;
   /** Set to use mutual TLS. */
   readonly certificates: CertificateTools | undefined;
   onUnexpectedExit(exit: UnexpectedExit): void;
@@ -95,6 +97,7 @@ export class ChaosProcesses implements NodeControl {
         syncLogDirectory(nodeId),
         '--listen',
         this.addressOf(nodeId),
+        ...this.proxyFlags(),
         ...this.churn.extraFlags(nodeId),
         ...this.clusterRestore.extraFlags(nodeId),
       ],
@@ -131,6 +134,12 @@ export class ChaosProcesses implements NodeControl {
       tls: this.tls,
       path: join(directory, 'last.backup'),
     });
+  }
+
+  private proxyFlags(): string[] {
+    const { advertisesProxies, links } = this.options;
+    if (!advertisesProxies) return [];
+    return ['--chaos-proxies', this.nodes.map(({ id }) => `${id}=${links.addressSeenBy(anyProgram, id)}`).join()];
   }
 
   private addressOf(nodeId: string): string {
@@ -238,10 +247,6 @@ export class ChaosProcesses implements NodeControl {
     await this.churn.stop();
     await this.cluster.stopAll();
     await Promise.all([...this.logStreamByNode.values()].map((log) => new Promise<void>((done) => log.end(done))));
-  }
-
-  killAll(): void {
-    this.cluster.killAll();
   }
 
   /** Handles a node's log line by its event kind, never by its message text. */

@@ -28,6 +28,8 @@ export interface ChaosVerdictFile {
   readonly seed: number;
   readonly nodes: number;
   readonly report: string;
+  /** The command line that repeats the fault plan. */
+  readonly repeatCommand: string;
   readonly checks: readonly Check[];
   readonly tested: Coverage;
   readonly figures: ChaosStats;
@@ -38,6 +40,7 @@ export interface ChaosVerdictFile {
 const colors = {
   holds: 'green',
   violated: 'red',
+  failed: 'red',
   undecided: 'yellow',
   interrupted: 'yellow',
 } as const satisfies Record<Verdict['result'], string>;
@@ -116,6 +119,7 @@ export class ChaosOutput {
       seed: this.plan.seed,
       nodes: this.plan.nodes,
       report,
+      repeatCommand: evidence.repeatCommand,
       checks: verdict.checks,
       tested: verdict.tested,
       figures: computeStats(evidence),
@@ -140,7 +144,8 @@ export class ChaosOutput {
     const isInconclusive = result === 'holds' && !tested.isEnough;
     const details = [
       ...checks.map((check) => {
-        return `${check.name}: ${check.result === 'holds' ? '' : `${check.result}: `}${check.words}`;
+        const label = check.about === 'programs' && check.result === 'violated' ? 'failed' : check.result;
+        return `${check.name}: ${label === 'holds' ? '' : `${label}: `}${check.words}`;
       }),
       ...coverageLines(evidence, tested),
     ];
@@ -148,6 +153,7 @@ export class ChaosOutput {
       colorize(isInconclusive ? 'yellow' : colors[result], escapeControls(message)),
       tested.isEnough ? escapeControls(tested.words) : colorize('yellow', escapeControls(tested.words)),
       ...details.map((line) => `  ${escapeControls(line)}`),
+      `repeat: ${escapeControls(evidence.repeatCommand)}`,
       `report: ${join(shortPath(this.path), 'report.html')}`,
       `history: ${join(shortPath(this.path), 'history.jsonl')}, one operation per line`,
       ...(this.incompleteReason === undefined

@@ -1,40 +1,20 @@
 // `kvorum chaos`: injects faults into a cluster of real processes, by default one that it starts, and checks
-// the recorded history against the guarantees. It leaves a directory with the history, faults, node logs and
-// a report, and never leaves a process running.
+// the recorded history against the guarantees. It can run the user's programs under the same faults. This file
+// has the options and the exit code, and `chaos-session.ts` the run.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { randomInt } from 'node:crypto';
-import { join } from 'node:path';
 import { assertNever } from '../../base/assert.js';
 import { hasSignals } from '../../base/platform.js';
-import { connect } from '../../client/index.js';
-import type { ObservedNode } from '../../chaos/observer.js';
-import { formatCount } from '../../chaos/format.js';
-import { anyDialer, Links } from '../../chaos/links.js';
-import {
-  tlsFaults,
-  clientSideFaults,
-  defaultFaults,
-  faultKinds,
-  faultNames,
-  makePlan,
-  type FaultName,
-} from '../../chaos/plan.js';
-import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
-import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
-import { ChaosOutput } from './chaos-output.js';
-import { Mirroring } from '../../chaos/runner/mirroring.js';
-import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
-import { localCertificates } from '../certificates/local.js';
-import { renewCertificates } from '../certificates/renewal.js';
-import { nextStep, runRotationStep } from '../certificates/rotation.js';
-import { escapeControls } from '../../base/escapes.js';
+import { appFaults, tlsFaults, clientSideFaults, faultKinds, faultNames, type FaultName } from '../../chaos/plan.js';
+import type { Verdict } from '../../chaos/verdict.js';
+import { checkProgramsExist } from './chaos-programs.js';
+import { runChaosSession } from './chaos-session.js';
+import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './chaos-settings.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { freePorts } from '../../local/local-cluster.js';
 import { parseAddresses } from '../terminal/endpoints.js';
-import { integerParser, wordListParser, aliasedOption } from '../terminal/options.js';
-import { colorize, printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { progressBar, Progress } from '../terminal/progress.js';
+import { integerParser, wordListParser, aliasedOption, timeOption } from '../terminal/options.js';
+import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 
 interface ChaosFlags {
   readonly nodes?: number;
@@ -50,19 +30,16 @@ interface ChaosFlags {
   readonly tls?: boolean;
   readonly mirror?: boolean;
   readonly json?: boolean;
+  readonly app?: string[];
+  readonly check?: string;
+  readonly commandTimeout: number;
 }
 
 const defaultSeconds = 60;
 /** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
 const minutesMax = 180;
 const durationLimitReason = 'all operations are kept in memory and checked at once';
-const loadProcessCount = 3;
-
-const certificateTools: CertificateTools = {
-  create: localCertificates,
-  renewAll: (directory) => renewCertificates(directory, { names: [], isAll: true }, Date.now()),
-  rotateCa: (directory) => runRotationStep(directory, nextStep(directory, Date.now()), Date.now()),
-};
+const appsMax = 32;
 
 const minCoverageHelp =
   'also fail if coverage is too low (few operations or faults), for example on an overloaded machine';
@@ -70,9 +47,10 @@ const minCoverageHelp =
 export function addChaosCommand(program: Command): void {
   const count = (flags: string, description: string, min: number, max: number): Option =>
     new Option(flags, description).argParser(integerParser(min, max));
-  program
+  const chaos = program
     .command('chaos')
-    .description('inject faults into a cluster of real processes and check its guarantees')
+    .description('inject faults into a cluster of real processes, and check its guarantees or your own programs');
+  addProgramOptions(chaos)
     .addOption(new Option('--nodes <count>', 'number of nodes to start: 3 or 5 (default: 3)').argParser(parseNodes))
     .addOption(
       new Option(
@@ -94,8 +72,8 @@ export function addChaosCommand(program: Command): void {
     .addOption(
       new Option(
         '--faults <list>',
-        `faults to inject: ${faultNames.join(', ')} (default: all but loss, rescue and rot; certificates only with --tls)`,
-      ).argParser(wordListParser(faultNames)),
+        `faults to inject: ${faultNames.join(', ')}, or none (default: all but loss, rescue and rot; certificates only with --tls, app-* only with --app)`,
+      ).argParser((text) => (text === 'none' ? [] : wordListParser(faultNames)(text))),
     )
     .addOption(count('--clients <count>', 'number of clients, each with one operation in flight', 1, 1_000).default(12))
     .addOption(count('--keys <count>', 'number of keys in use at a time', 1, 1_000).default(6))
@@ -111,21 +89,61 @@ export function addChaosCommand(program: Command): void {
     .addOption(aliasedOption('--floors', '--min-coverage', minCoverageHelp))
     .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)
-    .action(async (flags: ChaosFlags) => {
-      const code = await runChaos(flags);
+    .action(async (command: string[], flags: ChaosFlags) => {
+      const code = await runChaos(command, flags);
       // Exit explicitly: sockets that faults have reset could keep the process alive.
       process.stdout.write('', () => process.exit(code));
     });
 }
 
+function addProgramOptions(chaos: Command): Command {
+  const timeoutHelp = 'how long the command may go on after the cluster has recovered, and the time limit of --check';
+  return chaos
+    .argument('[command...]', 'after --: your program and its arguments; the faults end when it exits')
+    .option(
+      '--app <command>',
+      'shell command of a service, which is also killed, paused and restarted; repeatable',
+      parseApp,
+    )
+    .option('--check <command>', 'shell command that checks the result after everything has healed', parseCheck)
+    .addOption(timeOption('--command-timeout <time>', timeoutHelp).default(defaultCommandTimeoutMs, '30s'));
+}
+
+function parseApp(text: string, earlier: readonly string[] = []): string[] {
+  if (earlier.length === appsMax) throw new InvalidArgumentError(`A run has at most ${appsMax} services.`);
+  return [...earlier, parseShellCommand(text)];
+}
+
+function parseCheck(text: string, earlier: string | undefined): string {
+  if (earlier !== undefined) throw new InvalidArgumentError('Give it once, and join several commands with &&.');
+  return parseShellCommand(text);
+}
+
+function parseShellCommand(text: string): string {
+  if (text.trim() === '') throw new InvalidArgumentError('It must not be empty.');
+  return text;
+}
+
 const helpText = `
+Examples:
+  kvorum chaos --minutes 2
+  kvorum chaos --check 'python3 verify.py' -- python3 load.py
+  kvorum chaos --app 'node orders.js' --app 'node stock.js' --check 'node audit.js' -- node customers.js
+
+Your programs get KVORUM_ENDPOINTS, whose addresses serve the native, HTTP and etcd protocols through the faults,
+  KVORUM_CHAOS_SECONDS (how long the faults last) and KVORUM_CHAOS_SEED; with --tls also KVORUM_CA, KVORUM_CERT and
+  KVORUM_CERT_KEY. The command and the check must exit with code 0. A service must not exit by itself; if it does, it
+  is restarted, and its fifth exit ends the run. SIGKILL follows SIGTERM after 10 s. kvorum's own load runs beside
+  them, under chaos/. To turn access control on, pass --tls and give the user "me" the role root.
+
 Faults:
 ${faultNames.map((name) => `  ${name.padEnd(12)} ${faultKinds[name].description}`).join('\n')}
 
 Exit codes: 0 every guarantee held, 2 usage,
   1 the command itself failed, a check was undecided, or --floors found too little coverage,
   ${exitCodes.safety} a guarantee was violated, ${exitCodes.liveness} the cluster did not recover,
-  ${exitCodes.exception} a node exited unexpectedly, ${exitCodes.interrupted} interrupted by Ctrl-C, with no violation so far`;
+  ${exitCodes.exception} a node exited unexpectedly, ${exitCodes.programFailed} your command, service or check failed or hung,
+  ${exitCodes.interrupted} interrupted by Ctrl-C, with no violation so far`;
 
 function parseNodes(text: string): number {
   if (text !== '3' && text !== '5') throw new InvalidArgumentError('It must be 3 or 5.');
@@ -142,8 +160,21 @@ function parseMinutes(text: string): number {
   throw new InvalidArgumentError(`${range}; use --seconds for a shorter run.`);
 }
 
-async function runChaos(flags: ChaosFlags): Promise<number> {
-  const { endpoints } = flags;
+async function runChaos(command: readonly string[], flags: ChaosFlags): Promise<number> {
+  const settings = toSettings(command, flags);
+  const interrupt = new AbortController();
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    // On exit, the nodes and load processes are killed, and the supervisor's watchdog kills the programs.
+    process.on(signal, () => (interrupt.signal.aborted ? process.exit(exitCodes.interrupted) : interrupt.abort()));
+  }
+  const { verdict, file, summary } = await runChaosSession(settings, interrupt.signal);
+  if (flags.json === true) await writeJson(file);
+  else for (const line of summary) await writeLine(line);
+  return exitCodeFor(verdict, file.incomplete === undefined, flags.floors === true);
+}
+
+function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSettings {
+  const { endpoints, app: apps = [], check } = flags;
   if (flags.minutes !== undefined && flags.seconds !== undefined)
     throw new UsageError('give --minutes or --seconds, not both');
   if (endpoints !== undefined && flags.nodes !== undefined)
@@ -154,18 +185,26 @@ async function runChaos(flags: ChaosFlags): Promise<number> {
     );
   if (endpoints !== undefined && flags.mirror === true)
     throw new UsageError('--mirror applies to a cluster that chaos starts, so it cannot be used with --endpoints');
-  const faults = injectableFaults(chooseFaults(flags));
-  const seed = flags.seed ?? randomInt(2 ** 32 - 1);
-  const durationMs = (flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60) * 1_000;
-  const nodes = endpoints === undefined ? await localNodes(flags.nodes ?? 3) : await fetchMembers(endpoints);
-  const plan = makePlan({ seed, nodes: nodes.length, durationMs, faults });
-  const output = new ChaosOutput(flags.out, plan, () => session.onIncomplete());
-  const session = new ChaosSession(flags, output, nodes);
-  const { evidence, verdict } = await session.run();
-  const report = await output.finish(evidence, verdict);
-  if (flags.json === true) await writeJson(report);
-  else for (const line of output.summary(evidence, verdict)) await writeLine(line);
-  return exitCodeFor(verdict, output.incomplete === undefined, flags.floors === true);
+  const hasPrograms = command.length > 0 || apps.length > 0 || check !== undefined;
+  if (endpoints !== undefined && hasPrograms)
+    throw new UsageError(
+      'a command, --app and --check cannot be used with --endpoints: a running cluster would give them addresses that bypass the faults',
+    );
+  const programs = hasPrograms ? { command, apps, check, timeoutMs: flags.commandTimeout } : undefined;
+  if (programs !== undefined) checkProgramsExist(programs);
+  return {
+    seed: flags.seed ?? randomInt(2 ** 32 - 1),
+    seconds: flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60,
+    faults: injectableFaults(chooseFaults(flags)),
+    nodes: flags.nodes ?? 3,
+    endpoints,
+    clients: flags.clients,
+    keys: flags.keys,
+    tls: flags.tls,
+    mirror: flags.mirror,
+    out: flags.out,
+    programs,
+  };
 }
 
 /** The exit code of the worst finding. With `checksCoverage`, insufficient coverage is also a failure. */
@@ -179,6 +218,8 @@ export function exitCodeFor({ result, checks, tested }: Verdict, isComplete: boo
       if (broken.has('safety')) return exitCodes.safety;
       return broken.has('liveness') ? exitCodes.liveness : exitCodes.exception;
     }
+    case 'failed':
+      return exitCodes.programFailed;
     case 'undecided':
       return exitCodes.failure;
     case 'interrupted':
@@ -189,11 +230,13 @@ export function exitCodeFor({ result, checks, tested }: Verdict, isComplete: boo
 }
 
 /** The faults given by `--faults`, or the defaults that apply to this cluster. */
-function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly FaultName[] {
+function chooseFaults({ faults, endpoints, tls = false, app }: ChaosFlags): readonly FaultName[] {
+  const onApps = faults?.find((name) => appFaults.includes(name));
+  if (onApps !== undefined && app === undefined) throw new UsageError(`--faults ${onApps} needs --app`);
   if (endpoints === undefined) {
     const certified = faults?.find((name) => tlsFaults.includes(name));
     if (certified !== undefined && !tls) throw new UsageError(`--faults ${certified} needs --tls`);
-    return faults ?? (tls ? [...defaultFaults, ...tlsFaults] : defaultFaults);
+    return faults ?? defaultFaultsFor(tls, app !== undefined);
   }
   const other = faults?.find((name) => !clientSideFaults.includes(name));
   if (other === undefined) return faults ?? clientSideFaults;
@@ -204,162 +247,12 @@ function chooseFaults({ faults, endpoints, tls = false }: ChaosFlags): readonly 
 
 /** Leaves out the faults that this platform cannot inject, and reports that. */
 function injectableFaults(faults: readonly FaultName[]): readonly FaultName[] {
-  if (hasSignals || !faults.includes('pause')) return faults;
+  const pauses: readonly FaultName[] = faults.filter((name) => name === 'pause' || name === 'app-pause');
+  if (hasSignals || pauses.length === 0) return faults;
   const reason = 'Windows has no SIGSTOP';
-  const others = faults.filter((name) => name !== 'pause');
+  const others = faults.filter((name) => !pauses.includes(name));
   if (others.length === 0)
-    throw new UsageError(`--faults pause cannot be injected, because ${reason}: choose other faults`);
-  printMessage(`leaving out the fault pause, because ${reason}`);
+    throw new UsageError(`--faults ${pauses.join()} cannot be injected, because ${reason}: choose other faults`);
+  printMessage(`leaving out the fault ${pauses.join(' and ')}, because ${reason}`);
   return others;
-}
-
-async function localNodes(count: number): Promise<ObservedNode[]> {
-  const ports = await freePorts(count);
-  return ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
-}
-
-async function fetchMembers(endpoints: readonly string[]): Promise<ObservedNode[]> {
-  printMessage('using a running cluster: no faults are injected into its processes or the links between its nodes');
-  const client = await connect({ endpoints });
-  try {
-    const { nodes } = await client.status();
-    return nodes.map(({ id, address }) => ({ id, address }));
-  } finally {
-    await client.close();
-  }
-}
-
-/** One chaos run, from starting the proxies to the verdict. */
-class ChaosSession {
-  private readonly flags: ChaosFlags;
-  private readonly output: ChaosOutput;
-  private readonly nodes: readonly ObservedNode[];
-  private chaosRun: ChaosRun | undefined;
-  private processes: ChaosProcesses | undefined;
-  private progress: Progress | undefined;
-  private startedAtMs = 0;
-
-  constructor(flags: ChaosFlags, output: ChaosOutput, nodes: readonly ObservedNode[]) {
-    this.flags = flags;
-    this.output = output;
-    this.nodes = nodes;
-  }
-
-  async run(): Promise<{ evidence: ChaosEvidence; verdict: Verdict }> {
-    const { output } = this;
-    const onSignal = (): void => this.onSignal();
-    const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
-    for (const signal of signals) process.on(signal, onSignal);
-    try {
-      const options = await this.prepare();
-      const run = new ChaosRun(options);
-      this.chaosRun = run;
-      printMessage(
-        `seed ${options.plan.seed}, ${formatCount(options.plan.faults.length, 'fault')} planned, ` +
-          `output in ${output.path}`,
-      );
-      if (output.incomplete !== undefined) run.interrupt();
-      const evidence = await run.run();
-      this.progress?.end();
-      this.isChecking = true;
-      printMessage('checking the history');
-      return { evidence, verdict: evaluateRun(evidence) };
-    } finally {
-      this.progress?.end();
-      for (const signal of signals) process.off(signal, onSignal);
-    }
-  }
-
-  private async prepare(): Promise<ChaosOptions> {
-    const { flags, output, nodes } = this;
-    const { plan } = output;
-    const own = flags.endpoints === undefined;
-    const loadIds = Array.from({ length: Math.min(loadProcessCount, flags.clients) }, (_, index) => `c${index + 1}`);
-    const links = new Links(nodes, [...(own ? [...nodes.map(({ id }) => id), anyDialer] : []), ...loadIds], plan.seed);
-    await links.listen();
-    if (own) {
-      this.processes = new ChaosProcesses({
-        directory: join(output.path, 'data'),
-        logDirectory: join(output.path, 'logs'),
-        ports: nodes.map(({ address }) => Number(address.slice(address.lastIndexOf(':') + 1))),
-        links,
-        certificates: flags.tls === true ? certificateTools : undefined,
-        onLogError: (error) => output.recordWriteError(error),
-        onCorruptionDetected: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
-        onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
-        onUnexpectedExit: (exit) => {
-          // Ctrl-C also kills a child that has not yet moved to its own process group.
-          if (this.interrupted && exit.exitDescription === 'SIGINT') return;
-          const line = `${exit.nodeId} exited unexpectedly with ${exit.exitDescription}: ${exit.lastLine}`;
-          this.report(colorize('red', escapeControls(line)));
-          this.chaosRun?.nodeEnded(exit);
-        },
-      });
-    }
-    const { processes } = this;
-    const keyPrefix = `chaos/${Date.now().toString(36)}/`;
-    return {
-      plan,
-      loadIds,
-      nodes,
-      links,
-      tls: processes?.tls,
-      clients: flags.clients,
-      keys: flags.keys,
-      keyPrefix,
-      control: processes,
-      mirror:
-        flags.mirror === true
-          ? new Mirroring({
-              directory: join(output.path, 'data', 'mirror'),
-              endpoints: nodes.map(({ address }) => address),
-              tls: processes?.tls,
-              prefix: keyPrefix,
-            })
-          : undefined,
-      launchLoad: (onReport) => processes?.launchLoad(onReport) ?? launchLoad(onReport),
-      onOperations: (operations) => output.addOperations(operations),
-      onOrders: (orders) => output.addOrders(orders),
-      onFault: (record) => output.addFault(record),
-      onPhase: (description, isLoad) => this.onPhase(description, isLoad),
-    };
-  }
-
-  private onPhase(description: string, isLoad = false): void {
-    this.progress?.end();
-    this.startedAtMs = performance.now();
-    const { durationMs } = this.output.plan;
-    this.progress = new Progress(description, () => {
-      const elapsedMs = performance.now() - this.startedAtMs;
-      if (!isLoad) return `(${(elapsedMs / 1_000).toFixed(0)} s)`;
-      return `${progressBar(elapsedMs, durationMs)} ${this.chaosRun?.progress ?? ''}`;
-    });
-  }
-
-  private report(line: string): void {
-    if (this.progress === undefined) printMessage(line);
-    else this.progress.interrupt(line);
-  }
-
-  /** Stops the run when its history cannot be written. The history so far is still checked. */
-  onIncomplete(): void {
-    if (this.isChecking) return;
-    this.report(colorize('red', `stopping, since output cannot be written: ${this.output.incomplete}`));
-    this.chaosRun?.interrupt();
-  }
-
-  private interrupted = false;
-  /** The run has ended, so later write errors are reported only in the summary. */
-  private isChecking = false;
-
-  private onSignal(): void {
-    if (this.interrupted) {
-      this.processes?.killAll();
-      process.exit(exitCodes.interrupted);
-    }
-    this.interrupted = true;
-    this.report('stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)');
-    if (this.chaosRun === undefined) process.exit(exitCodes.interrupted);
-    this.chaosRun.interrupt();
-  }
 }

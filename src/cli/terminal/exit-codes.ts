@@ -35,6 +35,8 @@ export const exitCodes = {
   warning: 14,
   /** `doctor`: there is a critical finding. */
   critical: 15,
+  /** `chaos`: the user's command, service or check failed, and no guarantee of kvorum was violated. */
+  programFailed: 16,
   /** Interrupted by Ctrl-C (128 + SIGINT). */
   interrupted: 130,
 } as const;
@@ -61,6 +63,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   exception: '`sim`, `chaos`: an exception was thrown, or a node exited unexpectedly',
   warning: '`doctor`: there are warnings, but no critical findings',
   critical: '`doctor`: there is a critical finding',
+  programFailed: '`chaos`: your command, service or check failed or hung; no guarantee of kvorum was violated',
   interrupted: 'interrupted by Ctrl-C',
 };
 

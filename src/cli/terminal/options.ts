@@ -77,7 +77,7 @@ export function parseNonEmpty(text: string): string {
 /**
  * Environment variables with which kvorum in a child command connects to the same cluster in the same way.
  */
-export function connectionVariables({ endpoints, ca, cert, key }: ClientFlags): NodeJS.ProcessEnv {
+export function connectionVariables({ endpoints, ca, cert, key }: Omit<ClientFlags, 'timeout'>): NodeJS.ProcessEnv {
   const absolute = (file: string | undefined): string | undefined =>
     file === undefined || file.includes('-----BEGIN') ? file : resolve(file);
   return {

@@ -38,7 +38,10 @@ function finishedJobs(jobs: readonly Job[]): readonly Job[] {
   const table = processTable();
   return jobs.filter((job) => {
     const mayBeMarked = ({ pid }: ProcessInfo): boolean => hasVariable(pid, job.marker) !== false;
-    return !killTargets(job, table, mayBeMarked).some((target) => send(target, 0));
+    const isRunning = (scope: Job): boolean => killTargets(scope, table, mayBeMarked).some((target) => send(target, 0));
+    // The search for daemons reads every process's environment, so it comes last.
+    if (job.includesDaemons === true && isRunning({ ...job, includesDaemons: false })) return false;
+    return !isRunning(job);
   });
 }
 

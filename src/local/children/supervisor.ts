@@ -109,6 +109,11 @@ export class Supervisor implements AsyncDisposable {
     }
   }
 
+  /** Resolves when no process of the command is left. */
+  async untilCommandEnds(child: ChildProcess): Promise<void> {
+    for (this.#prune(); this.#runningJob(child) !== undefined; this.#prune()) await sleep(pollMs);
+  }
+
   #runningJob(child: ChildProcess): Job | undefined {
     return this.#jobs.find((job) => job === this.#jobByChild.get(child));
   }

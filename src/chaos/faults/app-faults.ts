@@ -1,0 +1,74 @@
+// Kills, restarts and pauses the user's services during a chaos run. The services take turns, only one fault at
+// a time controls a service, and a service that starts slowly is not kept from ever running.
+
+import type { Prng } from '../../base/prng.js';
+import type { RunClock } from '../clock.js';
+import type { Links } from '../links.js';
+import type { AppControl } from '../programs.js';
+
+const signalByFault = { 'app-kill': 'SIGKILL', 'app-restart': 'SIGTERM', 'app-pause': 'SIGSTOP' } as const;
+
+/** The first allowance for the startup of a service. It doubles whenever it has proved too short. */
+const startupMsMin = 2_000;
+
+/** A restart by a fault. The service counts as running once it dials a node, or after `allowanceMs`. */
+interface Startup {
+  readonly atNs: number;
+  readonly dialCount: number;
+  readonly allowanceMs: number;
+}
+
+export class AppFaults {
+  private readonly apps: AppControl;
+  private readonly links: Pick<Links, 'dialCount'>;
+  private readonly clock: Pick<RunClock, 'nowNs'>;
+  private readonly busyIds = new Set<string>();
+  private readonly startupById = new Map<string, Startup>();
+  /** The services that have had no fault in this round. */
+  private waitingIds: string[] = [];
+
+  constructor(apps: AppControl, links: Pick<Links, 'dialCount'>, clock: Pick<RunClock, 'nowNs'>) {
+    this.apps = apps;
+    this.links = links;
+    this.clock = clock;
+  }
+
+  /** Resolves with a description when the fault has ended, or with `undefined` if no service is available. */
+  async inject(kind: keyof typeof signalByFault, prng: Prng, wait: () => Promise<void>): Promise<string | undefined> {
+    const signal = signalByFault[kind];
+    if (this.waitingIds.length === 0) this.waitingIds = prng.shuffle(this.apps.appIds);
+    const id = this.waitingIds.find((one) => !this.busyIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)));
+    if (id === undefined) return undefined;
+    this.waitingIds = this.waitingIds.filter((other) => other !== id);
+    this.busyIds.add(id);
+    if (signal === 'SIGSTOP') {
+      this.apps.signalApp(id, signal);
+      await wait();
+      this.apps.signalApp(id, 'SIGCONT');
+    } else {
+      await this.restart(id, signal, wait);
+    }
+    this.busyIds.delete(id);
+    return `${signal} to ${id}`;
+  }
+
+  private async restart(id: string, signal: 'SIGKILL' | 'SIGTERM', wait: () => Promise<void>): Promise<void> {
+    const before = this.startupById.get(id)?.allowanceMs;
+    const allowanceMs = before === undefined ? startupMsMin : before * (this.hasDialed(id) ? 1 : 2);
+    await this.apps.stopApp(id, signal);
+    await wait();
+    this.startupById.set(id, { atNs: this.clock.nowNs(), dialCount: this.links.dialCount(id), allowanceMs });
+    this.apps.startApp(id);
+  }
+
+  private hasStarted(id: string): boolean {
+    const startup = this.startupById.get(id);
+    return (
+      startup === undefined || this.hasDialed(id) || this.clock.nowNs() >= startup.atNs + startup.allowanceMs * 1e6
+    );
+  }
+
+  private hasDialed(id: string): boolean {
+    return this.links.dialCount(id) > (this.startupById.get(id)?.dialCount ?? 0);
+  }
+}

@@ -1,0 +1,177 @@
+// Runs the user's command, services and check for a chaos run, each with its own proxies as endpoints. It
+// restarts a service that exits, ends a program that hangs, and leaves no process behind.
+
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { Supervisor } from '../../local/children/supervisor.js';
+import { pause, RunClock } from '../clock.js';
+import { formatCommand, formatDuration } from '../format.js';
+import { anyProgram } from '../links.js';
+import {
+  appId,
+  checkId,
+  commandId,
+  dialingProgramIds,
+  type ProgramControl,
+  type ProgramRecord,
+  type ProgramSettings,
+} from '../programs.js';
+import { ProgramOutput } from './program-output.js';
+import { Program, type ProgramOptions } from './program.js';
+
+const restartDelayMs = 1_000;
+/** A service that has exited this often ends the run. */
+const appFailuresMax = 5;
+/** The check starts this long after the last start of a service, which needs time to listen again. */
+const appStartupMs = 2_000;
+
+export interface UserProgramsOptions {
+  readonly settings: ProgramSettings;
+  /** Where each program's output goes, as `<id>.log`. */
+  readonly logDirectory: string;
+  /** The environment of the program that dials as `dialerId`. */
+  environmentFor(dialerId: string): NodeJS.ProcessEnv;
+  onOutput(id: string, line: string): void;
+  onFailure(id: string, description: string): void;
+  onLogError(error: Error): void;
+}
+
+export class UserPrograms implements ProgramControl {
+  readonly appIds: readonly string[];
+  readonly dialerIds: readonly string[];
+  private readonly options: UserProgramsOptions;
+  private readonly supervisor = new Supervisor({ isIsolated: true });
+  private readonly command: Program | undefined;
+  private readonly apps: readonly Program[];
+  private readonly check: Program | undefined;
+  private clock = new RunClock();
+  private onDone: () => void = () => undefined;
+  /** The services that a fault has stopped. Only that fault may start them again. */
+  private readonly heldAppIds = new Set<string>();
+  private lastAppStartNs = -Infinity;
+  /** Aborted when a service cannot run, so that nothing waits for the other programs. */
+  private readonly giveUpController = new AbortController();
+  private readonly stopController = new AbortController();
+  private stopped: Promise<void> | undefined;
+
+  /** Starts no program yet. */
+  constructor(options: UserProgramsOptions) {
+    this.options = options;
+    const { command: words, apps, check } = options.settings;
+    mkdirSync(options.logDirectory, { recursive: true, mode: 0o700 });
+    const commandLine = formatCommand(words);
+    this.command = words.length === 0 ? undefined : this.create({ id: commandId, role: 'command', commandLine, words });
+    this.apps = apps.map((app, index) => this.create({ id: appId(index), role: 'app', commandLine: app }));
+    this.check = check === undefined ? undefined : this.create({ id: checkId, role: 'check', commandLine: check });
+    this.appIds = this.apps.map(({ id }) => id);
+    this.dialerIds = dialingProgramIds(options.settings);
+  }
+
+  start(clock: RunClock, onDone: () => void): void {
+    this.clock = clock;
+    this.onDone = onDone;
+    for (const id of this.appIds) this.startApp(id);
+    this.command?.start();
+  }
+
+  startApp(id: string): void {
+    this.heldAppIds.delete(id);
+    const app = this.findApp(id);
+    if (app?.isRunning !== false || this.stopController.signal.aborted || this.giveUpController.signal.aborted) return;
+    this.lastAppStartNs = this.clock.nowNs();
+    app.start();
+  }
+
+  async stopApp(id: string, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+    this.heldAppIds.add(id);
+    const ending = { outcome: 'stopped', description: `stopped with ${signal} by a fault` } as const;
+    await this.findApp(id)?.stop(ending, signal === 'SIGKILL' ? 0 : undefined);
+  }
+
+  signalApp(id: string, signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.findApp(id)?.signal(signal);
+  }
+
+  async finish(interrupt: AbortSignal, onPhase: (description: string) => void): Promise<void> {
+    const { command, check } = this;
+    const signal = AbortSignal.any([interrupt, this.giveUpController.signal]);
+    if (command?.isRunning === true) {
+      onPhase('waiting for the command to exit');
+      await this.limitTime(command, 'after the cluster had recovered', signal);
+    }
+    if (check === undefined || (command?.failureCount ?? 0) > 0 || signal.aborted) return;
+    onPhase('running the check');
+    await pause(appStartupMs - (this.clock.nowNs() - this.lastAppStartNs) / 1e6, signal);
+    if (signal.aborted) return;
+    check.start();
+    await this.limitTime(check, 'after its start', signal);
+  }
+
+  stopAll(): Promise<void> {
+    return (this.stopped ??= this.stopPrograms());
+  }
+
+  records(): ProgramRecord[] {
+    return this.all.map(({ record }) => record);
+  }
+
+  private get all(): Program[] {
+    return [this.command, ...this.apps, this.check].flatMap((program) => program ?? []);
+  }
+
+  private findApp(id: string): Program | undefined {
+    return this.apps.find((app) => app.id === id);
+  }
+
+  private async stopPrograms(): Promise<void> {
+    this.stopController.abort();
+    const ending = { outcome: 'stopped', description: 'stopped at the end of the run' } as const;
+    await Promise.all(this.all.map((program) => program.stop(ending)));
+    await this.supervisor[Symbol.asyncDispose]();
+    await Promise.all(this.all.map((program) => program.closeOutput()));
+  }
+
+  /** Waits for the program to exit, and ends it as failed when its time is up. */
+  private async limitTime(program: Program, since: string, signal: AbortSignal): Promise<void> {
+    const { timeoutMs } = this.options.settings;
+    const exited = new AbortController();
+    void program.ended.then(() => exited.abort());
+    const over = AbortSignal.any([signal, exited.signal]);
+    await pause(timeoutMs, over);
+    if (over.aborted) return;
+    const hint = program === this.command ? ', or run a service with --app' : '';
+    const description = `hung: it was still running ${formatDuration(timeoutMs)} ${since}, and was stopped (raise --command-timeout${hint})`;
+    await program.stop({ outcome: 'failed', description });
+  }
+
+  private create(identity: Pick<ProgramOptions, 'id' | 'role' | 'commandLine' | 'words'>): Program {
+    const { id, role } = identity;
+    const { logDirectory, environmentFor, onOutput, onFailure, onLogError } = this.options;
+    const nowNs = (): number => this.clock.nowNs();
+    const logPath = join(logDirectory, `${id}.log`);
+    const program: Program = new Program({
+      ...identity,
+      environment: environmentFor(role === 'check' ? anyProgram : id),
+      supervisor: this.supervisor,
+      output: new ProgramOutput({ logPath, nowNs, onLine: (line) => onOutput(id, line), onLogError }),
+      nowNs,
+      onEnd: ({ outcome, description }, isMissing) => {
+        if (outcome === 'failed') onFailure(id, description);
+        if (role === 'command') this.onDone();
+        else if (role === 'app' && outcome === 'failed') this.onAppFailure(program, isMissing);
+      },
+    });
+    return program;
+  }
+
+  private onAppFailure({ id, failureCount }: Program, isMissing: boolean): void {
+    if (isMissing || failureCount >= appFailuresMax) {
+      this.giveUpController.abort();
+      this.onDone();
+      return;
+    }
+    void pause(restartDelayMs, this.stopController.signal).then(() => {
+      if (!this.heldAppIds.has(id)) this.startApp(id);
+    });
+  }
+}

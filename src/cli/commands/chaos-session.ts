@@ -1,0 +1,222 @@
+// One chaos run as a function, from starting the proxies to the report. It prints its progress on stderr,
+// leaves a directory with the history, faults, logs and report, and never leaves a process running.
+
+import { join } from 'node:path';
+import { escapeControls } from '../../base/escapes.js';
+import { formatCount } from '../../chaos/format.js';
+import { anyDialer, anyProgram, Links } from '../../chaos/links.js';
+import type { ObservedNode } from '../../chaos/observer.js';
+import { makePlan } from '../../chaos/plan.js';
+import { dialingProgramIds, type ProgramSettings } from '../../chaos/programs.js';
+import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
+import { Mirroring } from '../../chaos/runner/mirroring.js';
+import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
+import { UserPrograms } from '../../chaos/runner/programs.js';
+import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
+import { connect } from '../../client/index.js';
+import { freePorts } from '../../local/local-cluster.js';
+import { localCertificates } from '../certificates/local.js';
+import { renewCertificates } from '../certificates/renewal.js';
+import { nextStep, runRotationStep } from '../certificates/rotation.js';
+import { connectionVariables } from '../terminal/options.js';
+import { colorize, printMessage } from '../terminal/output.js';
+import { progressBar, Progress } from '../terminal/progress.js';
+import { ChaosOutput, type ChaosVerdictFile } from './chaos-output.js';
+import { formatRepeatCommand, type ChaosSettings } from './chaos-settings.js';
+
+export interface ChaosResult {
+  readonly evidence: ChaosEvidence;
+  readonly verdict: Verdict;
+  /** The content of verdict.json. */
+  readonly file: ChaosVerdictFile;
+  /** The verdict as lines of text. */
+  readonly summary: readonly string[];
+}
+
+const loadProcessCount = 3;
+
+const certificateTools: CertificateTools = {
+  create: localCertificates,
+  renewAll: (directory) => renewCertificates(directory, { names: [], isAll: true }, Date.now()),
+  rotateCa: (directory) => runRotationStep(directory, nextStep(directory, Date.now()), Date.now()),
+};
+
+/** Aborting `signal` ends the run early. What has happened until then is still checked and reported. */
+export async function runChaosSession(settings: ChaosSettings, signal?: AbortSignal): Promise<ChaosResult> {
+  const { endpoints, seed, seconds, faults } = settings;
+  const nodes = endpoints === undefined ? await localNodes(settings.nodes) : await fetchMembers(endpoints, signal);
+  const plan = makePlan({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
+  const output = new ChaosOutput(settings.out, plan, () => session.onIncomplete());
+  const session = new ChaosSession(settings, output, nodes);
+  const evidence = await session.run(signal);
+  printMessage('checking the history');
+  const verdict = evaluateRun(evidence);
+  const file = await output.finish(evidence, verdict);
+  return { evidence, verdict, file, summary: output.summary(evidence, verdict) };
+}
+
+async function localNodes(count: number): Promise<ObservedNode[]> {
+  const ports = await freePorts(count);
+  return ports.map((port, index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${port}` }));
+}
+
+async function fetchMembers(endpoints: readonly string[], signal: AbortSignal | undefined): Promise<ObservedNode[]> {
+  printMessage('using a running cluster: no faults are injected into its processes or the links between its nodes');
+  const client = await connect({ endpoints, signal });
+  try {
+    const { nodes } = await client.status();
+    return nodes.map(({ id, address }) => ({ id, address }));
+  } finally {
+    await client.close();
+  }
+}
+
+class ChaosSession {
+  private readonly settings: ChaosSettings;
+  private readonly output: ChaosOutput;
+  private readonly nodes: readonly ObservedNode[];
+  private chaosRun: ChaosRun | undefined;
+  private progress: Progress | undefined;
+  private startedAtMs = 0;
+  private isInterrupted = false;
+  /** The run has ended, so later write errors are reported only in the summary. */
+  private hasEnded = false;
+
+  constructor(settings: ChaosSettings, output: ChaosOutput, nodes: readonly ObservedNode[]) {
+    this.settings = settings;
+    this.output = output;
+    this.nodes = nodes;
+  }
+
+  async run(signal: AbortSignal | undefined): Promise<ChaosEvidence> {
+    const { output } = this;
+    const run = new ChaosRun(await this.prepare());
+    this.chaosRun = run;
+    const { seed, faults } = output.plan;
+    printMessage(`seed ${seed}, ${formatCount(faults.length, 'fault')} planned, output in ${output.path}`);
+    if (output.incomplete !== undefined) run.interrupt();
+    const interrupt = (): void => {
+      this.isInterrupted = true;
+      this.report('stopping; the history so far will be checked and reported (press Ctrl-C again to exit immediately)');
+      run.interrupt();
+    };
+    signal?.addEventListener('abort', interrupt);
+    if (signal?.aborted === true) interrupt();
+    try {
+      return await run.run();
+    } finally {
+      this.hasEnded = true;
+      this.progress?.end();
+      signal?.removeEventListener('abort', interrupt);
+    }
+  }
+
+  /** Stops the run when its history cannot be written. The history so far is still checked. */
+  onIncomplete(): void {
+    if (this.hasEnded) return;
+    this.report(colorize('red', `stopping, since output cannot be written: ${this.output.incomplete}`));
+    this.chaosRun?.interrupt();
+  }
+
+  private async prepare(): Promise<ChaosOptions> {
+    const { settings, output, nodes } = this;
+    const { programs, clients, keys } = settings;
+    const { plan } = output;
+    const isOwn = settings.endpoints === undefined;
+    const loadIds = Array.from({ length: Math.min(loadProcessCount, clients) }, (_, index) => `c${index + 1}`);
+    const programIds = programs === undefined ? [] : dialingProgramIds(programs);
+    const dialers = [
+      ...(isOwn ? [...nodes.map(({ id }) => id), anyDialer] : []),
+      ...loadIds,
+      ...(programs === undefined ? [] : [...programIds, anyProgram]),
+    ];
+    const links = new Links(nodes, dialers, plan.seed, programIds);
+    await links.listen();
+    const processes = isOwn ? this.createProcesses(links) : undefined;
+    const tls = processes?.tls;
+    const keyPrefix = `chaos/${Date.now().toString(36)}/`;
+    const endpoints = nodes.map(({ address }) => address);
+    const directory = join(output.path, 'data', 'mirror');
+    return {
+      plan,
+      loadIds,
+      nodes,
+      links,
+      tls,
+      clients,
+      keys,
+      keyPrefix,
+      control: processes,
+      mirror: settings.mirror === true ? new Mirroring({ directory, endpoints, tls, prefix: keyPrefix }) : undefined,
+      programs: programs && this.createPrograms(programs, links, tls),
+      repeatCommand: formatRepeatCommand(settings),
+      launchLoad: (onReport) => processes?.launchLoad(onReport) ?? launchLoad(onReport),
+      onOperations: (operations) => output.addOperations(operations),
+      onOrders: (orders) => output.addOrders(orders),
+      onFault: (record) => output.addFault(record),
+      onPhase: (description, isLoad) => this.onPhase(description, isLoad),
+    };
+  }
+
+  private createProcesses(links: Links): ChaosProcesses {
+    const { settings, output, nodes } = this;
+    return new ChaosProcesses({
+      directory: join(output.path, 'data'),
+      logDirectory: join(output.path, 'logs'),
+      ports: nodes.map(({ address }) => Number(address.slice(address.lastIndexOf(':') + 1))),
+      links,
+      advertisesProxies: settings.programs !== undefined,
+      certificates: settings.tls === true ? certificateTools : undefined,
+      onLogError: (error) => output.recordWriteError(error),
+      onCorruptionDetected: (nodeId) => this.chaosRun?.corruptionDetected(nodeId),
+      onLeaderChanged: (nodeId, leaderId, term) => this.chaosRun?.leaderChanged(nodeId, leaderId, term),
+      onUnexpectedExit: (exit) => {
+        // Ctrl-C also kills a child that has not yet moved to its own process group.
+        if (this.isInterrupted && exit.exitDescription === 'SIGINT') return;
+        this.reportFailure(`${exit.nodeId} exited unexpectedly with ${exit.exitDescription}: ${exit.lastLine}`);
+        this.chaosRun?.nodeEnded(exit);
+      },
+    });
+  }
+
+  private createPrograms(programs: ProgramSettings, links: Links, tls: ChaosProcesses['tls']): UserPrograms {
+    const { settings, output, nodes } = this;
+    return new UserPrograms({
+      settings: programs,
+      logDirectory: join(output.path, 'logs'),
+      environmentFor: (dialerId) => ({
+        // Python buffers what it writes to a pipe, which would put its output at the wrong time in the report.
+        PYTHONUNBUFFERED: '1',
+        ...process.env,
+        ...connectionVariables({ ...tls, endpoints: nodes.map(({ id }) => links.addressSeenBy(dialerId, id)) }),
+        // A token in this process's environment belongs to another cluster.
+        KVORUM_TOKEN: undefined,
+        KVORUM_CHAOS_SECONDS: String(settings.seconds),
+        KVORUM_CHAOS_SEED: String(settings.seed),
+      }),
+      onOutput: (id, line) => this.report(`${id} | ${escapeControls(line)}`),
+      onFailure: (id, description) => this.reportFailure(`${id} ${description}`),
+      onLogError: (error) => output.recordWriteError(error),
+    });
+  }
+
+  private onPhase(description: string, isLoad = false): void {
+    this.progress?.end();
+    this.startedAtMs = performance.now();
+    const { durationMs } = this.output.plan;
+    this.progress = new Progress(description, () => {
+      const elapsedMs = performance.now() - this.startedAtMs;
+      if (!isLoad) return `(${(elapsedMs / 1_000).toFixed(0)} s)`;
+      return `${progressBar(elapsedMs, durationMs)} ${this.chaosRun?.progress ?? ''}`;
+    });
+  }
+
+  private reportFailure(line: string): void {
+    this.report(colorize('red', escapeControls(line)));
+  }
+
+  private report(line: string): void {
+    if (this.progress === undefined) printMessage(line);
+    else this.progress.interrupt(line);
+  }
+}

@@ -1,0 +1,48 @@
+// The settings of one chaos run, and the command line that repeats it.
+
+import { formatCommand } from '../../chaos/format.js';
+import { appFaults, clientSideFaults, defaultFaults, tlsFaults, type FaultName } from '../../chaos/plan.js';
+import type { ProgramSettings } from '../../chaos/programs.js';
+
+/** Each field has the meaning of the option of `kvorum chaos` with its name. */
+export interface ChaosSettings {
+  readonly seed: number;
+  readonly seconds: number;
+  readonly faults: readonly FaultName[];
+  /** Ignored with `endpoints`. */
+  readonly nodes: number;
+  readonly clients: number;
+  readonly keys: number;
+  /** A running cluster. It excludes `tls`, `mirror` and `programs`. */
+  readonly endpoints?: readonly string[] | undefined;
+  readonly tls?: boolean | undefined;
+  readonly mirror?: boolean | undefined;
+  readonly out?: string | undefined;
+  readonly programs?: ProgramSettings | undefined;
+}
+
+export const defaultCommandTimeoutMs = 30_000;
+
+/** The default faults on a cluster that the run starts. */
+export function defaultFaultsFor(hasTls: boolean, hasApps: boolean): readonly FaultName[] {
+  return [...defaultFaults, ...(hasTls ? tlsFaults : []), ...(hasApps ? appFaults : [])];
+}
+
+/** The command line that plans the same faults and runs the same programs. */
+export function formatRepeatCommand(settings: ChaosSettings): string {
+  const { seed, seconds, faults, nodes, clients, keys, endpoints, tls = false, mirror, programs } = settings;
+  const { command = [], apps = [], check, timeoutMs = defaultCommandTimeoutMs } = programs ?? {};
+  const defaults = endpoints === undefined ? defaultFaultsFor(tls, apps.length > 0) : clientSideFaults;
+  return formatCommand([
+    ...['kvorum', 'chaos', '--seed', String(seed)],
+    ...(endpoints === undefined ? ['--nodes', String(nodes)] : ['--endpoints', endpoints.join()]),
+    ...['--seconds', String(seconds), '--clients', String(clients), '--keys', String(keys)],
+    ...(faults.join() === defaults.join() ? [] : ['--faults', faults.join() || 'none']),
+    ...(tls ? ['--tls'] : []),
+    ...(mirror === true ? ['--mirror'] : []),
+    ...apps.flatMap((app) => ['--app', app]),
+    ...(check === undefined ? [] : ['--check', check]),
+    ...(timeoutMs === defaultCommandTimeoutMs ? [] : ['--command-timeout', `${timeoutMs}ms`]),
+    ...(command.length === 0 ? [] : ['--', ...command]),
+  ]);
+}

@@ -1,0 +1,46 @@
+// Mutants of the rules for the user's programs in a chaos run.
+
+import type { Mutant } from './mutant.js';
+
+const file = 'test/chaos/programs.test.ts';
+
+export const chaosProgramMutants: readonly Mutant[] = [
+  {
+    id: 'CS1',
+    name: 'nodes advertise addresses that bypass the faults',
+    test: { file, name: 'a node advertises only proxies, also for a replacement member' },
+    edits: [
+      { file: 'server/cluster/cluster-view.ts', find: 'this.proxyForClients(nodeId) ?? address', replace: 'address' },
+    ],
+  },
+  {
+    id: 'CS2',
+    name: 'the advertised proxies have no faults',
+    test: { file: 'test/chaos/proxy.e2e.test.ts', name: 'an advertised proxy has the faults of every program' },
+    edits: [{ file: 'chaos/links.ts', find: 'from === anyProgram ? this.programIds : [from]', replace: '[from]' }],
+  },
+  {
+    id: 'CS3',
+    name: 'a failed program hides a violation by kvorum',
+    test: { file, name: 'a violation by kvorum takes precedence over a failed program' },
+    edits: [
+      {
+        file: 'chaos/verdict.ts',
+        find: "checks.length === 0 || result === 'violated'",
+        replace: 'checks.length === 0',
+      },
+    ],
+  },
+  {
+    id: 'CS4',
+    name: 'the daemons of a service outlive it',
+    test: { file: 'test/chaos/user-programs.e2e.test.ts', name: 'the end of the run leaves none, even if paused' },
+    edits: [
+      {
+        file: 'local/children/supervisor.ts',
+        find: 'this.#includesDaemons = isIsolated;',
+        replace: 'this.#includesDaemons = false;',
+      },
+    ],
+  },
+];
