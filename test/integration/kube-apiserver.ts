@@ -92,7 +92,8 @@ export class KubeApiserver {
   /** Like `request`, but returns the response as a stream, which a watch needs. */
   open(method: string, path: string, body?: object): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const headers = { authorization: `Bearer ${this.token}`, 'content-type': 'application/json' };
+      const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
+      const headers = { authorization: `Bearer ${this.token}`, 'content-type': type };
       const options = { method, headers, agent: this.agent, ca: readFileSync(this.certificate) };
       request(this.url + path, options, resolve)
         .on('error', reject)

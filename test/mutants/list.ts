@@ -12,6 +12,7 @@ import { conflictQueueMutants } from './conflict-queues.js';
 import { compactionMutants } from './compaction.js';
 import { deploymentMutants } from './deployment.js';
 import { dataProtectionMutants } from './data-protection.js';
+import { operationsGuardMutants } from './operations-guards.js';
 import { quotaBackupMutants } from './quota-backups.js';
 import { reserveReplayMutants } from './reserve-replay.js';
 import { diskMutants } from './disks.js';
@@ -91,6 +92,7 @@ export const mutants: readonly Mutant[] = [
   ...scrubMutants,
   ...dataProtectionMutants,
   ...quotaBackupMutants,
+  ...operationsGuardMutants,
   ...reserveReplayMutants,
   ...recoveryMutants,
   ...etcdApiMutants,

@@ -1,5 +1,7 @@
 # The number of members: 3, 5 or 7. To change it later, see docs/operations/kubernetes.md.
 replicas: 3
+# Upgrade although the cluster tolerates no failure, cannot be reached, or has members beyond `replicas`.
+skipUpgradeCheck: false
 
 image:
   # The image that you built from deploy/Dockerfile and pushed.
@@ -33,6 +35,12 @@ tls:
     name: ''
     kind: Issuer
     group: cert-manager.io
+  # The trusted CAs, instead of ca.crt in each secret: a ConfigMap or a Secret, such as one from trust-manager.
+  # While it holds both the old and the new CA, the issuer can change its key without splitting the cluster.
+  caBundle:
+    configMap: ''
+    secret: ''
+    key: ca.crt
   # The user in the client certificate that cert-manager issues.
   user: admin
   # "none" admits clients without a certificate.
@@ -47,6 +55,30 @@ persistence:
   size: 20Gi
   # Default: the cluster's default storage class.
   storageClass: ''
+
+# Creates the cluster from a backup, once. See docs/operations/kubernetes.md.
+restore:
+  # The entry of extraVolumes or extraVolumeClaimTemplates that holds the backup. Every pod mounts it.
+  volume: ''
+  # The path of the backup in that volume.
+  file: ''
+  # For an encrypted backup: a secret whose key `identity` holds the age private key.
+  identitySecret: ''
+  # Accept a salvaged backup, which is incomplete.
+  acceptDataLoss: false
+  # Change this to restore the same file into a release of the same name again.
+  id: ''
+
+# A PodMonitor for the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # The labels by which your Prometheus selects monitors.
+  labels: {}
+  interval: 15s
+  # The secret with the scraper's user certificate. Default: <name>-client-tls.
+  tlsSecret: ''
+  # With access control but no certificate: a secret whose key `token` holds an access token.
+  tokenSecret: ''
 
 resources:
   requests:
@@ -75,6 +107,7 @@ topologySpreadConstraints: []
 priorityClassName: ''
 podAnnotations: {}
 podLabels: {}
+# Where the platform assigns uids, as OpenShift does, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

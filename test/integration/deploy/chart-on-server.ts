@@ -25,6 +25,7 @@ const withOptions = {
   extraEnv: [{ name: 'TZ', value: 'UTC' }],
   extraVolumes: [{ name: 'scratch', emptyDir: {} }],
   extraVolumeMounts: [{ name: 'scratch', mountPath: '/scratch' }],
+  restore: { volume: 'scratch', file: 'a.backup.age', identitySecret: 'age' },
 };
 
 export function describeChartOnServer(server: () => KubeApiserver): void {
@@ -65,7 +66,7 @@ export function describeChartOnServer(server: () => KubeApiserver): void {
         const shim = 'kubectl() { if [ "$1" = exec ]; then echo TOKEN; else command kubectl -n chart "$@"; fi; }';
         const variables = { PATH: dirname(kubectl) + delimiter + process.env['PATH'] };
         await run('sh', ['-ec', `${shim}\n${step}`], '', variables);
-        await run(helm, ['upgrade', ...release, '--set', 'replicas=5']);
+        await run(helm, ['upgrade', ...release, '--set', 'replicas=5,skipUpgradeCheck=true']);
         expect((await server().request('GET', '/api/v1/namespaces/chart/secrets/kvorum-join')).body).toMatchObject({
           data: { 'kvorum-2': Buffer.from('TOKEN').toString('base64') },
         });

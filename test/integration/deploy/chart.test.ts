@@ -67,7 +67,48 @@ describeWithProgram('helm', 'the chart', (helm) => {
     ]);
   });
 
+  test('serves the names of its services without TLS, beside those of the user', async () => {
+    const settings = { http: { hosts: ['kv.example'] } };
+    const manifests = await render(helm, { insecure: true, tls: { enabled: false }, settings });
+    const file = manifests.find(({ kind }) => kind === 'ConfigMap')?.data?.['cluster.json'] ?? '';
+    const names = ['kvorum', 'kvorum.default', 'kvorum.default.svc', 'kvorum.default.svc.cluster.local.'];
+    expect(parseClusterConfig(JSON.parse(file), 'chart').http?.hosts).toEqual(
+      expect.arrayContaining(['kv.example', ...names, 'kvorum-peers', 'kvorum-1.kvorum-peers']),
+    );
+  });
+
+  test('checks an upgrade in a pod that no service selects, unless that is overridden', async () => {
+    const args = expect.arrayContaining(['check-rollout', '--nodes=kvorum-0,kvorum-1,kvorum-2']) as unknown;
+    const labels = { 'app.kubernetes.io/name': 'kvorum-check' };
+    expect((await render(helm)).find(({ kind }) => kind === 'Job')).toMatchObject({
+      metadata: { annotations: { 'helm.sh/hook': 'pre-upgrade' } },
+      spec: { template: { metadata: { labels }, spec: { containers: [{ args }] } } },
+    });
+    expect(specsOf(await render(helm, { skipUpgradeCheck: true }), 'Job')).toEqual([]);
+  });
+
+  test('with a CA bundle, pods and the PodMonitor trust nothing else; uids can be left to the platform', async () => {
+    const manifests = await render(helm, {
+      fullnameOverride: 'shop',
+      tls: { caBundle: { secret: 'roots', key: 'pem' } },
+      podMonitor: { enabled: true, labels: { release: 'prometheus' } },
+      podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
+    });
+    const text = JSON.stringify(manifests);
+    expect(new Set(text.match(/[\w{}/-]+\/ca\.crt/g))).toEqual(new Set(['/etc/kvorum/trust/ca.crt']));
+    expect(text).not.toMatch(/"(runAsUser|runAsGroup|fsGroup)"/);
+    const tlsConfig = { serverName: 'shop.default.svc', ca: { secret: { name: 'roots', key: 'pem' } } };
+    const relabelings = [{ targetLabel: 'job', replacement: 'shop-kvorum' }, { targetLabel: 'instance' }];
+    expect(manifests.find(({ kind }) => kind === 'PodMonitor')).toMatchObject({
+      metadata: { labels: { release: 'prometheus' } },
+      spec: { podMetricsEndpoints: [{ port: 'api', scheme: 'https', tlsConfig, relabelings }] },
+    });
+  });
+
   test.each([
+    [{ restore: { file: 'a.backup' } }, 'restore.volume must name'],
+    [{ restore: { volume: 'backups' } }, 'need restore.file'],
+    [{ tls: { caBundle: { configMap: 'a', secret: 'b' } } }, 'set one of them'],
     [{ replicas: 1 }, 'replicas must be 3, 5 or 7, not 1'],
     [{ replicas: 4 }, 'replicas must be 3, 5 or 7, not 4'],
     [{ replicas: 'three' }, 'replicas'],

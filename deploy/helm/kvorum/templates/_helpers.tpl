@@ -21,6 +21,19 @@
 {{- end -}}
 {{- end -}}
 
+{{/* The names by which cluster DNS resolves the services and the given pods, separated by spaces. */}}
+{{- define "kvorum.hosts" -}}
+{{- $name := include "kvorum.name" .root -}}
+{{- $bases := list $name (printf "%s-peers" $name) -}}
+{{- range .pods }}{{ $bases = append $bases (printf "%s.%s-peers" . $name) }}{{ end -}}
+{{- $hosts := list -}}
+{{- range $bases -}}
+{{- $inNamespace := printf "%s.%s" . $.root.Release.Namespace -}}
+{{- $hosts = concat $hosts (list . $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.svc.%s" $inNamespace $.root.Values.clusterDomain)) -}}
+{{- end -}}
+{{- join " " $hosts -}}
+{{- end -}}
+
 {{- define "kvorum.selector" -}}
 app.kubernetes.io/name: kvorum
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -45,7 +58,17 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $tls := dict "folder" "/etc/kvorum/tls" "ca" "{id}/ca.crt" "cert" "{id}/tls.crt" "key" "{id}/tls.key" -}}
 {{- $_ = set $tls "denied" "/etc/kvorum/config/denied" -}}
 {{- $_ = set $tls "clients" .Values.tls.clients -}}
+{{- with include "kvorum.caBundleFile" . }}{{ $_ = set $tls "ca" . }}{{ end -}}
 {{- $_ = set $file "tls" $tls -}}
+{{- else -}}
+{{- /* Without TLS, the HTTP API serves only the names that it knows. */ -}}
+{{- $http := $file.http | default dict -}}
+{{- $hosts := $http.hosts | default list -}}
+{{- range include "kvorum.hosts" (dict "root" . "pods" (include "kvorum.pods" . | splitList " ")) | splitList " " -}}
+{{- $hosts = append $hosts . -}}
+{{- if hasSuffix (printf ".svc.%s" $.Values.clusterDomain) . }}{{ $hosts = append $hosts (printf "%s." .) }}{{ end -}}
+{{- end -}}
+{{- $_ = set $file "http" (set $http "hosts" (uniq $hosts)) -}}
 {{- end -}}
 {{- toPrettyJson $file -}}
 {{- end -}}

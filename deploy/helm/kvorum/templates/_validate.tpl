@@ -20,6 +20,14 @@
 {{- if and (not .Values.tls.enabled) (or .Values.tls.issuerRef.name .Values.tls.denied) -}}
 {{- fail "tls.issuerRef and tls.denied have no effect with tls.enabled=false: enable TLS, or remove them" -}}
 {{- end -}}
+{{- $bundle := .Values.tls.caBundle | default dict -}}
+{{- if and $bundle.configMap $bundle.secret -}}
+{{- fail "tls.caBundle has both a configMap and a secret: set one of them" -}}
+{{- end -}}
+{{- if and (not .Values.tls.enabled) (include "kvorum.caBundleFile" .) -}}
+{{- fail "tls.caBundle has no effect with tls.enabled=false: enable TLS, or remove it" -}}
+{{- end -}}
+{{- include "kvorum.validateRestore" . -}}
 {{- $cluster := include "kvorum.clusterName" . -}}
 {{- $entry := printf "^(kvorum://%s/(node|user)/[A-Za-z0-9][A-Za-z0-9._-]{0,63}|([0-9a-fA-F]{2}:?){32})$" (regexQuoteMeta $cluster) -}}
 {{- range .Values.tls.denied -}}
@@ -49,5 +57,28 @@
 {{- if hasKey (include "kvorum.labels" $ | fromYaml) $label -}}
 {{- fail (printf "podLabels must not set %s, which the chart sets: use another label" $label) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "kvorum.validateRestore" -}}
+{{- $restore := .Values.restore | default dict -}}
+{{- if $restore.file -}}
+{{- $volumes := list -}}
+{{- range .Values.extraVolumes }}{{ $volumes = append $volumes .name }}{{ end -}}
+{{- range .Values.extraVolumeClaimTemplates }}{{ $volumes = append $volumes .metadata.name }}{{ end -}}
+{{- if not (has $restore.volume $volumes) -}}
+{{- fail (printf "restore.volume must name the entry of extraVolumes or extraVolumeClaimTemplates that holds %s" $restore.file) -}}
+{{- end -}}
+{{- /* Pods that have data skip the restore, which would look like success. */ -}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (include "kvorum.name" .) -}}
+{{- if ne (dig "metadata" "annotations" "kvorum/restore" "" $installed) (include "kvorum.restoreRecord" .) -}}
+{{- range splitList " " (include "kvorum.pods" .) -}}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s" .) -}}
+{{- fail (printf "a restore needs empty volumes, but the claim data-%s exists: to keep its data, unset restore.file; to restore, install under another name, or uninstall the release and delete its data claims" .) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- else if or $restore.volume $restore.identitySecret -}}
+{{- fail "restore.volume and restore.identitySecret need restore.file, or the cluster would start empty: set it, or remove them" -}}
 {{- end -}}
 {{- end -}}

@@ -13,11 +13,7 @@ spec:
   commonName: {{ $pod }}
   uris:
     - kvorum://{{ $cluster }}/node/{{ $pod }}
-  dnsNames:
-    - {{ $pod }}.{{ include "kvorum.domain" $ }}
-    - {{ $name | quote }}
-    - {{ $name }}.{{ $.Release.Namespace }}.svc
-    - {{ $name }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}
+  dnsNames: {{- include "kvorum.hosts" (dict "root" $ "pods" (list $pod)) | splitList " " | toYaml | nindent 4 }}
   usages: [digital signature, server auth, client auth]
   privateKey: { algorithm: ECDSA, size: 256 }
   issuerRef: {{- toYaml $.Values.tls.issuerRef | nindent 4 }}

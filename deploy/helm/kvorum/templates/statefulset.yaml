@@ -14,6 +14,9 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
+    # Without this field, a pod that is deleted during a rollout returns with the old template.
+    rollingUpdate:
+      partition: 0
   # Gives clients time to reconnect to a restarted pod before the next one stops.
   minReadySeconds: 5
   selector:
@@ -28,17 +31,10 @@ spec:
         checksum/cluster-file: {{ include "kvorum.clusterFile" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      automountServiceAccountToken: false
-      # A service named kvorum would otherwise add KVORUM_* variables.
-      enableServiceLinks: false
+      {{- include "kvorum.podSettings" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      {{- with .Values.podSecurityContext }}
-      securityContext: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
-      {{- with get $.Values $field }}
-      {{ $field }}: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- toYaml . | nindent 8 }}
       {{- end }}
       affinity:
         {{- if .Values.affinity }}
@@ -58,11 +54,12 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "kvorum.selector" . | nindent 20 }}
         {{- end }}
+      {{- if include "kvorum.restoreRecord" . }}
+      initContainers: {{- include "kvorum.restoreContainer" . | nindent 8 }}
+      {{- end }}
       containers:
         - name: kvorum
-          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [kvorum]
+          {{- include "kvorum.containerSettings" . | nindent 10 }}
           args:
             - start
             - --cluster=/etc/kvorum/config/cluster.json
@@ -77,23 +74,12 @@ spec:
             {{- end }}
             {{- with .Values.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
           env:
-            - name: KVORUM_NODE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            # A subdirectory, because the root of a volume belongs to root and may hold lost+found.
-            - name: KVORUM_DATA_DIR
-              value: /var/lib/kvorum/data
+            {{- include "kvorum.nodeEnv" . | nindent 12 }}
             # The variables below serve commands under kubectl exec. A join also uses the certificate.
             - name: KVORUM_ENDPOINTS
               value: $(KVORUM_NODE).{{ include "kvorum.domain" . }}:{{ int .Values.ports.api }}
             {{- if .Values.tls.enabled }}
-            - name: KVORUM_CA
-              value: /etc/kvorum/client/ca.crt
-            - name: KVORUM_CERT
-              value: /etc/kvorum/client/tls.crt
-            - name: KVORUM_CERT_KEY
-              value: /etc/kvorum/client/tls.key
+            {{- include "kvorum.clientEnv" . | nindent 12 }}
             {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
@@ -117,15 +103,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          terminationMessagePolicy: FallbackToLogsOnError
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop: [ALL]
           # No mount uses subPath, which would hide renewed certificates and new tokens from the pod.
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvorum }
@@ -133,7 +113,7 @@ spec:
             - { name: join, mountPath: /etc/kvorum/join, readOnly: true }
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
-            - { name: client, mountPath: /etc/kvorum/client, readOnly: true }
+            {{- include "kvorum.clientMounts" . | nindent 12 }}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
@@ -154,13 +134,18 @@ spec:
               - secret:
                   name: {{ $pod }}-tls
                   items:
-                    {{- range $key := list "ca.crt" "tls.crt" "tls.key" }}
+                    {{- range $key := list (empty (include "kvorum.caBundleFile" $) | ternary "ca.crt" "") "tls.crt" "tls.key" | compact }}
                     - { key: {{ $key }}, path: {{ $pod }}/{{ $key }} }
                     {{- end }}
               {{- end }}
-        - name: client
+        {{- include "kvorum.clientVolumes" . | nindent 8 }}
+        {{- end }}
+        {{- if and (include "kvorum.restoreRecord" .) .Values.restore.identitySecret }}
+        # Optional, so that the private key can be deleted after the restore.
+        - name: restore-identity
           secret:
-            secretName: {{ $name }}-client-tls
+            secretName: {{ .Values.restore.identitySecret | quote }}
+            optional: true
             defaultMode: 288
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
