@@ -222,6 +222,9 @@ export interface Backend {
   /** Cheap enough for every request. `undefined` while the node is not a running member. */
   cluster(): ClusterInfo | undefined;
 
+  /** The approximate wall-clock time of a revision that this node has applied; `undefined` if it is not known. */
+  writtenAtMs(revision: Revision): number | undefined;
+
   /** This node's own status. `health` is `undefined` while the node is not a running member. */
   status(): { readonly status: NodeStatus; readonly health: NodeHealth | undefined };
 

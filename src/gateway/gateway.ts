@@ -176,6 +176,10 @@ export class Gateway implements Backend {
     };
   }
 
+  writtenAtMs(revision: Revision): number | undefined {
+    return this.context.node.stateMachine?.writtenAtMs(revision);
+  }
+
   status(): ReturnType<Backend['status']> {
     const { node } = this.context;
     return { status: node.status(), health: node.health };

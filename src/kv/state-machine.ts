@@ -181,6 +181,11 @@ export class StateMachine {
     return revision === undefined || revision < this.appliedState.compactedRevision ? undefined : revision;
   }
 
+  /** The approximate wall-clock time of a revision; `undefined` if compaction has dropped it. */
+  writtenAtMs(revision: Revision): number | undefined {
+    return this.tables.revisionTimes.writtenAtMs(revision);
+  }
+
   /** The latest revision timestamp at or before both `clusterTimeMs` and `revision`. */
   revisionTimeThrough(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
     return this.tables.revisionTimes.latestAtOrBefore(clusterTimeMs, revision);

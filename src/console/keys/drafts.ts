@@ -3,12 +3,12 @@
 import { signal } from '@preact/signals';
 import type { Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
-import { editableText, encode, parseHex, showKey, toHex, type Bytes } from '../text/bytes.js';
+import { parseHex, showKey, toHex, type Bytes } from '../text/bytes.js';
+import { fromEditable, plainLayout, toEditable, type Editable } from '../text/editable.js';
 
-export interface Draft {
+export interface Draft extends Editable {
   /** The key, as it is typed. */
   readonly name: string;
-  readonly text: string;
   readonly format: 'Text' | 'Hex';
   /** The entry that the edit started from; `null` for a new key. */
   readonly base: Entry | null;
@@ -37,17 +37,18 @@ export function dropSavedDraft(id: Bytes, saved: Draft): boolean {
 }
 
 export function startEdit(base: Entry): void {
-  const text = editableText(base.value);
-  const format = text === undefined ? 'Hex' : 'Text';
-  setDraft(base.key, { name: showKey(base.key), text: text ?? toHex(base.value), format, base });
+  const editable = toEditable(base.value);
+  const content = editable ?? { text: toHex(base.value), layout: plainLayout };
+  setDraft(base.key, { name: showKey(base.key), ...content, format: editable ? 'Text' : 'Hex', base });
 }
 
 export function startNewKey(name: Bytes): void {
-  if (!drafts.value.has(newKeyId)) setDraft(newKeyId, { name: showKey(name), text: '', format: 'Text', base: null });
+  if (!drafts.value.has(newKeyId))
+    setDraft(newKeyId, { name: showKey(name), text: '', layout: plainLayout, format: 'Text', base: null });
   setParameters({ new: 1, key: undefined });
 }
 
 /** `undefined` if the text is not valid hex. */
-export function parseDraft({ text, format }: Draft): Bytes | undefined {
-  return format === 'Hex' ? parseHex(text) : encode(text);
+export function parseDraft(draft: Draft): Bytes | undefined {
+  return draft.format === 'Hex' ? parseHex(draft.text) : fromEditable(draft);
 }

@@ -5,10 +5,11 @@ import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { putCall, type Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
-import { editableText, parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
+import { parseKey, showKey, toHex, type Bytes } from '../text/bytes.js';
+import { describeLayout, findJsonError, plainLayout, toEditable } from '../text/editable.js';
 import { formatCount } from '../text/format.js';
 import { propose } from '../ui/action.js';
-import { Notice, Tabs, WriteButton } from '../ui/parts.js';
+import { Badge, Notice, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { dropSavedDraft, newKeyId, setDraft, parseDraft, type Draft } from './drafts.js';
 
@@ -27,6 +28,7 @@ export function Editor({ id, draft, current = draft.base }: EditorProps): VNode 
   const form = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
   const hasConflict = current?.modRevision !== draft.base?.modRevision;
+  const layoutName = describeLayout(draft.layout);
   const review = (): void => setProblem(proposeSave(id, draft, current));
   const onKeyDown = (event: KeyboardEvent): void => {
     if (event.key !== 'Enter' || !(event.ctrlKey || event.metaKey)) return;
@@ -55,9 +57,10 @@ export function Editor({ id, draft, current = draft.base }: EditorProps): VNode 
               label="Format"
               options={['Text', 'Hex'] as const}
               value={draft.format}
-              onChange={(format) => setProblem(convert(id, draft, format))}
+              onChange={(format) => setProblem(switchFormat(id, draft, format))}
             />
             <span class="muted">Your version</span>
+            {layoutName && <Badge>{layoutName}</Badge>}
           </div>
           <textarea
             aria-label="Your version"
@@ -98,12 +101,14 @@ export function LeaseWarning(props: { readonly old: Entry | null; readonly curre
 }
 
 /** Returns the reason if the text cannot be converted. */
-function convert(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
+function switchFormat(id: Bytes, draft: Draft, format: Draft['format']): string | undefined {
   const value = parseDraft(draft);
   if (value === undefined) return notHexMessage;
-  const text = format === 'Hex' ? toHex(value) : editableText(value);
-  if (text === undefined) return 'This value has control characters or is not UTF-8, so it can be edited only as hex.';
-  setDraft(id, { ...draft, text, format });
+  const content = format === 'Hex' ? { text: toHex(value), layout: plainLayout } : toEditable(value);
+  if (content === undefined) {
+    return 'This value has control characters or mixed line ends, or is not UTF-8, so it can be edited only as hex.';
+  }
+  setDraft(id, { ...draft, ...content, format });
   return undefined;
 }
 
@@ -115,6 +120,7 @@ function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | unde
   if (value.length > valueBytesMax)
     return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
   const condition = base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
+  const jsonError = findJsonError((base ?? draft.base)?.value, value);
   propose({
     title: 'Save key',
     details: (
@@ -123,11 +129,15 @@ function proposeSave(id: Bytes, draft: Draft, base: Entry | null): string | unde
           Writes <code>{showKey(key)}</code> if {condition}.
         </p>
         <LeaseWarning old={draft.base} current={base} />
+        {jsonError && (
+          <Notice tone="bad">This is not valid JSON, so programs that read the key may fail: {jsonError}.</Notice>
+        )}
         <DiffView before={base?.value} after={value} />
       </>
     ),
     call: putCall(key, value, base),
-    confirmLabel: 'Save',
+    confirmLabel: jsonError ? 'Save anyway' : 'Save',
+    isDangerous: jsonError !== undefined,
     successMessage: 'The key was saved.',
     conflictMessage: id === newKeyId ? 'this key already exists. Choose another name, or edit that key.' : undefined,
     onDone: () => {

@@ -7,7 +7,7 @@ import { deleteCall, parseEntry, putCall, readEntry, type Entry } from '../data/
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { showKey, type Bytes } from '../text/bytes.js';
-import { formatBytes, formatCount } from '../text/format.js';
+import { formatBytes, formatCount, formatTime } from '../text/format.js';
 import { CurlButton, propose } from '../ui/action.js';
 import { Badge, Empty, PropertyList, Result, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
@@ -97,7 +97,7 @@ function CurrentValue({ name, entry }: { readonly name: Bytes; readonly entry: E
 }
 
 interface History {
-  readonly changes: readonly { readonly revision: number; readonly entry: Entry | null }[];
+  readonly changes: readonly { readonly revision: number; readonly timeMs?: number; readonly entry: Entry | null }[];
   readonly more: boolean;
 }
 
@@ -122,10 +122,11 @@ function Versions({ name, current }: { readonly name: Bytes; readonly current: E
           changes.length === 0 ? (
             <Empty title="No versions">This key was never written, or its history was compacted.</Empty>
           ) : (
-            changes.map(({ revision, entry }, at) => (
+            changes.map(({ revision, timeMs, entry }, at) => (
               <article key={revision} class="version" aria-label={`Revision ${revision}`}>
                 <div class="row">
                   <strong>Revision {formatCount(revision)}</strong>
+                  {timeMs !== undefined && <time class="muted nowrap">{formatTime(timeMs)}</time>}
                   <span class="muted">{entry && `version ${entry.version} · ${formatBytes(entry.value.length)}`}</span>
                   {entry === null && <Badge tone="bad">deleted</Badge>}
                   {revision === current?.modRevision ? (

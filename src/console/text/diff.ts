@@ -1,4 +1,7 @@
-// Compares two texts line by line. The work and the size of the result are bounded for any input.
+// Compares two values line by line. The work and the size of the result are bounded for any input.
+
+import { toHex, type Bytes } from './bytes.js';
+import { describeLayout, toEditable } from './editable.js';
 
 export interface DiffLine {
   /** `gap` stands for lines that are left out, and its text says how many. */
@@ -12,6 +15,19 @@ const cellsMax = 1_000_000;
 const runLinesMax = 200;
 const linesMax = 1_000;
 const lineLengthMax = 400;
+
+/** Compares values as the editor shows them. If either is not text, both are compared as hex. */
+export function diffValues(before: Bytes | undefined, after: Bytes | undefined): DiffLine[] {
+  const [a, b] = [before, after].map((value) => toEditable(value ?? ''));
+  if (a === undefined || b === undefined) return diffLines(before && toHex(before), after && toHex(after));
+  const [layoutBefore, layoutAfter] = [a, b].map(({ layout }) => describeLayout(layout) || 'plain text');
+  if (before !== undefined && after !== undefined && layoutBefore !== layoutAfter) {
+    return [{ kind: 'gap', text: `${layoutBefore} → ${layoutAfter}` }, ...diffLines(a.text, b.text)];
+  }
+  // JSON can differ in its white space alone.
+  if (before && after && a.text === b.text) return diffLines(a.layout.jsonLine ?? a.text, b.layout.jsonLine ?? b.text);
+  return diffLines(before && a.text, after && b.text);
+}
 
 export function diffLines(before: string | undefined, after: string | undefined): DiffLine[] {
   const [a, b] = [before?.split('\n') ?? [], after?.split('\n') ?? []];

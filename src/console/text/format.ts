@@ -33,11 +33,7 @@ export function formatTime(ms: number): string {
  * large numbers and drop repeated names.
  */
 export function indentJson(text: string): string | undefined {
-  try {
-    JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  if (!isJson(text)) return undefined;
   let depth = 0;
   const lineBreak = (): string => `\n${'  '.repeat(Math.min(depth, 32))}`;
   return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
@@ -47,4 +43,18 @@ export function indentJson(text: string): string | undefined {
     if (token === '}' || token === ']') return lineBreak() + token;
     return token === ':' ? ': ' : token.trim();
   });
+}
+
+/** Removes the white space between the tokens of JSON; `undefined` for other text. */
+export function compactJson(text: string): string | undefined {
+  return isJson(text) ? text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, '$1') : undefined;
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -2,10 +2,11 @@
 
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { decode, editableText, hexDump, toHex, toPrintableLines, type Bytes } from '../text/bytes.js';
-import { diffLines } from '../text/diff.js';
+import { decode, hexDump, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { diffValues } from '../text/diff.js';
+import { describeLayout, splitMarker, toEditable } from '../text/editable.js';
 import { formatBytes, indentJson } from '../text/format.js';
-import { Tabs } from './parts.js';
+import { Badge, Tabs } from './parts.js';
 
 type Format = 'JSON' | 'Text' | 'Hex';
 
@@ -16,8 +17,10 @@ export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; r
   const [chosen, choose] = useState<Format | undefined>(undefined);
   const [isWhole, setWhole] = useState(false);
   const texts = useMemo(() => {
-    const text = decode(value);
-    return { JSON: text && /^\s*[[{]/.test(text) ? indentJson(text) : undefined, Text: text };
+    const layout = toEditable(value)?.layout;
+    const text = layout ? decode(splitMarker(value).body)?.replaceAll(layout.lineEnd, '\n') : decode(value);
+    const json = text && /^\s*[[{]/.test(text) ? indentJson(text) : undefined;
+    return { JSON: json, Text: text, layoutName: layout && describeLayout(layout) };
   }, [value]);
   const formats = (['JSON', 'Text', 'Hex'] as const).filter((one) => one === 'Hex' || texts[one] !== undefined);
   const format = formats.find((one) => one === chosen) ?? formats[0] ?? 'Hex';
@@ -29,6 +32,7 @@ export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; r
       <div class="row">
         <Tabs label="Format" options={formats} value={format} onChange={choose} />
         <span class="muted">{label === 'Value' ? formatBytes(value.length) : label}</span>
+        {texts.layoutName && <Badge>{texts.layoutName}</Badge>}
         {part.length < source.length && (
           <button class="quiet" onClick={() => setWhole(true)}>
             Show all
@@ -43,7 +47,7 @@ export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; r
   );
 }
 
-/** `undefined` is a key that does not exist. If either side is not plain text, both are compared as hex. */
+/** `undefined` is a key that does not exist. */
 export function DiffView({
   before,
   after,
@@ -51,11 +55,7 @@ export function DiffView({
   readonly before: Bytes | undefined;
   readonly after: Bytes | undefined;
 }): VNode {
-  const lines = useMemo(() => {
-    const isText = [before, after].every((value) => editableText(value ?? '') !== undefined);
-    const [a, b] = [before, after].map((value) => value && (isText ? decode(value) : toHex(value)));
-    return diffLines(a, b);
-  }, [before, after]);
+  const lines = useMemo(() => diffValues(before, after), [before, after]);
   if (before === after) return <p class="muted">The values are the same.</p>;
   return (
     <div class="diff" role="region" aria-label="Difference" tabIndex={0}>

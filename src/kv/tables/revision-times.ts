@@ -80,6 +80,17 @@ export class RevisionTimeTable implements ReplicatedTable {
     return after === 0 && revision > 0 ? undefined : Math.min(revision, newest);
   }
 
+  /** About when a revision was written: at most a second earlier, or 1/500 of its age once the table is thinned. */
+  writtenAtMs(revision: Revision): number | undefined {
+    let [low, high] = [0, this.times.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.times[middle]?.revision ?? 0) < revision) low = middle + 1;
+      else high = middle;
+    }
+    return this.times[low - 1]?.wallTimeMs;
+  }
+
   /** The latest timestamp at or before both `clusterTimeMs` and `revision`. */
   latestAtOrBefore(clusterTimeMs: number, revision: Revision): RevisionTime | undefined {
     return this.times.findLast((time) => time.clusterTimeMs <= clusterTimeMs && time.revision <= revision);

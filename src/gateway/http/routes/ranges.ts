@@ -98,7 +98,14 @@ const countRoute = route({
 
 const changeSchema = component(
   'Change',
-  z.object({ revision: countSchema, deleted: z.boolean(), entry: entrySchema.nullable() }),
+  z.object({
+    revision: countSchema,
+    timeMs: countSchema
+      .optional()
+      .describe('About when it was written: within a second, or 1/500 of its age. Absent before the last compaction.'),
+    deleted: z.boolean(),
+    entry: entrySchema.nullable(),
+  }),
 );
 
 const historySchema = component(
@@ -126,6 +133,7 @@ const historyRoute = route({
     const page = await backend.query({ kind: 'history', key: parameters.key, limit, ...point }, call);
     const changes = page.changes.map((record) => ({
       revision: record.modRevision,
+      timeMs: backend.writtenAtMs(record.modRevision),
       deleted: record.deleted,
       entry: record.deleted ? null : recordToJson(record),
     }));
