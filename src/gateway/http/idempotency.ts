@@ -15,7 +15,7 @@ import type { Guard, Revision } from '../../kv/commands.js';
 import { displayName } from './authenticate.js';
 import { disconnectSignal } from './parse-queue.js';
 import { HttpError } from './problem.js';
-import type { Reply } from './reply.js';
+import type { Json, Reply } from './reply.js';
 import type { Context } from './route.js';
 
 export const recordsPrefix = 'kvorum/requests/';
@@ -32,7 +32,11 @@ export interface IdempotentWrite {
   readonly guard: Guard | undefined;
   /** The key of a delete. The record then says whether it existed. */
   readonly deletedKey?: Uint8Array;
+  /** Kept in the record for `findEarlierResponse`. With it, a transaction whose compares fail leaves no record. */
+  readonly response?: Json;
 }
+
+type RequestIdentity = Pick<IdempotentWrite, 'idempotencyKey' | 'fingerprintParts' | 'guard'>;
 
 export interface IdempotentResult {
   readonly revision: Revision;
@@ -47,21 +51,18 @@ interface RequestRecord {
   readonly request: string;
   readonly succeeded: boolean;
   readonly deleted?: number;
+  readonly response?: Json;
 }
 
 export async function writeOnce(context: Context, write: IdempotentWrite): Promise<IdempotentResult> {
   const { backend, call, bytes } = context;
   const { guard } = write;
-  const request = sha256(JSON.stringify([write.fingerprintParts, guard]), bytes);
-  const hour = epochHour(backend.env.clock.wallMs());
-  const [directory, name] = [`${recordsPrefix}${displayName(call.principal)}`, sha256(write.idempotencyKey)];
-  const keyAt = (at: number): string => `${directory}/${at}/${name}`;
-  const keys = [hour - 1, hour, hour + 1].map(keyAt);
+  const { request, keys, currentKey } = locateRecord(context, write);
   // The guard is a compare, because a repeated request must get its result even if the lock is lost by then.
   const isHeld = guard && { key: fromByteString(guard.key), createRevision: guard.createRevision };
   const wrapped: Transaction = {
     compare: [...keys.map((key) => ({ key, exists: false })), ...(isHeld === undefined ? [] : [isHeld])],
-    success: [{ transaction: withRecordStep(write, keyAt(hour), request) }],
+    success: [{ transaction: withRecordStep(write, currentKey, request) }],
     failure: keys.map((key) => ({ get: key })),
   };
   const options = { timeoutMs: call.timeoutMs, signal: disconnectSignal(context.request, bytes) };
@@ -70,7 +71,7 @@ export async function writeOnce(context: Context, write: IdempotentWrite): Promi
     .catch(asUnknownIfResultGone);
   if (succeeded) {
     const outcome = defined(results[0]?.transaction, 'the outcome of an idempotent write');
-    const own = outcome.results.slice(0, -1);
+    const own = outcome.succeeded || write.response === undefined ? outcome.results.slice(0, -1) : outcome.results;
     return { revision, succeeded: outcome.succeeded, deleted: own[0]?.deleted, results: own };
   }
   const earlier = results.find(({ entry }) => entry !== undefined)?.entry;
@@ -80,6 +81,26 @@ export async function writeOnce(context: Context, write: IdempotentWrite): Promi
   throw new KvorumError('GUARD_FAILED', message);
 }
 
+/** The `response` of an earlier request with this key. Throws if that was a different request. */
+export async function findEarlierResponse(context: Context, write: RequestIdentity): Promise<Json | undefined> {
+  const { backend, call } = context;
+  const { request, keys } = locateRecord(context, write);
+  const earlier = (await backend.withClient(call.principal, (client) => client.getMany(keys))).find(Boolean);
+  return earlier && (checkRecord(earlier, request).response ?? {});
+}
+
+/** The hash of the request, the keys that can hold its record, and the one that gets a new record. */
+function locateRecord(
+  { backend, call, bytes }: Context,
+  { idempotencyKey, fingerprintParts, guard }: RequestIdentity,
+): { request: string; keys: string[]; currentKey: string } {
+  const request = sha256(JSON.stringify([fingerprintParts, guard]), bytes);
+  const hour = epochHour(backend.env.clock.wallMs());
+  const [directory, name] = [`${recordsPrefix}${displayName(call.principal)}`, sha256(idempotencyKey)];
+  const keyAt = (at: number): string => `${directory}/${at}/${name}`;
+  return { request, keys: [hour - 1, hour, hour + 1].map(keyAt), currentKey: keyAt(hour) };
+}
+
 /** Marks the response to a repeated request. */
 export function markIfReplayed(reply: Reply, { results }: IdempotentResult): Reply {
   if (results === undefined) reply.headers['idempotent-replayed'] = 'true';
@@ -87,10 +108,14 @@ export function markIfReplayed(reply: Reply, { results }: IdempotentResult): Rep
 }
 
 /** The transaction with one more step in each branch, which stores the record. */
-function withRecordStep({ transaction, deletedKey }: IdempotentWrite, key: string, request: string): Transaction {
+function withRecordStep(
+  { transaction, deletedKey, response }: IdempotentWrite,
+  key: string,
+  request: string,
+): Transaction {
   const store = (outcome: Omit<RequestRecord, 'request'>): Step => ({
     put: key,
-    value: JSON.stringify({ request, ...outcome }),
+    value: JSON.stringify({ request, ...outcome, response }),
   });
   const storeDeletion = (deleted: Uint8Array): Step => ({
     // A compare sees the state before the whole transaction.
@@ -104,16 +129,21 @@ function withRecordStep({ transaction, deletedKey }: IdempotentWrite, key: strin
   return {
     compare,
     success: [...success, deletedKey === undefined ? store({ succeeded: true }) : storeDeletion(deletedKey)],
-    failure: [...failure, store({ succeeded: false })],
+    failure: response === undefined ? [...failure, store({ succeeded: false })] : failure,
   };
 }
 
-function replay(entry: Entry, request: string): IdempotentResult {
+function checkRecord(entry: Entry, request: string): RequestRecord {
   const record = parseRecord(entry);
   if (record?.request !== request) {
     const message = 'this Idempotency-Key was already used for a different request; use a new key for each request';
     throw new HttpError(422, 'IDEMPOTENCY_MISMATCH', message);
   }
+  return record;
+}
+
+function replay(entry: Entry, request: string): IdempotentResult {
+  const record = checkRecord(entry, request);
   return {
     revision: entry.modRevision,
     succeeded: record.succeeded,

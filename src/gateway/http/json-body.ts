@@ -29,6 +29,26 @@ export function allowAnyNotation(schema: z.ZodInt): z.ZodType<number> {
   return z.preprocess((given) => (given instanceof NumberLiteral ? Number(given.text) : given), schema);
 }
 
+/** Any JSON value, as `JSON.parse` returns it. An integer that this would round is refused. */
+export const plainJsonSchema = z
+  .unknown()
+  .refine((value) => value !== undefined, 'is missing')
+  .transform(toPlainJson)
+  .describe('Any JSON value of up to 512 KiB. Send integers above 2^53 as strings.');
+
+function toPlainJson(value: unknown): unknown {
+  if (value instanceof NumberLiteral) {
+    const number = Number(value.text);
+    if (/^-?\d+$/.test(value.text) ? Number.isSafeInteger(number) : Number.isFinite(number)) return number + 0;
+    throw invalid(
+      `the number ${value.text.slice(0, 40)} would be rounded, because it is above 2^53; send it as a string`,
+    );
+  }
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(toPlainJson);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, toPlainJson(field)]));
+}
+
 /** A syntax error quotes the text at its position, unless the body `isSecret`. */
 export function parseJsonBody<T>(bytes: Uint8Array, schema: z.ZodType<T>, isSecret = false): T {
   const parsed = schema.safeParse(bytes.length === 0 ? {} : parseJson(bytes, isSecret), {

@@ -5,19 +5,23 @@
 import { KvorumError } from '../../base/errors.js';
 import type { KvorumClient } from '../../client/index.js';
 import { skipEvent } from '../../kit/log/cursors.js';
-import { listFollowers } from '../../kit/log/inspect.js';
-import { LogKeys } from '../../kit/log/layout.js';
+import { listEvents, listFollowers } from '../../kit/log/inspect.js';
+import { formatStreamVersion, LogKeys } from '../../kit/log/layout.js';
 import { parseInstance } from '../../kit/service/layout.js';
 import { TaskAdmin } from '../../kit/task/admin.js';
+import { previewValue } from '../../kit/task/details.js';
 import { matchingFailure, type FailureFilter } from '../../kit/task/failure-filter.js';
 import { Layout } from '../../kit/task/layout.js';
 import { parseJournalEntry } from '../../kit/task/records.js';
+import { readSchedules } from '../../kit/task/schedule-records.js';
+import type { SchedulePageOptions } from '../../kit/task/schedule-types.js';
 import type { DeadLetterOptions, InspectOptions, RetryTaskOptions, TaskState } from '../../kit/task/types.js';
 import { HttpError } from './problem.js';
 
 const keysMax = 1_000;
 const scannedTasksMax = 10_000;
-const serviceBytesMax = 4 * 1_048_576;
+const readBytesMax = 4 * 1_048_576;
+const eventCharactersMax = 4_096;
 
 export async function getFollowers(kv: KvorumClient, prefix: string): Promise<object> {
   return { followers: await listFollowers(kv, prefix) };
@@ -31,15 +35,46 @@ export async function skipBlockedEvent(
   return {};
 }
 
-export async function getTasks(kv: KvorumClient, prefix: string, state: TaskState, limit: number): Promise<object> {
+export async function getTasks(
+  kv: KvorumClient,
+  prefix: string,
+  { state, limit = 100, after }: DeadLetterOptions & { readonly state: TaskState },
+): Promise<object> {
   const admin = new TaskAdmin(kv, prefix);
-  const found = await admin.listFirst(state, limit, scannedTasksMax);
-  return { counts: await admin.counts(), ...found };
+  const afterKey = after === undefined ? undefined : prefix + Buffer.from(after, 'base64url').toString();
+  const { tasks, more, lastKey } = await admin.listFirst(state, limit, scannedTasksMax, afterKey);
+  const next = lastKey && Buffer.from(lastKey.slice(prefix.length)).toString('base64url');
+  return { counts: await admin.counts(), tasks, more, next };
+}
+
+export function getSchedules(kv: KvorumClient, prefix: string, page: SchedulePageOptions): Promise<object> {
+  return readSchedules(kv, new Layout(prefix), page);
+}
+
+export async function getEvents(
+  kv: KvorumClient,
+  prefix: string,
+  { stream, after, limit = 100 }: DeadLetterOptions & { readonly stream: string | undefined },
+): Promise<object> {
+  const events: object[] = [];
+  let [next, bytes]: [string | undefined, number] = [undefined, 0];
+  for await (const { body, ...event } of listEvents(kv, prefix, {
+    stream,
+    before: after,
+    reverse: true,
+    pageSize: limit + 1,
+  })) {
+    if (events.length === limit || bytes > readBytesMax) return { events, next };
+    events.push({ ...event, data: previewValue(body, eventCharactersMax) });
+    bytes += body.length;
+    next = event.position ?? formatStreamVersion(event.version ?? 0);
+  }
+  return { events };
 }
 
 export async function getTask(kv: KvorumClient, prefix: string, id: string, options: InspectOptions): Promise<object> {
   const details = await new TaskAdmin(kv, prefix).inspect(id, options);
-  if (details === undefined) throw new HttpError(404, 'NOT_FOUND', taskNotFoundMessage(prefix, id));
+  if (details === undefined) throw taskNotFoundError(prefix, id);
   const { input, result, eventType, steps: stepReports, ...status } = details;
   const steps: object[] = [];
   for await (const entry of kv.range({ prefix: new Layout(prefix).journalPrefix(id), limit: keysMax })) {
@@ -89,11 +124,15 @@ export async function getServices(kv: KvorumClient, prefix: string): Promise<obj
   let [keys, bytes] = [0, 0];
   for await (const entry of kv.range({ prefix, limit: keysMax + 1 })) {
     bytes += entry.value.length;
-    if (++keys > keysMax || bytes > serviceBytesMax) return { instances, more: true };
+    if (++keys > keysMax || bytes > readBytesMax) return { instances, more: true };
     const instance = parseInstance(entry);
     if (instance !== undefined) instances.push(instance);
   }
   return { instances, more: false };
+}
+
+export function taskNotFoundError(prefix: string, id: string): HttpError {
+  return new HttpError(404, 'NOT_FOUND', taskNotFoundMessage(prefix, id));
 }
 
 function taskNotFoundMessage(prefix: string, id: string): string {

@@ -96,6 +96,12 @@ function withinLimit(operation: string, bytes: Uint8Array): Uint8Array {
 const anySchema: StandardSchema = {
   '~standard': { version: 1, vendor: 'kvorum', validate: (value) => ({ value }) },
 };
+
+/** Accepts any JSON, and marks it with a version. It serves writers that have no schema. */
+export function jsonSpec(version = 1): VersionedSchema {
+  return version === 1 ? { schema: anySchema } : { schema: anySchema, version, upgrade: (old) => old };
+}
+
 const anyJson = createFormat(anySchema, 'JSON');
 const anyMsgpack = createFormat(anySchema, 'MessagePack', { codec: 'msgpack' });
 /** No JSON text starts with this byte. */

@@ -20,6 +20,8 @@ export interface EventSelection extends CallOptions {
   readonly stream?: string | undefined;
   /** Only the events after this position. Ignored with `stream`. */
   readonly after?: string | undefined;
+  /** With `reverse`: only the events before this position, or before this formatted version of `stream`. */
+  readonly before?: string | undefined;
   /** Newest first. */
   readonly reverse?: boolean | undefined;
   /** How many events to read at once. */
@@ -29,13 +31,14 @@ export interface EventSelection extends CallOptions {
 export async function* listEvents(
   kv: Kvorum,
   prefix: string,
-  { stream, after = '', reverse, pageSize, ...call }: EventSelection = {},
+  { stream, after = '', before, reverse, pageSize, ...call }: EventSelection = {},
 ): AsyncGenerator<StoredEvent, void> {
   const keys = new LogKeys(prefix);
   const floor = await readFloor(kv, keys, call);
   const range =
     stream === undefined ? keys.eventsAfter(after > floor ? after : floor) : { prefix: keys.stream(stream) };
-  for await (const page of readPages(kv, { ...range, reverse, limit: pageSize, ...call })) {
+  const lastKey = before && (stream === undefined ? keys.eventsPrefix : keys.stream(stream)) + before;
+  for await (const page of readPages(kv, { ...range, after: lastKey, reverse, limit: pageSize, ...call })) {
     for (const entry of page) {
       const found = parseEvent(entry);
       const { stream: homeStream, version = 0 } = found.header;

@@ -37,7 +37,7 @@ export class LogKeys {
 
   /** An appended event. */
   streamEvent(stream: string, version: number): string {
-    return this.stream(stream) + version.toString(16).padStart(versionDigits, '0');
+    return this.stream(stream) + formatStreamVersion(version);
   }
 
   follower(name: string): string {
@@ -51,6 +51,10 @@ export class LogKeys {
   lock(name: string): string {
     return `${this.follower(name)}lock`;
   }
+}
+
+export function formatStreamVersion(version: number): string {
+  return version.toString(16).padStart(versionDigits, '0');
 }
 
 export function parseStreamVersion(key: string): number {

@@ -32,7 +32,11 @@ export function publishInScope(store: LogStore, tx: TransactionScope, event: unk
   return { id };
 }
 
-function preparePublish(store: LogStore, event: unknown, tx?: TransactionScope): { id: string; value: Uint8Array } {
+export function preparePublish(
+  store: LogStore,
+  event: unknown,
+  tx?: TransactionScope,
+): { id: string; value: Uint8Array } {
   const { type, body } = store.formats.encode('publish', event);
   const id = newId(store.kv, tx);
   return { id, value: encodeEvent({ id, type, timeMs: Math.floor(store.kv.clock.wallMs()) }, body) };
@@ -41,7 +45,7 @@ function preparePublish(store: LogStore, event: unknown, tx?: TransactionScope):
 /** The arguments of `append`, not yet validated. */
 type AppendArguments = readonly [stream: string, events: readonly unknown[], options: AppendOptions];
 
-interface Append {
+export interface Append {
   readonly stream: string;
   readonly expected: number;
   /** The stream's version afterwards. */
@@ -58,7 +62,11 @@ interface Append {
   }[];
 }
 
-function prepareAppend(store: LogStore, [stream, events, options]: AppendArguments, tx?: TransactionScope): Append {
+export function prepareAppend(
+  store: LogStore,
+  [stream, events, options]: AppendArguments,
+  tx?: TransactionScope,
+): Append {
   const { kv, keys, formats } = store;
   if (store.keepMs !== undefined) {
     throw invalid(`the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`);
@@ -92,8 +100,11 @@ function prepareAppend(store: LogStore, [stream, events, options]: AppendArgumen
 }
 
 export async function append(store: LogStore, ...given: AppendArguments): ReturnType<Log['append']> {
+  return commitAppend(store, prepareAppend(store, given));
+}
+
+export async function commitAppend(store: LogStore, prepared: Append): ReturnType<Log['append']> {
   const { kv, keys } = store;
-  const prepared = prepareAppend(store, given);
   const { version, ids, lastKey, nextKey, records } = prepared;
   await store.writable();
   const compare: CompareOptions[] = [{ key: nextKey, exists: false }];

@@ -49,6 +49,19 @@ export type TaskCounts = Readonly<Record<TaskLocation['state'] | 'ended' | 'work
  */
 type AdminStep = boolean | (TaskTransition & { readonly isLast: boolean });
 
+interface ListedTask {
+  /** Its key in the index of its state. */
+  readonly key: string;
+  readonly status: TaskStatus;
+}
+
+interface Scan {
+  readonly keysMax: number;
+  readonly afterKey?: string | undefined;
+  /** Set when an index has more than `keysMax` keys. */
+  cutAfterKey?: string | undefined;
+}
+
 /** How many records `list` reads at once. */
 const pageSize = 32;
 /** A call gives up after losing this many races with workers. */
@@ -102,11 +115,14 @@ export class TaskAdmin {
       const given = typeof state === 'string' ? JSON.stringify(state.slice(0, 80)) : typeof state;
       throw new KvorumError('INVALID_ARGUMENT', `state must be one of ${taskStates.join(', ')}, not ${given}`);
     }
+    const listTasks = (): AsyncGenerator<ListedTask> => this.#list(state, { keysMax: Infinity });
     return {
-      [Symbol.asyncIterator]: () => this.#list(state),
+      async *[Symbol.asyncIterator]() {
+        for await (const { status } of listTasks()) yield status;
+      },
       all: async () => {
         const all: TaskStatus[] = [];
-        for await (const status of this.#list(state)) all.push(status);
+        for await (const { status } of listTasks()) all.push(status);
         return all;
       },
     };
@@ -115,16 +131,19 @@ export class TaskAdmin {
   /**
    * Like `list`, but with bounded work. Some states share an index, so finding a few tasks can take a scan of many
    * others. This reads at most `scannedMax` keys of each index; `more` is true if either limit cut the list short.
+   * `lastKey` is then the `afterKey` of the next call.
    */
   async listFirst(
     state: TaskState,
     limit: number,
     scannedMax: number,
-  ): Promise<{ tasks: TaskStatus[]; more: boolean }> {
-    const tasks: TaskStatus[] = [];
-    const scan = { keysMax: scannedMax, isCutShort: false };
-    for await (const status of this.#list(state, scan)) if (tasks.push(status) > limit) break;
-    return { tasks: tasks.slice(0, limit), more: tasks.length > limit || scan.isCutShort };
+    afterKey?: string,
+  ): Promise<{ tasks: TaskStatus[]; more: boolean; lastKey: string | undefined }> {
+    const found: ListedTask[] = [];
+    const scan: Scan = { keysMax: scannedMax, afterKey };
+    for await (const listed of this.#list(state, scan)) if (found.push(listed) > limit) break;
+    const [lastKey] = [scan.cutAfterKey, found.length > limit ? found[limit - 1]?.key : undefined].sort();
+    return { tasks: found.slice(0, limit).map(({ status }) => status), more: lastKey !== undefined, lastKey };
   }
 
   /** If the task takes no messages, `details.state` of the CONFLICT is its outcome, `ending` or `unknown`. */
@@ -300,15 +319,17 @@ export class TaskAdmin {
     throw new KvorumError('CONFLICT', message);
   }
 
-  async *#list(state: TaskState, scan = { keysMax: Infinity, isCutShort: false }): AsyncGenerator<TaskStatus> {
+  async *#list(state: TaskState, scan: Scan): AsyncGenerator<ListedTask> {
     for (const source of sourcesForState(state)) {
       let page: Entry[] = [];
       let scanned = 0;
-      for await (const entry of this.#kv.range({ prefix: this.#layout[source] })) {
+      let lastKey: string | undefined;
+      for await (const entry of this.#kv.range({ prefix: this.#layout[source], after: scan.afterKey })) {
         if (++scanned > scan.keysMax) {
-          scan.isCutShort = true;
+          scan.cutAfterKey ??= lastKey;
           break;
         }
+        lastKey = entry.keyText;
         if (page.push(entry) < pageSize) continue;
         yield* await this.#describe(page, source, state);
         page = [];
@@ -317,14 +338,14 @@ export class TaskAdmin {
     }
   }
 
-  async #describe(page: readonly Entry[], source: TaskIndexName, state: TaskState): Promise<TaskStatus[]> {
+  async #describe(page: readonly Entry[], source: TaskIndexName, state: TaskState): Promise<ListedTask[]> {
     const layout = this.#layout;
-    const describe = async (entry: Entry): Promise<TaskStatus[]> => {
+    const describe = async (entry: Entry): Promise<ListedTask[]> => {
       const place = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
       if (state !== (place === undefined ? entry.text() : place.isStuck ? 'stuck' : source)) return [];
       const id = place?.ticket.id ?? parseTimedKey(layout.ended, entry.keyText).id;
       const record = await this.#kv.get(layout.recordPrefix + id);
-      return record === undefined ? [] : [buildStatus(id, parseRecord(record), place)];
+      return record === undefined ? [] : [{ key: entry.keyText, status: buildStatus(id, parseRecord(record), place) }];
     };
     return (await Promise.all(page.map(describe))).flat();
   }
@@ -340,6 +361,7 @@ function checkSteps(steps: unknown): RetryTaskOptions['steps'] {
 
 type TaskIndexName = TaskLocation['state'] | 'ended';
 
+/** The indexes are in key order, so that one key marks a position in all of them. */
 function sourcesForState(state: TaskState): readonly TaskIndexName[] {
   if (state === 'stuck') return ['delayed', 'ready', 'running'];
   return state === 'succeeded' || state === 'cancelled' || state === 'discarded' ? ['ended'] : [state];

@@ -29,14 +29,14 @@ export async function inspectTask(
   const { step: _, ...error } = header.error ?? { name: '', message: '' };
   const status = { ...buildStatus(id, found.record, found.location), ...(header.error && { error }) };
   if (found.location === undefined) {
-    return { ...status, ...(payload.length > 0 && { result: preview(payload, charactersMax) }), steps: [] };
+    return { ...status, ...(payload.length > 0 && { result: previewValue(payload, charactersMax) }), steps: [] };
   }
   const { input } = unwrap(found.record);
   const start = valueOffset(found.record);
   const event = tryParseRecord<{ type: string }>(input.subarray(0, start), { type: 'string' });
   return {
     ...status,
-    input: preview(input.subarray(start), charactersMax),
+    input: previewValue(input.subarray(start), charactersMax),
     ...(event && { eventType: event.type }),
     steps: await readSteps(kv, layout, id, found),
   };
@@ -51,7 +51,7 @@ async function readSteps(
 ): Promise<StepReport[]> {
   const journal = new Journal<ValuePreview | undefined>(record.header);
   const shorten = (bytes: Uint8Array): ValuePreview | undefined =>
-    bytes.length === 0 ? undefined : preview(bytes, stepCharactersMax);
+    bytes.length === 0 ? undefined : previewValue(bytes, stepCharactersMax);
   const history = currentHistory(layout, id, record.header, unwrap(record).envelope);
   for await (const entry of history === undefined ? [] : kv.range({ prefix: history, revision })) {
     const { header, payload } = parseHistoryEntry(entry);
@@ -76,7 +76,7 @@ function listTimes({ wait, startedMs = wait?.sinceMs, endedMs, settledMs }: Step
   );
 }
 
-function preview(stored: Uint8Array, charactersMax: number): ValuePreview {
+export function previewValue(stored: Uint8Array, charactersMax: number): ValuePreview {
   const { version, body } = splitVersion(stored);
   const [format, whole] = render(body);
   // A slice would keep the whole string in memory, and could end in half a character.

@@ -107,7 +107,7 @@ test('the search for tasks in a rare state stops, and reports that there may be 
   const { ended } = new Layout('done/');
   await kv.txn({ success: [1, 2, 3].map((at) => ({ put: `${ended}${at}`, value: 'succeeded' })) });
   const admin = new TaskAdmin(kv, 'done/');
-  expect(await admin.listFirst('cancelled', 100, 2)).toEqual({ tasks: [], more: true });
+  expect(await admin.listFirst('cancelled', 100, 2)).toEqual({ tasks: [], more: true, lastKey: expect.any(String) });
   expect(await admin.listFirst('cancelled', 100, 3)).toEqual({ tasks: [], more: false });
 });
 

@@ -9,6 +9,7 @@ import { accessRoutes } from './access.js';
 import { changesRoute } from './changes.js';
 import { clusterRoutes } from './cluster.js';
 import { keyRoutes } from './keys.js';
+import { kitWorkRoutes } from './kit-work.js';
 import { kitRoutes } from './kit.js';
 import { leaseRoutes } from './leases.js';
 import { lockListRoute } from './lock-list.js';
@@ -52,5 +53,6 @@ export const routes: readonly Route[] = [
   ...tokenRoutes,
   ...rightsRoutes,
   ...kitRoutes,
+  ...kitWorkRoutes,
   openApiRoute,
 ];

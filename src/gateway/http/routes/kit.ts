@@ -3,39 +3,32 @@
 // by the first request.
 
 import { z } from 'zod';
-import type { ByteString } from '../../../base/bytes.js';
-import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/index.js';
 import { lazyImport } from '../../lazy-import.js';
-import { taskStates } from '../../../kit/task/layout.js';
 import type * as Kit from '../kit-admin.js';
-import { integerSchema, keySchema } from '../parameters.js';
-import { HttpError, invalid, toProblem } from '../problem.js';
-import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
+import { integerSchema, keySchema, spanParameters } from '../parameters.js';
+import { jsonReply, type Reply } from '../reply.js';
 import { route, type Context, type Route } from '../route.js';
 import { countSchema, component } from '../schemas.js';
+import {
+  decodeText,
+  doneResponse,
+  errorSchema,
+  limitSchema,
+  nameSchema,
+  nextCursorSchema,
+  prefixSchema,
+  stateSchema,
+  taskSchema,
+  taskValueSchema,
+  waitSchema,
+  withKitClient,
+} from './kit-common.js';
 
 const importKit = lazyImport(() => import('../kit-admin.js'));
+const importDiscovery = lazyImport(() => import('../kit-discovery.js'));
 
 const bodyBytesMax = 65_536;
-const prefixSchema = keySchema.describe('The key prefix that was passed to log(), task() or service().');
-const limitSchema = integerSchema(1, 1_000)
-  .optional()
-  .describe('The maximum number of tasks in the response. Default 100.');
-const stateSchema = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
-
-const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
-const errorSchema = component(
-  'KitError',
-  z.object({
-    ...errorFields,
-    stack: z.string().optional().describe('Only in the response for one task, like cause.'),
-    cause: z
-      .looseObject({ ...errorFields, stack: z.string().optional() })
-      .optional()
-      .describe('It can have a cause itself. The chain has at most three.'),
-  }),
-);
 
 const followerSchema = component(
   'Follower',
@@ -59,50 +52,7 @@ const followerSchema = component(
   }),
 );
 
-const waitSchema = component(
-  'TaskWait',
-  z.object({
-    kind: z.enum(['sleep', 'receive', 'children']),
-    name: z.string().describe('The name of the step, and for receive also of the message.'),
-    sinceMs: countSchema,
-    untilMs: countSchema.optional(),
-    children: z
-      .object({ prefix: z.string(), idPrefix: z.string(), count: countSchema })
-      .optional()
-      .describe('The id of a child is idPrefix followed by its index.'),
-  }),
-);
-
-const taskSchema = component(
-  'Task',
-  z.object({
-    id: z.string(),
-    state: stateSchema,
-    attempts: countSchema,
-    createdMs: countSchema,
-    key: z.string().optional().describe('The ordering key.'),
-    dueMs: countSchema.optional(),
-    waitingFor: waitSchema.optional(),
-    endedMs: countSchema.optional(),
-    worker: z.string().optional(),
-    decision: z.enum(['confirm', 'undo']).optional(),
-    error: errorSchema.optional(),
-    failedStep: z.string().optional().describe('The step in which the error occurred.'),
-    code: countSchema.optional().describe('The version of the handler that runs it.'),
-  }),
-);
-
 const stepSchema = z.object({ kind: z.string(), step: countSchema.optional(), name: z.string().optional() });
-const taskValueSchema = component(
-  'TaskValue',
-  z.object({
-    format: z.enum(['json', 'msgpack', 'text', 'base64']).describe('msgpack is converted to JSON.'),
-    text: z.string(),
-    isTruncated: z.boolean(),
-    bytes: countSchema.describe('The size of the stored value.'),
-    version: countSchema.describe('The version of its schema.'),
-  }),
-);
 const stepReport = z.object({
   name: z.string(),
   id: z.string(),
@@ -124,10 +74,6 @@ const taskDetails = component(
     stepReports: z.array(stepReport).describe('The state of each step, with the first 1,000 characters of its result.'),
   }),
 );
-const nextCursorSchema = z
-  .string()
-  .optional()
-  .describe('The value of after with which to continue. Absent at the end.');
 const deadLetterPage = component('DeadLetterPage', z.object({ tasks: z.array(taskSchema), next: nextCursorSchema }));
 const deadLetterChanges = component(
   'DeadLetterChanges',
@@ -140,7 +86,12 @@ const deadLetterChanges = component(
 );
 const taskList = component(
   'TaskList',
-  z.object({ counts: z.record(z.string(), countSchema), tasks: z.array(taskSchema), more: z.boolean() }),
+  z.object({
+    counts: z.record(z.string(), countSchema),
+    tasks: z.array(taskSchema),
+    more: z.boolean(),
+    next: nextCursorSchema,
+  }),
 );
 const instanceSchema = component(
   'ServiceInstance',
@@ -153,9 +104,6 @@ const instanceSchema = component(
   }),
 );
 const instanceList = component('ServiceList', z.object({ instances: z.array(instanceSchema), more: z.boolean() }));
-const doneResponse = { description: 'The change was made.', schema: component('KitChange', z.object({})) };
-
-const nameSchema = z.string().min(1, 'must not be empty');
 const skipRequest = component(
   'SkipRequest',
   z.strictObject({
@@ -190,7 +138,88 @@ const deadLetterRequest = component(
   }),
 );
 
+const afterSchema = keySchema.optional().describe('The field next of the previous page.');
+const itemList = component(
+  'KitItemList',
+  z.object({
+    items: z.array(z.object({ kind: z.enum(['log', 'queue', 'service']), prefix: z.string() })),
+    more: z.boolean().describe('If true, some directories were not searched.'),
+  }),
+);
+const storedEventSchema = component(
+  'StoredEvent',
+  z.object({
+    id: z.string(),
+    type: z.string(),
+    timeMs: countSchema,
+    position: z.string().optional().describe('Absent if the event was read from its stream.'),
+    stream: z.string().optional(),
+    version: countSchema.optional().describe('Its version in the stream.'),
+    erased: z.boolean().optional(),
+    data: taskValueSchema.describe('Cut at 4,096 characters.'),
+  }),
+);
+const eventPage = component('EventPage', z.object({ events: z.array(storedEventSchema), next: nextCursorSchema }));
+const scheduleSchema = component(
+  'Schedule',
+  z.object({
+    name: z.string(),
+    cron: z.string().optional(),
+    timeZone: z.string().optional(),
+    everyMs: countSchema.optional(),
+    code: countSchema,
+    nextMs: countSchema,
+    lastTaskId: z.string().optional(),
+    skipped: countSchema.describe('The number of times that were skipped because the previous run had not finished.'),
+  }),
+);
+const schedulePage = component(
+  'SchedulePage',
+  z.object({ schedules: z.array(scheduleSchema), next: nextCursorSchema }),
+);
+
 export const kitRoutes: readonly Route[] = [
+  route({
+    method: 'GET',
+    path: '/v1/kit',
+    operationId: 'findKitItems',
+    summary: 'Find logs, task queues and services by the layout of their keys',
+    description: 'Searches about 2,000 directories, from the top.',
+    parameters: { start: spanParameters.start, end: spanParameters.end },
+    responses: { 200: { description: 'What was found.', schema: itemList } },
+    handle: async (context) => jsonReply(await (await importDiscovery()).discoverKit(context, context.parameters)),
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/kit/events',
+    operationId: 'listEvents',
+    summary: 'Read a page of the events of a log or a stream, newest first',
+    parameters: {
+      prefix: prefixSchema,
+      stream: keySchema.optional().describe('Only the events of this stream.'),
+      after: afterSchema,
+      limit: limitSchema,
+    },
+    responses: { 200: { description: 'The page.', schema: eventPage } },
+    handle(context) {
+      const { prefix, stream, after, limit } = context.parameters;
+      const page = { stream: stream && decodeText(stream), after, limit };
+      return withKit(context, (kit, kv) => kit.getEvents(kv, decodeText(prefix), page));
+    },
+  }),
+  route({
+    method: 'GET',
+    path: '/v1/kit/schedules',
+    operationId: 'listSchedules',
+    summary: 'Read a page of the schedules of a queue, ordered by name',
+    parameters: { prefix: prefixSchema, after: afterSchema, limit: limitSchema },
+    responses: { 200: { description: 'The page.', schema: schedulePage } },
+    handle(context) {
+      const { prefix, after, limit } = context.parameters;
+      const page = { after: after && decodeText(after), limit };
+      return withKit(context, (kit, kv) => kit.getSchedules(kv, decodeText(prefix), page));
+    },
+  }),
   route({
     method: 'GET',
     path: '/v1/kit/followers',
@@ -224,12 +253,12 @@ export const kitRoutes: readonly Route[] = [
     operationId: 'listTasks',
     summary: 'Count the tasks of a queue, and list those in one state',
     description:
-      'Searches the first 10,000 tasks of each index that can hold the state. If there are others, more is true.',
-    parameters: { prefix: prefixSchema, state: stateSchema, limit: limitSchema },
+      'One request searches 10,000 tasks of each index that can hold the state. If there are others, more is true.',
+    parameters: { prefix: prefixSchema, state: stateSchema, limit: limitSchema, after: afterSchema },
     responses: { 200: { description: 'The tasks.', schema: taskList } },
     handle(context) {
       const given = context.parameters;
-      return withKit(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given.state, given.limit ?? 100));
+      return withKit(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given));
     },
   }),
   route({
@@ -310,27 +339,7 @@ export const kitRoutes: readonly Route[] = [
   }),
 ];
 
-function decodeText(bytes: ByteString): string {
-  const decoded = decodeUtf8(bytes);
-  if (decoded === undefined) throw invalid('prefixes and ids must be UTF-8, as all names in the kit are');
-  return decoded;
-}
-
-async function withKit(
-  { backend, call, request }: Context,
-  use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>,
-): Promise<Reply> {
+async function withKit(context: Context, use: (kit: typeof Kit, kv: KvorumClient) => Promise<object>): Promise<Reply> {
   const kit = await importKit();
-  try {
-    return jsonReply(await backend.withClient(call.principal, (client) => use(kit, client)));
-  } catch (cause) {
-    if (!KvorumError.is(cause)) throw cause;
-    if (cause.code === 'INVALID_VALUE') throw new HttpError(400, cause.code, cause.message);
-    if (cause.code === 'CONFLICT') throw new HttpError(409, cause.code, cause.message);
-    // Report the outcome as unknown: a change takes several calls, and a transaction may have been committed
-    // before the call that failed.
-    if (request.method === 'POST' && toProblem(cause).retryable)
-      throw new KvorumError(cause.code, cause.message, { outcome: 'unknown', cause });
-    throw cause;
-  }
+  return jsonReply(await withKitClient(context, (kv) => use(kit, kv)));
 }

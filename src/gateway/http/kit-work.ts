@@ -1,0 +1,169 @@
+// Lets programs in any language publish events, and start, await, signal and cancel tasks. Each function builds the
+// kit's own transactions with the caller's rights. A node has no schemas, so all data is JSON.
+
+import { defined } from '../../base/assert.js';
+import { toByteString, toBytes } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type { KvorumClient } from '../../client/index.js';
+import { nextKey } from '../../client/internal.js';
+import { checkName, checkPrefix } from '../../kit/common/arguments.js';
+import { newId } from '../../kit/common/ids.js';
+import { createFormat, jsonSpec, schemalessFormat } from '../../kit/common/values.js';
+import { EventFormats } from '../../kit/log/formats.js';
+import { LogKeys, parseLogSettings } from '../../kit/log/layout.js';
+import { trim } from '../../kit/log/retention.js';
+import { LogStore } from '../../kit/log/store.js';
+import { commitAppend, prepareAppend, preparePublish } from '../../kit/log/writes.js';
+import { TaskAdmin } from '../../kit/task/admin.js';
+import { Layout } from '../../kit/task/layout.js';
+import { parseRecord } from '../../kit/task/records.js';
+import { parseRetryOptions } from '../../kit/task/settings.js';
+import { OpenTask } from '../../kit/task/task.js';
+import type { ValuePreview } from '../../kit/task/types.js';
+import { taskNotFoundError } from './kit-admin.js';
+import { commitOnce, type KitResponse } from './kit-idempotency.js';
+import { HttpError, invalid } from './problem.js';
+import type { Context } from './route.js';
+import { awaitChanges, changesAfter } from './watch-queue.js';
+
+/** The share of requests that also trim their log. It keeps a log bounded that no client of the kit uses. */
+const trimProbability = 1 / 64;
+
+export interface EventRequest {
+  readonly type: string;
+  readonly data: unknown;
+  readonly version?: number | undefined;
+  readonly stream?: string | undefined;
+  readonly expected?: number | undefined;
+}
+
+export function publishEvent(
+  context: Context,
+  client: KvorumClient,
+  prefix: string,
+  event: EventRequest,
+): Promise<KitResponse> {
+  const { stream, expected } = event;
+  if ((stream === undefined) !== (expected === undefined)) {
+    throw invalid('stream and expected go together; expected is the version of the stream, and 0 for a new one');
+  }
+  const keys = new LogKeys(checkPrefix(prefix));
+  const formats = new EventFormats(prefix, { [event.type]: jsonSpec(event.version) }, undefined);
+  return commitOnce(context, client, ['publish', prefix], async (kv, respondWith) => {
+    const settings = await kv.get(keys.settingsKey);
+    if (settings === undefined) {
+      // Creating the log here would fix its keepMs by accident.
+      const message = `there is no log below ${JSON.stringify(prefix)}; create it with log() of kvorum/kit, by following it or publishing to it`;
+      throw new HttpError(404, 'NOT_FOUND', message);
+    }
+    const store = new LogStore(kv, keys, formats, parseLogSettings(settings).keepMs);
+    if (stream !== undefined && expected !== undefined) {
+      const append = prepareAppend(store, [stream, [event], { expected }]);
+      respondWith({ id: defined(append.ids[0], 'the id of the event'), streamVersion: append.version });
+      await commitAppend(store, append);
+      return;
+    }
+    const { id, value } = preparePublish(store, event);
+    await store.check();
+    if (store.keepMs !== undefined && kv.clock.random() < trimProbability)
+      await trim(client, keys).catch(() => undefined);
+    respondWith({ id });
+    await kv.txn({ success: [{ putStamped: keys.eventsPrefix, value }] });
+  });
+}
+
+export interface StartRequest {
+  readonly id?: string | undefined;
+  readonly input: unknown;
+  readonly version?: number | undefined;
+  readonly key?: string | undefined;
+  readonly at?: number | undefined;
+}
+
+export function startTask(
+  context: Context,
+  client: KvorumClient,
+  prefix: string,
+  given: StartRequest,
+): Promise<KitResponse> {
+  const { id = newId(client), input, version, key, at } = given;
+  const formats = { input: createFormat(jsonSpec(version), 'input'), output: schemalessFormat };
+  return commitOnce(context, client, ['start', checkPrefix(prefix)], async (kv, respondWith) => {
+    respondWith({ id, isNew: true });
+    const { isNew } = await new OpenTask(kv, prefix, formats, parseRetryOptions({})).start(input, { id, key, at });
+    respondWith({ id, isNew });
+  });
+}
+
+export interface TaskAddress {
+  readonly prefix: string;
+  readonly id: string;
+}
+
+export interface MessageRequest {
+  readonly name: string;
+  readonly data?: unknown;
+  readonly id?: string | undefined;
+}
+
+export function sendMessage(
+  context: Context,
+  client: KvorumClient,
+  { prefix, id }: TaskAddress,
+  message: MessageRequest,
+): Promise<KitResponse> {
+  return commitOnce(context, client, ['send', checkPrefix(prefix), id], async (kv, respondWith) => {
+    respondWith({ isNew: true });
+    try {
+      respondWith({ isNew: await new TaskAdmin(kv, prefix).send(id, message.name, message.data, { id: message.id }) });
+    } catch (error) {
+      const isUnknown = KvorumError.is(error) && error.outcome === 'none' && error.details['state'] === 'unknown';
+      throw isUnknown ? taskNotFoundError(prefix, id) : error;
+    }
+  });
+}
+
+export function cancelTask(context: Context, client: KvorumClient, { prefix, id }: TaskAddress): Promise<KitResponse> {
+  return commitOnce(context, client, ['cancel', checkPrefix(prefix), checkName(id, 'id')], async (kv, respondWith) => {
+    const admin = new TaskAdmin(kv, prefix);
+    respondWith({});
+    if (await admin.cancel(id)) return;
+    const status = await admin.status(id);
+    if (status === undefined) throw taskNotFoundError(prefix, id);
+    const state = status.decision === 'confirm' && status.endedMs === undefined ? 'confirming its steps' : status.state;
+    throw new KvorumError('CONFLICT', `cannot cancel the task ${JSON.stringify(id)}, because it is ${state}`);
+  });
+}
+
+/** Returns the task's status, with its result, once it has ended or `waitMs` has passed. */
+export async function awaitTask(
+  context: Context,
+  kv: KvorumClient,
+  { prefix, id }: TaskAddress,
+  waitMs: number,
+): Promise<object> {
+  const { clock } = context.backend.env;
+  const untilMs = clock.nowMs() + waitMs;
+  const key = new Layout(checkPrefix(prefix)).recordPrefix + checkName(id, 'id');
+  const start = toByteString(toBytes(key));
+  while (clock.nowMs() < untilMs) {
+    const { entry, revision } = await kv.getWithRevision(key);
+    if (entry === undefined || parseRecord(entry).header.outcome !== undefined) break;
+    await awaitChanges(
+      context,
+      { ...changesAfter([{ start, end: nextKey(start) }], revision), keysOnly: true },
+      untilMs,
+    );
+  }
+  const admin = new TaskAdmin(kv, prefix);
+  const status = await admin.status(id);
+  if (status === undefined) throw taskNotFoundError(prefix, id);
+  if (status.state !== 'succeeded') return status;
+  const { result } = (await admin.inspect(id, { charactersMax: 4 * 1_048_576 })) ?? {};
+  return { ...status, ...(result && resultToJson(result)) };
+}
+
+function resultToJson({ format, text }: ValuePreview): object {
+  if (format === 'base64') return { resultBase64: text };
+  return { result: format === 'text' ? text : (JSON.parse(text) as unknown) };
+}

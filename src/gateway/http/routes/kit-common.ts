@@ -1,0 +1,109 @@
+// The schemas and the error handling that the routes under `/v1/kit` share.
+
+import { z } from 'zod';
+import type { ByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
+import type { KvorumClient } from '../../../client/index.js';
+import { taskStates } from '../../../kit/task/layout.js';
+import { integerSchema, keySchema } from '../parameters.js';
+import { HttpError, invalid, toProblem } from '../problem.js';
+import { decodeUtf8 } from '../reply.js';
+import type { Context } from '../route.js';
+import { countSchema, component } from '../schemas.js';
+
+export const prefixSchema = keySchema.describe('The key prefix that was passed to log(), task() or service().');
+export const limitSchema = integerSchema(1, 1_000)
+  .optional()
+  .describe('The maximum number of items in the response. Default 100.');
+export const stateSchema = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
+
+const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
+export const errorSchema = component(
+  'KitError',
+  z.object({
+    ...errorFields,
+    stack: z.string().optional().describe('Only in the response for one task, like cause.'),
+    cause: z
+      .looseObject({ ...errorFields, stack: z.string().optional() })
+      .optional()
+      .describe('It can have a cause itself. The chain has at most three.'),
+  }),
+);
+
+export const waitSchema = component(
+  'TaskWait',
+  z.object({
+    kind: z.enum(['sleep', 'receive', 'children']),
+    name: z.string().describe('The name of the step, and for receive also of the message.'),
+    sinceMs: countSchema,
+    untilMs: countSchema.optional(),
+    children: z
+      .object({ prefix: z.string(), idPrefix: z.string(), count: countSchema })
+      .optional()
+      .describe('The id of a child is idPrefix followed by its index.'),
+  }),
+);
+
+export const taskSchema = component(
+  'Task',
+  z.object({
+    id: z.string(),
+    state: stateSchema,
+    attempts: countSchema,
+    createdMs: countSchema,
+    key: z.string().optional().describe('The ordering key.'),
+    dueMs: countSchema.optional(),
+    waitingFor: waitSchema.optional(),
+    endedMs: countSchema.optional(),
+    worker: z.string().optional(),
+    decision: z.enum(['confirm', 'undo']).optional(),
+    error: errorSchema.optional(),
+    failedStep: z.string().optional().describe('The step in which the error occurred.'),
+    code: countSchema.optional().describe('The version of the handler that runs it.'),
+  }),
+);
+
+export const taskValueSchema = component(
+  'TaskValue',
+  z.object({
+    format: z.enum(['json', 'msgpack', 'text', 'base64']).describe('msgpack is converted to JSON.'),
+    text: z.string(),
+    isTruncated: z.boolean(),
+    bytes: countSchema.describe('The size of the stored value.'),
+    version: countSchema.describe('The version of its schema.'),
+  }),
+);
+
+export const nextCursorSchema = z
+  .string()
+  .optional()
+  .describe('The value of after with which to continue. Absent at the end.');
+
+export const doneResponse = { description: 'The change was made.', schema: component('KitChange', z.object({})) };
+
+export const nameSchema = z.string().min(1, 'must not be empty');
+
+export function decodeText(bytes: ByteString): string {
+  const decoded = decodeUtf8(bytes);
+  if (decoded === undefined) throw invalid('prefixes and ids must be UTF-8, as all names in the kit are');
+  return decoded;
+}
+
+/** Lends a client with the caller's rights, and gives the kit's errors their HTTP meaning. */
+export async function withKitClient<T>(
+  { backend, call, request }: Context,
+  use: (kv: KvorumClient) => Promise<T>,
+): Promise<T> {
+  try {
+    return await backend.withClient(call.principal, use);
+  } catch (cause) {
+    if (!KvorumError.is(cause) || cause.outcome !== 'none') throw cause;
+    if (cause.code === 'INVALID_VALUE') throw new HttpError(400, cause.code, cause.message);
+    if (cause.code === 'CONFLICT') throw new HttpError(409, cause.code, cause.message);
+    // Report the outcome as unknown: a change takes several calls, and a transaction may have been committed
+    // before the call that failed.
+    if (request.method === 'POST' && toProblem(cause).retryable)
+      throw new KvorumError(cause.code, cause.message, { outcome: 'unknown', cause });
+    throw cause;
+  }
+}
