@@ -1,5 +1,5 @@
 // Drives the web console in headless Chromium against `npm start`. The tests share one page and one cluster, and
-// run in order. With KVORUM_SCREENSHOTS=<directory>, they also save every screen in both themes.
+// run in order. With KVORUM_SCREENSHOTS=<directory>, they also save every screen in both themes and narrow.
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -73,6 +73,9 @@ async function screenshot(name: string): Promise<void> {
     await aWhile(300);
     await page.screenshot({ path: join(directory, `${name}-${colorScheme}.png`) });
   }
+  await page.setViewportSize({ width: 390, height: 1_400 });
+  await page.screenshot({ path: join(directory, `${name}-narrow.png`) });
+  await page.setViewportSize({ width: 1280, height: 880 });
 }
 
 describeWithProgram('chromium', 'the web console', (path) => {
@@ -361,8 +364,9 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await follower.reached(position);
     await page.getByRole('link', { name: 'checkout/' }).click();
     await click(/^running/);
-    await click('order-2');
+    await page.getByRole('link', { name: 'order-2' }).click();
     await shows('reserve', page.getByLabel('Saga steps'));
+    await page.goBack();
     await click(/^dead/);
     await shows('the card was declined');
     await screenshot('tasks');
@@ -371,6 +375,86 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await confirm('Retry');
     await until(async () => (await dead.status())?.state === 'succeeded', 'the retried task');
     await Promise.all([worker.close(), follower.close(), instance[Symbol.asyncDispose]()]);
+  });
+
+  test('has a page for each task, pages and retries dead letters, and lists schedules and events', async () => {
+    let isBroken = true;
+    const markup = '<img src=x onerror=alert(1)>';
+    const approvals = task(kv, 'approvals/', { input: z.object({ note: z.string() }) });
+    const worker = approvals.work(
+      async ({ note }, { step, receive }) => {
+        if (note === 'bulk') return isBroken ? Promise.reject(new Fatal(markup)) : 'sent';
+        await step('reserve', { run: () => ({ sku: 'tea' }) });
+        return receive('approval', { timeoutMs: 3_600_000 });
+      },
+      { parallel: 16 },
+    );
+    worker.on('error', () => undefined);
+    await approvals.schedule('new-year', { cron: '0 0 1 1 *', timeZone: 'Europe/Oslo', input: { note: 'report' } });
+    const waiting = await approvals.start({ note: markup }, { id: 'order/7' });
+    const ids = Array.from({ length: 52 }, (_, n) => `mail-${n + 10}`);
+    await Promise.allSettled(ids.map(async (id) => (await approvals.start({ note: 'bulk' }, { id })).result()));
+
+    await go('#/kit?kind=queue&prefix=approvals/');
+    await shows('0 0 1 1 * Europe/Oslo');
+    await shows('mail-10');
+    await screenshot('queue');
+    await click('Next page');
+    await page.getByRole('link', { name: 'mail-61' }).click();
+    await shows(/Fatal: <img[^]*console\.test/, region('Latest error'));
+    await screenshot('dead-letter');
+    await page.getByRole('link', { name: /Tasks of approvals/ }).click();
+    isBroken = false;
+    await click('Retry all');
+    await confirm('Retry');
+    await shows('Retried 52 dead letters.');
+    await page.getByLabel('Task id').fill('order/7');
+    await click('Find');
+    await shows('Waits for the message');
+    await shows(markup, region('Input'));
+    await shows('"sku": "tea"', region('Timeline'));
+    await screenshot('task');
+    await waiting.send('approval', 'granted');
+    await shows('granted', region('Result'));
+    expect(await page.locator('main img').count()).toBe(0);
+
+    await log(kv, 'orders/', { Placed: z.string() }).append('order-9', [{ type: 'Placed', data: markup }], {
+      expected: 0,
+    });
+    await go('#/kit?kind=log&prefix=orders/');
+    await shows('"tea"', region('Events of orders/'));
+    await screenshot('events');
+    await page.getByRole('link', { name: 'order-9 #1' }).click();
+    await page.getByText('"tea"').first().waitFor({ state: 'detached' });
+    await shows(markup, region('Events of orders/'));
+    await worker.close();
+  });
+
+  test('keeps the layout of an edited value, warns of broken JSON, and dates each version', async () => {
+    await kv.put('config/hosts', '\0kv\x02{"port":1}');
+    await startEditing('config/hosts', '{\n  "port": 2,\n}');
+    await click('Review and save');
+    await shows('This is not valid JSON', dialog());
+    await screenshot('broken-json');
+    await click('Cancel', dialog());
+    await editor().fill('{\n  "port": 2\n}');
+    await click('Review and save');
+    await confirm('Save');
+    expect(await stored('config/hosts')).toBe('\0kv\x02{"port":2}');
+    await go('#/keys?key=config/hosts&tab=History');
+    await shows(/^\d{4}-\d\d-\d\d \d\d:/, page.getByRole('article').first());
+    await screenshot('versions');
+  });
+
+  test('fits its tables into a screen of 390 pixels', async () => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    for (const fragment of ['#/kit?kind=queue&prefix=approvals/&state=succeeded', '#/kit?kind=log&prefix=orders/']) {
+      await go(fragment);
+      await shows(/^(mail-\d+|billing)$/);
+      const overflows = `[document.documentElement, ...document.querySelectorAll('.scroll')].filter((box) => box.scrollWidth > box.clientWidth).length`;
+      expect(await page.evaluate(overflows)).toBe(0);
+    }
+    await page.setViewportSize({ width: 1280, height: 880 });
   });
 
   test('has no fault controls on an ordinary node, and keeps typed text while that node is lost', async () => {

@@ -6,17 +6,31 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { decode, parseKey, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
-import { jsonCall } from '../text/curl.js';
-import { formatCount, formatDuration, formatTime, plural } from '../text/format.js';
-import { propose } from '../ui/action.js';
-import { Badge, Card, Empty, Form, Heading, Name, Notice, Result, Table, WriteButton } from '../ui/parts.js';
-import { discover, type KitItem, type KitKind } from './discover.js';
-import { Tasks, type KitError } from './tasks.js';
+import { encode, parseKey, showKey, type Bytes } from '../text/bytes.js';
+import type { Span } from '../text/spans.js';
+import { Empty, Form, Heading, Result } from '../ui/parts.js';
+import { Events } from './events.js';
+import { Followers } from './followers.js';
+import { Instances } from './instances.js';
+import { Schedules } from './schedules.js';
+import { TaskPage } from './task-page.js';
+import { Tasks } from './tasks.js';
+
+type KitKind = 'log' | 'queue' | 'service';
+
+interface KitItem {
+  readonly kind: KitKind;
+  readonly prefix: Bytes;
+}
+
+interface KitItems {
+  readonly items: readonly KitItem[];
+  readonly more: boolean;
+}
 
 const kinds = {
-  log: { title: 'Logs', View: Followers },
-  queue: { title: 'Task queues', View: Tasks },
+  log: { title: 'Logs', View: LogView },
+  queue: { title: 'Task queues', View: QueueView },
   service: { title: 'Services', View: Instances },
 } as const;
 const kindNames = Object.keys(kinds) as KitKind[];
@@ -27,18 +41,19 @@ export function KitScreen(): VNode {
   const { parameters } = route.value;
   const kind = kindNames.find((one) => one === parameters['kind']);
   const { prefix } = parameters;
-  const selected = kind !== undefined && prefix ? { kind, prefix } : items.data?.[0];
+  const selected = kind !== undefined && prefix ? { kind, prefix } : items.data?.items[0];
   const View = selected && kinds[selected.kind].View;
   const open = (field: (name: string) => string): void =>
     void (location.hash = linkTo('kit', { kind: field('kind'), prefix: parseKey(field('prefix')) }));
   return (
     <>
-      <Heading title="Kit" about="Followers, tasks, dead letters and services of kvorum/kit." />
+      <Heading title="Kit" about="Events, followers, tasks, schedules and services of kvorum/kit." />
       <div class="split kit">
         <section class="card" aria-label="Found">
           <Result of={items}>
-            {(found) => kindNames.map((one) => <Items kind={one} found={found} selected={selected} />)}
+            {(found) => kindNames.map((one) => <Items kind={one} found={found.items} selected={selected} />)}
           </Result>
+          {items.data?.more && <p class="muted">Some directories were not searched.</p>}
           <Form onSubmit={open}>
             <h3>Open by prefix</h3>
             <input type="search" name="prefix" aria-label="Prefix" placeholder="emails/" required />
@@ -54,7 +69,7 @@ export function KitScreen(): VNode {
         </section>
         <div class="stack">
           {selected && View ? (
-            <View key={selected.prefix} prefix={selected.prefix} />
+            <View key={selected.kind + selected.prefix} prefix={selected.prefix} />
           ) : (
             items.data && (
               <Empty title="Nothing of the kit was found">
@@ -75,6 +90,7 @@ function Items(props: {
 }): VNode {
   const { kind, found, selected } = props;
   const items = found.filter((item) => item.kind === kind);
+  if (selected?.kind === kind && !items.some(({ prefix }) => prefix === selected.prefix)) items.push(selected);
   return (
     <div class="list">
       <h3>{kinds[kind].title}</h3>
@@ -88,124 +104,29 @@ function Items(props: {
   );
 }
 
-interface Follower {
-  readonly name: string;
-  readonly lag: number;
-  readonly types: readonly string[];
-  readonly isActive: boolean;
-  readonly blocked?: { id: string; type: string; error: KitError; attempts: number; sinceMs: number };
+/** Searches each range that the user may read. */
+async function discover(readable: readonly Span[], stop: AbortSignal): Promise<KitItems> {
+  const pages = await Promise.all(readable.map((span) => getJson<KitItems>('/v1/kit', { ...span }, stop)));
+  const items = pages.flatMap((page) => page.items).map(({ kind, prefix }) => ({ kind, prefix: encode(prefix) }));
+  return { items, more: pages.some(({ more }) => more) };
 }
 
-function Followers({ prefix }: { readonly prefix: Bytes }): VNode {
-  const loaded = useLoad((stop) => getJson<{ followers: Follower[] }>('/v1/kit/followers', { prefix }, stop), [], {
-    everyMs: 2_000,
-  });
+function LogView({ prefix }: { readonly prefix: Bytes }): VNode {
   return (
-    <Card title={`Followers of ${showKey(prefix)}`}>
-      <Result of={loaded}>
-        {({ followers }) =>
-          followers.length === 0 ? (
-            <Empty title="No followers">A follower appears when a process first calls follow() or on().</Empty>
-          ) : (
-            <Table head={['Follower', 'State', 'Lag', 'Event types']}>
-              {followers.map(({ name, lag, types, isActive, blocked }) => (
-                <tr key={name}>
-                  <td>
-                    <Name text={name} />
-                  </td>
-                  <td>
-                    <Badge tone={blocked ? 'bad' : isActive ? 'good' : 'plain'}>
-                      {blocked ? 'blocked' : isActive ? 'active' : 'inactive'}
-                    </Badge>
-                  </td>
-                  <td>{plural(lag, 'event')}</td>
-                  <td>{toPrintableLines(types.join(', '))}</td>
-                </tr>
-              ))}
-            </Table>
-          )
-        }
-      </Result>
-      {loaded.data?.followers.map((follower) => (
-        <Blocker prefix={prefix} follower={follower} />
-      ))}
-    </Card>
+    <>
+      <Followers prefix={prefix} />
+      <Events prefix={prefix} />
+    </>
   );
 }
 
-function Blocker({
-  prefix,
-  follower: { name, blocked },
-}: {
-  readonly prefix: Bytes;
-  readonly follower: Follower;
-}): VNode | null {
-  if (blocked === undefined) return null;
-  const { id, type, error, attempts, sinceMs } = blocked;
-  const skip = (): void =>
-    propose({
-      title: 'Skip event',
-      details: (
-        <p>
-          <Name text={name} /> will never handle the event <Name text={id} />.
-        </p>
-      ),
-      call: jsonCall('POST', '/v1/kit/followers', { prefix: decode(prefix), follower: name, skip: id }),
-      confirmLabel: 'Skip',
-      successMessage: 'The event was skipped.',
-      isDangerous: true,
-    });
+function QueueView({ prefix }: { readonly prefix: Bytes }): VNode {
+  const { id } = route.value.parameters;
+  if (id) return <TaskPage key={id} prefix={prefix} id={id} />;
   return (
-    <Notice tone="warn">
-      <span>
-        <Name text={name} /> is blocked by the <Name text={type} /> event <Name text={id} /> since {formatTime(sinceMs)}
-        , after {plural(attempts, 'attempt')}: {toPrintableLines(error.message)}
-      </span>
-      <WriteButton onClick={skip}>Skip event</WriteButton>
-    </Notice>
-  );
-}
-
-interface InstanceList {
-  readonly instances: readonly {
-    service: string;
-    id: string;
-    address: string;
-    meta?: unknown;
-    ttlMs: number;
-  }[];
-  readonly more: boolean;
-}
-
-function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
-  const loaded = useLoad((stop) => getJson<InstanceList>('/v1/kit/services', { prefix }, stop), [], {
-    everyMs: 2_000,
-  });
-  const count =
-    loaded.data && `${formatCount(loaded.data.instances.length)}${loaded.data.more ? ' or more' : ''} healthy`;
-  return (
-    <Card title={`Instances of ${showKey(prefix)}`} tools={<span class="muted">{count}</span>}>
-      <Result of={loaded}>
-        {({ instances }) =>
-          instances.length === 0 ? (
-            <Empty title="No healthy instances">An instance is listed while it renews its registration.</Empty>
-          ) : (
-            <Table head={['Address', 'Service', 'ID', 'TTL', 'Metadata']}>
-              {instances.map(({ service, id, address, meta, ttlMs }) => (
-                <tr key={id}>
-                  {[address, service, id.slice(0, 8)].map((text) => (
-                    <td>
-                      <Name text={text} />
-                    </td>
-                  ))}
-                  <td>{formatDuration(ttlMs)}</td>
-                  <td>{toPrintableLines(JSON.stringify(meta ?? {}).slice(0, 500))}</td>
-                </tr>
-              ))}
-            </Table>
-          )
-        }
-      </Result>
-    </Card>
+    <>
+      <Schedules prefix={prefix} />
+      <Tasks prefix={prefix} />
+    </>
   );
 }

@@ -67,9 +67,11 @@ export function Card(props: ParentProps & { readonly title: string; readonly too
 }
 
 export function Table({ head, children }: ParentProps & { readonly head: readonly string[] }): VNode {
+  // On a narrow screen each row becomes a list, whose labels the style sheet takes from these variables.
+  const labels = Object.fromEntries(head.map((name, at) => [`--label-${at + 1}`, JSON.stringify(name)]));
   return (
     <div class="scroll">
-      <table>
+      <table style={labels}>
         <thead>
           <tr>
             {head.map((name) => (

@@ -39,7 +39,7 @@ export function ValueView({ value, label = 'Value' }: { readonly value: Bytes; r
           </button>
         )}
       </div>
-      <pre class={format === 'Hex' ? 'hex' : undefined} role="region" aria-label={label} tabIndex={0}>
+      <pre class={format === 'Hex' ? 'unwrapped' : undefined} role="region" aria-label={label} tabIndex={0}>
         {shown}
         {part.length < source.length && '…'}
       </pre>

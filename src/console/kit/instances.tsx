@@ -1,0 +1,52 @@
+// The registered instances of a service.
+
+import type { VNode } from 'preact';
+import { getJson } from '../data/api.js';
+import { useLoad } from '../data/load.js';
+import { showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { formatCount, formatDuration } from '../text/format.js';
+import { Card, Empty, Name, Result, Table } from '../ui/parts.js';
+
+interface InstanceList {
+  readonly instances: readonly {
+    service: string;
+    id: string;
+    address: string;
+    meta?: unknown;
+    ttlMs: number;
+  }[];
+  readonly more: boolean;
+}
+
+export function Instances({ prefix }: { readonly prefix: Bytes }): VNode {
+  const loaded = useLoad((stop) => getJson<InstanceList>('/v1/kit/services', { prefix }, stop), [], {
+    everyMs: 2_000,
+  });
+  const count =
+    loaded.data && `${formatCount(loaded.data.instances.length)}${loaded.data.more ? ' or more' : ''} healthy`;
+  return (
+    <Card title={`Instances of ${showKey(prefix)}`} tools={<span class="muted">{count}</span>}>
+      <Result of={loaded}>
+        {({ instances }) =>
+          instances.length === 0 ? (
+            <Empty title="No healthy instances">An instance is listed while it renews its registration.</Empty>
+          ) : (
+            <Table head={['Address', 'Service', 'ID', 'TTL', 'Metadata']}>
+              {instances.map(({ service, id, address, meta, ttlMs }) => (
+                <tr key={id}>
+                  {[address, service, id.slice(0, 8)].map((text) => (
+                    <td>
+                      <Name text={text} />
+                    </td>
+                  ))}
+                  <td>{formatDuration(ttlMs)}</td>
+                  <td>{toPrintableLines(JSON.stringify(meta ?? {}).slice(0, 500))}</td>
+                </tr>
+              ))}
+            </Table>
+          )
+        }
+      </Result>
+    </Card>
+  );
+}

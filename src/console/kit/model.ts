@@ -1,0 +1,58 @@
+// The responses of the routes under `/v1/kit` that several views show, and the links between those views.
+
+import { linkTo } from '../data/route.js';
+import type { Bytes } from '../text/bytes.js';
+
+export interface KitError {
+  readonly name: string;
+  readonly message: string;
+  readonly stack?: string;
+  readonly cause?: KitError;
+}
+
+export const taskStates = [
+  'dead',
+  'stuck',
+  'running',
+  'ready',
+  'waiting',
+  'delayed',
+  'succeeded',
+  'cancelled',
+  'discarded',
+] as const;
+export type TaskState = (typeof taskStates)[number];
+
+export interface TaskWait {
+  readonly kind: 'sleep' | 'receive' | 'children';
+  readonly name: string;
+  readonly untilMs?: number;
+  readonly children?: { readonly prefix: string; readonly idPrefix: string; readonly count: number };
+}
+
+export interface Task {
+  readonly id: string;
+  readonly state: TaskState;
+  readonly attempts: number;
+  readonly createdMs: number;
+  readonly key?: string;
+  readonly dueMs?: number;
+  readonly endedMs?: number;
+  readonly waitingFor?: TaskWait;
+  readonly decision?: string;
+  readonly error?: KitError;
+  readonly failedStep?: string;
+  readonly code?: number;
+}
+
+export interface ValuePreview {
+  readonly format: 'json' | 'msgpack' | 'text' | 'base64';
+  readonly text: string;
+  readonly isTruncated: boolean;
+  readonly bytes: number;
+  readonly version: number;
+}
+
+export function linkToTask(prefix: Bytes, id: Bytes, state?: Bytes): string {
+  return linkTo('kit', { kind: 'queue', prefix, state, id });
+}

@@ -1,0 +1,180 @@
+// The page of one task: its state, input, result and error, and the timeline of its steps.
+
+import type { VNode } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { getJson } from '../data/api.js';
+import { useLoad } from '../data/load.js';
+import { linkTo, route } from '../data/route.js';
+import { encode, showKey, toPrintableLines, type Bytes } from '../text/bytes.js';
+import { formatDuration, formatTime } from '../text/format.js';
+import { Badge, Card, Name, Notice, PropertyList, Result, type Tone } from '../ui/parts.js';
+import { linkToTask, type KitError, type Task, type TaskState, type TaskWait, type ValuePreview } from './model.js';
+import { Preview, TaskActions, WaitDescription } from './parts.js';
+
+interface Step {
+  readonly name: string;
+  readonly state: 'begun' | 'done' | 'confirmed' | 'undone';
+  readonly result?: ValuePreview;
+  readonly startedMs?: number;
+  readonly endedMs?: number;
+  readonly settledMs?: number;
+  readonly wait?: TaskWait;
+}
+
+interface TaskDetails {
+  readonly task: Task;
+  readonly input?: ValuePreview;
+  readonly result?: ValuePreview;
+  readonly eventType?: string;
+  readonly stepReports: readonly Step[];
+}
+
+const stateTones: Partial<Record<TaskState, Tone>> = {
+  dead: 'bad',
+  stuck: 'warn',
+  running: 'accent',
+  succeeded: 'good',
+};
+const stepTones = { begun: 'accent', done: 'good', confirmed: 'good', undone: 'warn' } as const;
+
+export function TaskPage({ prefix, id }: { readonly prefix: Bytes; readonly id: Bytes }): VNode {
+  const details = useLoad((stop) => getJson<TaskDetails>('/v1/kit/task', { prefix, id }, stop), [], { everyMs: 2_000 });
+  const backLink = useRef<HTMLAnchorElement>(null);
+  useLayoutEffect(() => void backLink.current?.scrollIntoView({ block: 'center' }), [details.data === undefined]);
+  return (
+    <>
+      <a ref={backLink} href={linkTo('kit', { kind: 'queue', prefix, state: route.value.parameters['state'] })}>
+        ← Tasks of {showKey(prefix)}
+      </a>
+      <Result of={details}>
+        {({ task, input, result, eventType, stepReports }) => (
+          <>
+            <Summary prefix={prefix} task={task} />
+            {task.error && <ErrorCard error={task.error} step={task.failedStep} />}
+            {input && (
+              <Card title="Input" tools={eventType !== undefined && <Name text={eventType} />}>
+                <Preview value={input} label="Input value" />
+              </Card>
+            )}
+            {result && (
+              <Card title="Result">
+                <Preview value={result} label="Result value" />
+              </Card>
+            )}
+            <Timeline task={task} steps={stepReports} />
+          </>
+        )}
+      </Result>
+    </>
+  );
+}
+
+function Summary({ prefix, task }: { readonly prefix: Bytes; readonly task: Task }): VNode {
+  const { id, state, attempts, key, dueMs, waitingFor, decision, code } = task;
+  return (
+    <Card title={`Task ${showKey(encode(id))}`} tools={<Badge tone={stateTones[state] ?? 'plain'}>{state}</Badge>}>
+      {waitingFor && (
+        <Notice tone="accent">
+          <WaitDescription wait={waitingFor} />
+        </Notice>
+      )}
+      <PropertyList
+        facts={{
+          Attempts: attempts,
+          'Ordering key': key === undefined ? 'None' : <Name text={key} />,
+          'Next attempt': dueMs === undefined || waitingFor ? '–' : formatTime(dueMs),
+          'Saga decision': decision ?? '–',
+          'Handler version': code ?? '–',
+        }}
+      />
+      <footer>
+        <TaskActions prefix={prefix} task={task} />
+      </footer>
+    </Card>
+  );
+}
+
+function ErrorCard({ error, step }: { readonly error: KitError; readonly step: string | undefined }): VNode {
+  const describe = ({ name, message, stack = '', cause }: KitError): string =>
+    (stack.includes(message) && stack ? stack : `${name}: ${message}\n${stack}`.trimEnd()) +
+    (cause ? `\nCaused by ${describe(cause)}` : '');
+  return (
+    <Card
+      title="Latest error"
+      tools={
+        step !== undefined && (
+          <span class="muted">
+            in step <Name text={step} />
+          </span>
+        )
+      }
+    >
+      <pre class="unwrapped" tabIndex={0}>
+        {toPrintableLines(describe(error))}
+      </pre>
+    </Card>
+  );
+}
+
+function Timeline({ task, steps }: { readonly task: Task; readonly steps: readonly Step[] }): VNode {
+  const { state, createdMs, endedMs } = task;
+  return (
+    <Card title="Timeline">
+      <ol class="steps" aria-label="Saga steps">
+        <li class="plain">
+          <span>
+            Started <time class="muted">{formatTime(createdMs)}</time>
+          </span>
+        </li>
+        {steps.map((step) => (
+          <StepItem
+            step={step}
+            hasFailed={step.state === 'begun' && step.name === task.failedStep && state !== 'running'}
+          />
+        ))}
+        {endedMs !== undefined && (
+          <li class={stateTones[state] ?? 'plain'}>
+            <span>
+              Ended as {state} <time class="muted">{formatTime(endedMs)}</time>
+            </span>
+          </li>
+        )}
+      </ol>
+      {endedMs !== undefined && state !== 'dead' && (
+        <p class="muted">The input and the steps were deleted when it ended.</p>
+      )}
+    </Card>
+  );
+}
+
+function StepItem({ step, hasFailed }: { readonly step: Step; readonly hasFailed: boolean }): VNode {
+  const { name, state, result, startedMs, endedMs, settledMs, wait } = step;
+  const tone = hasFailed ? 'bad' : stepTones[state];
+  const hasTimedOut = wait?.kind === 'receive' && state === 'done' && result === undefined;
+  const label = hasFailed ? 'failed' : hasTimedOut ? 'timed out' : wait && state === 'begun' ? 'waiting' : state;
+  const elapsedMs = startedMs === undefined || endedMs === undefined ? undefined : Math.max(0, endedMs - startedMs);
+  const times = [
+    wait?.kind,
+    startedMs !== undefined && formatTime(startedMs),
+    elapsedMs !== undefined && `took ${elapsedMs < 2_000 ? `${elapsedMs} ms` : formatDuration(elapsedMs)}`,
+    settledMs !== undefined && `${state} ${formatTime(settledMs)}`,
+  ];
+  const { prefix = '', idPrefix = '', count = 0 } = wait?.children ?? {};
+  return (
+    <li class={tone}>
+      <div class="row">
+        <Name text={name} />
+        <Badge tone={tone}>{label}</Badge>
+        <span class="muted">{times.filter(Boolean).join(' · ')}</span>
+      </div>
+      {count > 0 && (
+        <div class="chips">
+          {Array.from({ length: count }, (_, index) => (
+            <a href={linkToTask(encode(prefix), encode(idPrefix + index))}>child {index}</a>
+          ))}
+        </div>
+      )}
+      {result && <Preview value={result} label="Step result" />}
+    </li>
+  );
+}
