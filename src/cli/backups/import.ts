@@ -133,7 +133,7 @@ function summarizeImport({ written, same, left }: ImportCounts, only: ImportOpti
 export async function writeBatch(
   client: KvorumClient,
   batch: readonly NumberedLine[],
-  { only, json, timeoutMs, signal }: Omit<ImportOptions, 'file'>,
+  { only, json, timeoutMs, signal }: Omit<ImportOptions, 'file' | 'prefix'>,
   counts: ImportCounts,
 ): Promise<void> {
   for (let time = 1; ; time++) {

@@ -18,7 +18,7 @@ import { progressBar, Progress } from '../terminal/progress.js';
 import { prefixRange, readKeys, summarizeKeys, type KeyValue, type ScanSummary } from './scan.js';
 import type { EtcdSource } from './source.js';
 
-export interface EtcdImportOptions extends Omit<ImportOptions, 'file'> {
+export interface EtcdImportOptions extends Omit<ImportOptions, 'file' | 'prefix'> {
   /** Copy only the keys that begin with this. */
   readonly prefix?: string | undefined;
   /** Succeed even if the copied keys change in etcd during the import. */
