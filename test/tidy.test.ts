@@ -75,7 +75,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   },
   server: {
     code: ['base', 'raft', 'kv', 'wire', 'storage', 'certificates', 'transport', 'backup', 'legacy'],
-    modules: ['node:*', 'pino', 'prom-client', 'zod'],
+    modules: ['node:*', 'pino', 'prom-client', 'zod', 'jose'],
   },
   client: {
     code: ['base', 'wire', 'certificates', 'backup'],
@@ -93,7 +93,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: clientEntries,
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
-  embedded: { code: ['base', 'server', 'gateway'], modules: ['node:timers'] },
+  embedded: { code: ['base', 'server', 'gateway'], files: ['src/client/access/initial.ts'], modules: ['node:timers'] },
   mirror: {
     code: ['base'],
     types: ['kv'],
@@ -132,6 +132,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: [
       'src/base/assert.ts',
       'src/base/escapes.ts',
+      'src/base/http.ts',
       'src/base/json.ts',
       'src/base/platform.ts',
       'src/base/text.ts',

@@ -71,5 +71,8 @@ export function clientAddress({ address, isLocal }: Origin): string {
   return isLocal ? '' : address;
 }
 
+/** The header with which a node that starts closed, and so withholds its metrics, reports that it is still empty. */
+export const bootstrappingHeader = 'kvorum-bootstrapping';
+
 /** The header with the error code of the 403 response that rejects a connection before its first frame. */
 export const errorCodeHeader = 'kvorum-code';

@@ -5,6 +5,9 @@ import type { Identity } from '../base/env.js';
 
 export const identityScheme = 'kvorum://';
 
+/** Marks a key of `tls.names` as a common name. No DNS name begins with it. */
+export const commonNamePrefix = 'CN=';
+
 const nameLengthMax = 64;
 const nameSyntax = `[A-Za-z0-9][A-Za-z0-9._-]{0,${nameLengthMax - 1}}`;
 const namePattern = new RegExp(`^${nameSyntax}$`);

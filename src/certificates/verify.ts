@@ -7,13 +7,16 @@ import type { Identity } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { buildPeerChain, type Chain } from './chain.js';
 import { allowsPurpose } from './constraints.js';
-import { parseIdentityPath, parseIdentityUri, identityScheme, identityUri } from './identity.js';
-import { isSelfIssued, formatDistinguishedName, parseSubjectNames } from './x509.js';
+import { commonNamePrefix, parseIdentityPath, parseIdentityUri, identityScheme, identityUri } from './identity.js';
+import { isSelfIssued, formatDistinguishedName, parseCommonName, parseSubjectNames } from './x509.js';
 
 export interface IdentityRules {
   /** The name of the cluster. */
   readonly cluster: string;
-  /** Maps lower-case DNS names to `node/<id>` or `user/<name>`, for certificates without a kvorum URI. */
+  /**
+   * Maps lower-case DNS names to `node/<id>` or `user/<name>`, and `CN=<common name>` to `user/<name>`, for
+   * certificates without a kvorum URI.
+   */
   readonly identityByDnsName: ReadonlyMap<string, string>;
   /** The deny list: URIs, and SHA-256 fingerprints of certificates and keys. */
   readonly denyList: ReadonlySet<string>;
@@ -53,12 +56,14 @@ export function verifyCertificate(
     if (rules.denyList.has(computeKeyFingerprint(key))) throw deny(caLabel ? `the key of ${caLabel}` : 'its key');
   }
   if (leaf.ca) throw reject('it is a CA certificate');
-  const identity = requireIdentity(leaf, rules);
+  const namedUser = findUserByCommonName(leaf, rules);
+  const identity = namedUser ?? requireIdentity(leaf, rules);
   if (identity.cluster !== rules.cluster) {
     throw reject(`it belongs to the cluster ${identity.cluster}, not ${rules.cluster}`);
   }
   if (rules.denyList.has(identityUri(identity))) throw deny(identityUri(identity));
-  if (identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
+  // Tools for etcd give client certificates both usages.
+  if (namedUser === undefined && identity.kind === 'user' && allowsPurpose(leaf, 'server')) {
     throw reject(
       'a user certificate must not be usable by a server: its extended key usage must be clientAuth without serverAuth',
     );
@@ -134,9 +139,33 @@ function tryGetPublicKey(certificate: X509Certificate): KeyObject | undefined {
   }
 }
 
+/**
+ * The user that the common name maps to, unless the certificate has a kvorum URI. An entry without the prefix
+ * applies only if the certificate has no other DNS name, because a CA's name constraints then cover its common name.
+ */
+function findUserByCommonName(
+  leaf: X509Certificate,
+  { cluster, identityByDnsName }: IdentityRules,
+): Identity | undefined {
+  const commonName = identityByDnsName.size === 0 ? undefined : parseCommonName(leaf);
+  if (commonName === undefined) return undefined;
+  const { uris, hosts } = parseSubjectNames(leaf);
+  if (uris.some(isKvorumUri)) return undefined;
+  const isOnlyName = !commonName.startsWith(commonNamePrefix) && hosts.every((host) => host === commonName);
+  const path =
+    identityByDnsName.get(commonNamePrefix + commonName) ??
+    (isOnlyName ? identityByDnsName.get(commonName) : undefined);
+  const identity = path === undefined ? undefined : parseIdentityPath(cluster, path);
+  return identity?.kind === 'user' ? identity : undefined;
+}
+
+function isKvorumUri(uri: string): boolean {
+  return uri.toLowerCase().startsWith(identityScheme);
+}
+
 function requireIdentity(leaf: X509Certificate, { cluster, identityByDnsName }: IdentityRules): Identity {
   const { uris, hosts } = parseSubjectNames(leaf);
-  const kvorumUris = uris.filter((uri) => uri.toLowerCase().startsWith(identityScheme));
+  const kvorumUris = uris.filter(isKvorumUri);
   if (kvorumUris.length > 1) {
     throw certificateRejection(leaf, `it has ${kvorumUris.length} ${identityScheme} URIs, but only one is allowed`);
   }
@@ -154,7 +183,7 @@ function requireIdentity(leaf: X509Certificate, { cluster, identityByDnsName }: 
     leaf,
     mapped.size > 1
       ? 'its DNS names map to several identities: give it one kvorum:// URI, or only one DNS name listed in tls.names'
-      : 'it has no kvorum:// URI to identify it: give it one, or one DNS name listed in tls.names',
+      : 'it has no kvorum:// URI to identify it: give it one, or list its DNS name or common name in tls.names',
   );
 }
 

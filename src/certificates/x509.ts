@@ -55,6 +55,19 @@ export function rawSubject(certificate: X509Certificate): Uint8Array {
   return fields[at]?.bytes ?? new Uint8Array();
 }
 
+const commonNameId = objectId('2.5.4.3');
+/** UTF8String, PrintableString and IA5String. */
+const textTags: ReadonlySet<number> = new Set([tags.utf8String, 0x13, 0x16]);
+
+/** The subject's common name; `undefined` unless it has exactly one. Throws `IDENTITY` if the subject is malformed. */
+export function parseCommonName(certificate: X509Certificate): string | undefined {
+  const children = ({ content }: Element): Element[] => parseElements(content);
+  const attributes = parseElements(rawSubject(certificate)).flatMap(children).flatMap(children).map(children);
+  const found = attributes.filter(([id]) => id !== undefined && Buffer.compare(id.bytes, commonNameId) === 0);
+  const value = found.length === 1 ? found[0]?.[1] : undefined;
+  return value !== undefined && textTags.has(value.tag) ? Buffer.from(value.content).toString() : undefined;
+}
+
 export interface Extension {
   /** Its object identifier in DER. */
   readonly id: Uint8Array;

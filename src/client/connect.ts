@@ -40,10 +40,10 @@ const leaderProbe: EngineGet = {
 /**
  * Connects to a cluster. Resolves once a leader with a quorum has responded, or immediately with `lazy`.
  *
- * Without `endpoints` it reads KVORUM_ENDPOINTS, KVORUM_TOKEN and, unless `tls` is set, also KVORUM_CA, KVORUM_CERT,
- * KVORUM_CERT_KEY and KVORUM_KEY_PASSPHRASE. An empty variable counts as unset.
+ * Without `endpoints` it reads KVORUM_ENDPOINTS, KVORUM_TOKEN or else KVORUM_TOKEN_FILE and, unless `tls` is set, also
+ * KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY and KVORUM_KEY_PASSPHRASE. An empty variable counts as unset.
  *
- * Fails with INVALID_ARGUMENT or ABORTED; with CONFIG for unusable certificates or keys; with DENIED if the
+ * Fails with INVALID_ARGUMENT or ABORTED; with CONFIG for unusable certificates, keys or token files; with DENIED if the
  * nodes deny this client access; and with UNAVAILABLE after `timeoutMs`, or as soon as the certificates of
  * all endpoints have been rejected. An UNAVAILABLE error reports the state of each endpoint.
  *
@@ -61,7 +61,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);
   const limits = resolveLimits(check.checkLimits(given.limits));
   const endpointsOnly = check.checkFlag(given.endpointsOnly, 'endpointsOnly');
-  const token = checkTokenOption(given.token);
+  const token = checkTokenOption(given.token, given.tokenFile);
   const lazy = check.checkFlag(given.lazy, 'lazy');
   const allowExitOnIdle = check.checkFlag(given.allowExitOnIdle, 'allowExitOnIdle');
   const signal = check.checkSignal(given.signal);
@@ -76,6 +76,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
     keepsProcessAlive: !allowExitOnIdle,
     credentials,
     token,
+    hasTokenFile: given.tokenFile !== undefined,
     onEnded,
   });
   const addresses = { endpoints, endpointsOnly, limits };

@@ -8,7 +8,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Returns `options` unchanged if they have endpoints. Otherwise an explicit `tls` overrides the TLS
- * variables, and an explicit `token` overrides KVORUM_TOKEN.
+ * variables, and an explicit `token` or `tokenFile` overrides KVORUM_TOKEN, which overrides KVORUM_TOKEN_FILE.
  */
 export function withEnvironment(options: ConnectOptions, environment: Environment): ConnectOptions {
   if (options.endpoints !== undefined) return options;
@@ -24,8 +24,9 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
       'connect has no endpoints: pass the option endpoints, or set KVORUM_ENDPOINTS to host:port,host:port',
     );
   }
-  const token = options.token ?? read('KVORUM_TOKEN');
-  const given = { ...options, endpoints, ...(token === undefined ? {} : { token }) };
+  const [token, tokenFile] = [read('KVORUM_TOKEN'), read('KVORUM_TOKEN_FILE')];
+  const variable = token !== undefined ? { token } : tokenFile !== undefined ? { tokenFile } : {};
+  const given = { ...options, endpoints, ...((options.token ?? options.tokenFile) === undefined ? variable : {}) };
   const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
   if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return given;
   const passphrase = read('KVORUM_KEY_PASSPHRASE');

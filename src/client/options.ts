@@ -71,11 +71,18 @@ export interface ConnectOptions {
    */
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
   /**
-   * A token from `kv.access.createToken` or `kv.access.login`. It takes precedence over a client certificate.
+   * A token from `kv.access.createToken` or `kv.access.login`, or a JWT. It takes precedence over a client certificate.
    * A function is called for each new connection, so the client continues with a fresh token when one expires.
    * Without TLS the token travels in clear text. Default: KVORUM_TOKEN if `endpoints` is absent.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
+  /**
+   * A file with the token, instead of `token`. It is read for each new connection, so sessions, leases, locks and
+   * watches continue when the token expires and the file has a new one. If the new token is late, calls fail with
+   * DENIED, watches wait up to a minute, and leases last for their TTL. Default: KVORUM_TOKEN_FILE if `endpoints` is
+   * absent and there is no `token`.
+   */
+  readonly tokenFile?: string | undefined;
   /** The time limit for reaching the leader, and the default for all calls. 1 to 2^31-1; default 10,000. */
   readonly timeoutMs?: number | undefined;
   /** Cancels connecting. It has no effect once `connect` has resolved. */
@@ -493,6 +500,7 @@ export const optionNames = {
     endpoints: true,
     tls: true,
     token: true,
+    tokenFile: true,
     timeoutMs: true,
     signal: true,
     lazy: true,

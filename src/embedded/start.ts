@@ -2,11 +2,22 @@
 // connects them to the node.
 
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { startNode, type RunningServer, type ServerOptions } from '../server/server.js';
+import { parseInitialAccess, type InitialAccess } from '../client/access/initial.js';
+import { startNode, type Mount, type RunningServer, type ServerOptions } from '../server/server.js';
 import { startAccessRecovery } from '../gateway/access-recovery.js';
 import { mountAdapters } from '../gateway/adapters.js';
 import type { DevExtension } from '../gateway/console/dev-link.js';
 import { Gateway } from '../gateway/gateway.js';
+
+/** The option of `startServer` for a cluster that starts closed. */
+export interface InitialAccessOptions {
+  /**
+   * Enables access control with exactly these users and roles before the first request, if this start founds or
+   * restores the cluster. It has no effect on an existing member. Give every node the same. The limit is 56 KiB when
+   * encoded, about 300 users with a role and a token each.
+   */
+  readonly initialAccess?: InitialAccess | undefined;
+}
 
 /**
  * Starts one node and resolves once it listens; bootstrap and leader election continue in the background.
@@ -23,13 +34,18 @@ import { Gateway } from '../gateway/gateway.js';
  * await server.stop();
  * ```
  */
-export function startServer(given: ServerOptions): Promise<RunningServer> {
+export function startServer(given: ServerOptions & InitialAccessOptions): Promise<RunningServer> {
   return startWithAdapters(given);
 }
 
 /** `startServer`, with an extension for a node that `kvorum dev` runs. @internal */
-export function startWithAdapters(given: ServerOptions, dev?: DevExtension): Promise<RunningServer> {
-  return startNode(given, (parts) => {
+export async function startWithAdapters(
+  given: ServerOptions & InitialAccessOptions,
+  dev?: DevExtension,
+): Promise<RunningServer> {
+  const accessChanges =
+    given.initialAccess === undefined ? undefined : parseInitialAccess(given.initialAccess, Date.now());
+  const mount: Mount = (parts) => {
     const gateway = new Gateway({ node: parts.node, env: parts.env });
     const adapters = mountAdapters(gateway, parts, dev?.origin);
     if (dev !== undefined) adapters.push(dev.mount(gateway, parts.listeners.network));
@@ -44,5 +60,6 @@ export function startWithAdapters(given: ServerOptions, dev?: DevExtension): Pro
         for (const adapter of adapters) await adapter.stop();
       },
     };
-  });
+  };
+  return await startNode(given, mount, accessChanges);
 }

@@ -43,7 +43,8 @@ export function withAddress(
   return address === '' || backend.isAccessEnabled() !== true ? principal : { ...principal, address };
 }
 
-export function withoutAddress({ name, tokenId }: Principal): Principal {
+export function withoutAddress({ name, tokenId, jwt }: Principal): Principal {
+  if (jwt !== undefined) return { name, tokenId, jwt };
   return canonicalPrincipal(tokenId === undefined ? { name } : { name, tokenId });
 }
 

@@ -4,6 +4,7 @@
 
 import { assert } from '../base/assert.js';
 import { Hash64 } from '../base/hash.js';
+import type { AccessChange } from './access/model.js';
 import type { Command, CommandResult, EntryTimes, PrincipalName } from './commands.js';
 import type { Prefetch } from './operations/prefetch.js';
 import type { Session } from './tables/sessions.js';
@@ -18,6 +19,8 @@ export interface EntryToApply {
   readonly commands: readonly Command[];
   /** Only in entry 1, the bootstrap entry: the cluster's initial format level. */
   readonly formatLevel?: number;
+  /** Only in entry 1 of a cluster that starts closed: its roles, users and tokens. */
+  readonly initialAccess?: readonly AccessChange[] | undefined;
   /** Only in later configuration entries: the entry's payload. */
   readonly configuration?: Uint8Array;
 }

@@ -54,6 +54,9 @@ export const accessLevel = 8;
 /** The etcd API is served from this level on. */
 export const etcdLevel = 9;
 
+/** From this level on, the bootstrap entry can hold users, roles and tokens, and enable access control. */
+export const initialAccessLevel = 10;
+
 /** The level that introduced each command. It is the same in every version that knows the command. */
 export const commandLevels: CommandLevels = {
   put: 1,

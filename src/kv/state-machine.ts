@@ -22,6 +22,7 @@ import { DataSize, type UnmeasuredSize } from './data-size.js';
 import { Executor } from './execute.js';
 import { checkKnownLevel, formatLevels, type FormatSupport } from './format-level.js';
 import { Memtables } from './memtables.js';
+import { initializeAccess } from './operations/access/initialize.js';
 import { liveHead } from './operations/keys/condition.js';
 import { countKeys, type CountResult, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
@@ -343,6 +344,11 @@ export class StateMachine {
     }
     const { configuration: payload } = entry;
     if (payload !== undefined) this.tables.configuration.change({ index, payload }, context.effectsHash);
+    if (entry.initialAccess !== undefined) {
+      const rejection = initializeAccess(this.tables.access, entry.initialAccess, context.effectsHash);
+      // The founder has tried the same changes. Going on would leave the cluster open.
+      assert(rejection === undefined, () => `the initial access of the bootstrap entry was rejected: ${rejection}`);
+    }
     this.endEntry(context);
     return { kind: 'done', results: context.results };
   }

@@ -119,6 +119,10 @@ type FileEvent =
     }
   /** `--recover-access` has written no token. The node keeps running. */
   | { readonly kind: 'accessNotRecovered'; readonly error: string }
+  /** The JWKS file has changed, and its keys are in use. */
+  | { readonly kind: 'jwksReloaded'; readonly keys: number }
+  /** The JWKS file is unusable, so the previous keys stay in use. */
+  | { readonly kind: 'jwksReloadFailed'; readonly error: string }
   /** The low-priority thread that hashes passwords failed. Logins continue at the normal priority. */
   | { readonly kind: 'passwordWorkerFailed'; readonly error: string }
   /** Changed settings that take effect only after a restart. */

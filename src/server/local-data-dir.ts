@@ -2,6 +2,7 @@
 
 import { KvorumError } from '../base/errors.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
+import { AccessMarker } from '../storage/data-dir/access-marker.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
 import { checkNoMember } from './backup/restore-node.js';
@@ -20,6 +21,17 @@ export function localMemberAt(dataDirectory: string): LocalMember | undefined {
 export function checkNoMemberAt(dataDirectory: string): void {
   rejectLegacyDirectory(dataDirectory);
   checkNoMember(readOnlyDisk(new NodeDisk(dataDirectory)));
+}
+
+/** Throws `CONFIG` if the directory was restored without initial access, and its node has not started yet. */
+export function checkNotRestoredOpenAt(dataDirectory: string): void {
+  const disk = new NodeDisk(dataDirectory);
+  const record = readClusterRecord(disk);
+  if (record?.state !== 'forming' || record.admittedNodes === undefined || new AccessMarker(disk).isSet) return;
+  throw new KvorumError(
+    'CONFIG',
+    `${dataDirectory} was restored without --initial-access: empty it and restore again with that option, or start without it`,
+  );
 }
 
 /**

@@ -53,6 +53,8 @@ export interface NodeOptions extends ServicesOptions {
   readonly view: ClusterView;
   readonly config: NodeConfig;
   readonly stores: Stores;
+  /** See `BootstrapperOptions`. */
+  readonly initialAccess?: string | undefined;
   /** Stream topics in addition to the built-in ones. */
   readonly topics?: StreamTopics;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
@@ -165,6 +167,7 @@ export class ServerNode {
       name: options.name,
       view,
       config,
+      initialAccess: options.initialAccess,
       software: options.software,
       version: options.version,
       pid: options.pid,
@@ -187,6 +190,11 @@ export class ServerNode {
    */
   get stateMachine(): StateMachine | undefined {
     return storeOf(this.lifecycle.state)?.stateMachine;
+  }
+
+  /** Whether the node is empty, and waits to become a member. */
+  get isBootstrapping(): boolean {
+    return this.lifecycle.state.kind === 'forming';
   }
 
   /** The store in use. */
@@ -413,8 +421,7 @@ export class ServerNode {
   serverHello(): ServerHello | string {
     const hello = this.phase === 'started' ? this.lifecycle.serverHello() : undefined;
     if (hello !== undefined) return hello;
-    const isBootstrapping = this.lifecycle.state.kind === 'forming';
-    return isBootstrapping
+    return this.isBootstrapping
       ? 'this node is waiting for the other members to bootstrap the cluster'
       : 'this node is starting and cannot serve requests yet';
   }

@@ -5,6 +5,7 @@ import { resolve as resolvePath } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Disk, Entropy, Report, Timers } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
+import type { AccessChange } from '../kv/access/model.js';
 import { currentFormatSupport } from '../kv/format-level.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { lockDataDirectory, type DirectoryLock } from '../storage/data-dir/lock.js';
@@ -18,6 +19,9 @@ import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
+import { encodeInitialAccess } from '../wire/commands/access.js';
+import { checkInitialAccess, closeUntilMember } from './access/initial-access.js';
+import { createJwtVerifier, type JwtVerifier } from './access/jwt-verifier.js';
 import { createBurstHasher } from './access/low-priority-hasher.js';
 import { addressProblem } from './config/address.js';
 import type { AuditConfig } from './config/audit.js';
@@ -42,7 +46,7 @@ import { createRoutes } from './observability/http.js';
 import type { LogLevel } from './observability/logger.js';
 import { Metrics, type MetricSource } from './observability/metrics.js';
 import { NodeLog } from './observability/node-log.js';
-import { ServerNode } from './node.js';
+import { ServerNode, type NodeOptions } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { nodeScrubber } from './scrub/node-scrubber.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
@@ -102,6 +106,8 @@ export interface ServerOptions {
 
 /** The options after the defaults of `cluster` are filled in. */
 interface ResolvedOptions extends ServerOptions {
+  /** The roles, users and tokens of a cluster that starts closed. */
+  readonly accessChanges: readonly AccessChange[] | undefined;
   readonly cluster: ClusterConfig;
 }
 
@@ -161,8 +167,12 @@ const systemEnv = {
 const slowDiskMs = 5_000;
 
 /** Starts a node with the services that `mount` adds. The options and errors are those of `startServer`. */
-export async function startNode(given: ServerOptions, mount: Mount): Promise<RunningServer> {
-  const options: ResolvedOptions = { ...given, cluster: completeCluster(given.cluster) };
+export async function startNode(
+  given: ServerOptions,
+  mount: Mount,
+  accessChanges?: readonly AccessChange[],
+): Promise<RunningServer> {
+  const options: ResolvedOptions = { ...given, accessChanges, cluster: completeCluster(given.cluster) };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = findMember(options);
   // Check this first, because taking the lock writes to the directory.
@@ -170,6 +180,7 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
   // Reject invalid settings before anything is opened.
   await checkBackupSchedule(options.backup, cluster.backup);
+  if (accessChanges !== undefined) checkInitialAccess(accessChanges, cluster);
   const listen = resolveListenAddress(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
   const extraListenAddress = etcdListenAddress(cluster.etcd, listen);
@@ -178,15 +189,24 @@ export async function startNode(given: ServerOptions, mount: Mount): Promise<Run
   const log = new NodeLog(options.logLevel ?? 'info', options.nodeId);
   let audit: AuditLog | undefined;
   try {
+    const jwts = await loadJwtVerifier(cluster, log.report);
     const plan = allocateDescriptors(options.cluster, log.report);
     makePrivateDirectory(options.dataDirectory, log.report);
     audit = openAuditLog(options);
-    return await startInDirectory(options, { address, listenerOptions, tls, mount }, plan, { log, audit });
+    return await startInDirectory(options, { address, listenerOptions, tls, jwts, mount }, plan, { log, audit });
   } catch (error) {
     await audit?.stop();
     await log.end();
     throw error;
   }
+}
+
+async function loadJwtVerifier(
+  { jwt, tls }: ClusterConfig,
+  report: Report<NodeEvent>,
+): Promise<JwtVerifier | undefined> {
+  if (jwt === undefined) return undefined;
+  return createJwtVerifier({ config: jwt, certifiedCluster: tls?.cluster, clock: systemClock, report });
 }
 
 /** Opens the audit log, unless it is off. Throws `CONFIG` if the audit file cannot be opened. */
@@ -232,12 +252,13 @@ interface Endpoint {
   readonly address: string;
   readonly listenerOptions: ListenerOptions;
   readonly tls: LoadedTls | undefined;
+  readonly jwts: JwtVerifier | undefined;
   readonly mount: Mount;
 }
 
 async function startInDirectory(
   options: ResolvedOptions,
-  { address, listenerOptions, tls, mount }: Endpoint,
+  { address, listenerOptions, tls, jwts, mount }: Endpoint,
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
@@ -261,20 +282,17 @@ async function startInDirectory(
   const node: ServerNode = new ServerNode({
     env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: log.report },
     events,
-    clusterName: options.cluster.name,
-    certifiedCluster: options.cluster.tls?.cluster,
-    warnings: () => [listeners.warnings, backups?.stats.failure].filter(Boolean).join('; '),
+    ...staticNodeOptions(options),
+    warnings: () => [listeners.warnings, jwts?.warning, backups?.stats.failure].filter(Boolean).join('; '),
     observeAccess: audit?.observe,
+    jwts,
     hashPassword: createBurstHasher(report),
-    software: currentFormatSupport,
     nodeId: memberId,
     name: nodeId,
     view: new ClusterView(memberId, members, nodeId, options.clientProxies),
     config,
     stores: directory.stores,
     topics: { [scrubTopic]: scrubber },
-    version: packageVersion,
-    pid: process.pid,
     onStopped: (error) => resolveStopped(error),
   });
   const backups = nodeBackupScheduler(node, options, report);
@@ -284,11 +302,12 @@ async function startInDirectory(
   const env = { ...systemEnv, timers: serviceTimers(node) };
   const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
-    closeAll([metrics, leases, scrubber, backups, mounted], listeners, directory, report);
+    closeAll([metrics, jwts, leases, scrubber, backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);
   await listeners.listen().catch((error: unknown) => abortStart(error, close, report));
   node.start();
   scrubber.start();
+  jwts?.start(env.timers);
   backups?.start();
   const stopped = ended.then((error) => afterClose(error, close, logs));
   report({ kind: 'nodeStarted', address, listen, dataDirectory });
@@ -303,6 +322,24 @@ async function startInDirectory(
       const cluster = reload({ ...options, listen }, node, read, report);
       if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
+  };
+}
+
+/** The options of a node that depend only on its configuration and process. */
+function staticNodeOptions({
+  cluster,
+  accessChanges,
+}: ResolvedOptions): Pick<
+  NodeOptions,
+  'clusterName' | 'certifiedCluster' | 'initialAccess' | 'software' | 'version' | 'pid'
+> {
+  return {
+    clusterName: cluster.name,
+    certifiedCluster: cluster.tls?.cluster,
+    initialAccess: accessChanges && encodeInitialAccess(accessChanges),
+    software: currentFormatSupport,
+    version: packageVersion,
+    pid: process.pid,
   };
 }
 
@@ -459,12 +496,13 @@ async function openDataDir(
  */
 async function prepareMember(
   directory: DataDir,
-  { nodeId: name, join, restore: backup, acceptDataLoss, cluster }: ServerOptions,
+  { nodeId: name, join, restore: backup, acceptDataLoss, accessChanges, cluster }: ResolvedOptions,
   address: string,
   report: Report<NodeEvent>,
 ): Promise<string> {
   const { disk, stores } = directory;
   try {
+    if (accessChanges !== undefined) closeUntilMember(disk);
     if (backup !== undefined) {
       const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
       await restoreNode({
@@ -476,6 +514,7 @@ async function prepareMember(
         others,
         backup,
         acceptDataLoss,
+        initialAccess: accessChanges,
       });
     }
     checkNoUnfinishedRestore(disk);
@@ -538,6 +577,7 @@ function reload(
     if (!isDeepStrictEqual(cluster.tls, started.cluster.tls)) settings.push('tls');
     if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');
     if (!isDeepStrictEqual(cluster.etcd, started.cluster.etcd)) settings.push('etcd');
+    if (!isDeepStrictEqual(cluster.jwt, started.cluster.jwt)) settings.push('jwt');
     if (!isDeepStrictEqual(cluster.audit, started.cluster.audit)) settings.push('audit');
     if (!isDeepStrictEqual(cluster.backup, started.cluster.backup)) settings.push('backup');
     report({ kind: 'clusterFileRead' });

@@ -12,6 +12,7 @@ import type { AccessObserver } from './access/authorizer.js';
 import { AccessGate, type AccessGateOptions } from './access/gate.js';
 import { Logins } from './access/logins.js';
 import { threadPoolHasher, type PasswordHasher } from './access/password-hashers.js';
+import type { JwtAuthenticator } from './access/tokens.js';
 import { Backups } from './backup/backups.js';
 import type { Proposals } from './api/proposals.js';
 import { RequestService } from './api/request-service.js';
@@ -33,6 +34,8 @@ export interface ServicesOptions {
   /** Receives the decisions of access control. */
   readonly observeAccess?: AccessObserver | undefined;
   readonly extendLogins?: AccessGateOptions['extendLogins'];
+  /** Verifies JWTs. Without it they are refused. */
+  readonly jwts?: JwtAuthenticator | undefined;
   /** Default: scrypt on the thread pool. */
   readonly hashPassword?: PasswordHasher | undefined;
 }
@@ -143,7 +146,7 @@ export class Services implements ReplicaServices {
 
 function createGate(
   { context, readBarrier }: ReplicaHandle,
-  { certifiedCluster, observeAccess, extendLogins }: ServicesOptions,
+  { certifiedCluster, observeAccess, extendLogins, jwts }: ServicesOptions,
   accessMarker: AccessMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
@@ -155,6 +158,7 @@ function createGate(
     readBarrier,
     electionTimeoutMs: config.raft.electionTimeoutMsMax,
     certifiedCluster,
+    jwts,
     accessMarker,
     observe: observeAccess,
     extendLogins,

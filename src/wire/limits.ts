@@ -92,4 +92,6 @@ export const entryLimits = {
   /** The largest payload: one command of maximum size with its principal tag. */
   payloadBytesMax: entryHeaderBytes + commandHeaderBytes + principalTagBytesMax + authorizationBytes + commandBytesMax,
   bootstrapBytesMax: 64 * 1_024,
+  /** The part of a bootstrap record that users, roles and tokens may take. The rest is for its members. */
+  initialAccessBytesMax: 56 * 1_024,
 } as const;

@@ -219,6 +219,7 @@ const connectOptions: { readonly [Option in keyof Required<ConnectOptions>]: Kin
   endpoints: 'addresses',
   tls: 'tls',
   token: 'function',
+  tokenFile: 'name',
   timeoutMs: 'duration',
   signal: 'signal',
   lazy: 'flag',

@@ -55,7 +55,7 @@ export const gatewayMutants: readonly Mutant[] = [
   {
     id: 'GW5',
     name: 'a write is forwarded without its token',
-    edits: [{ file: forwarder, find: 'tokenId: principal.tokenId,', replace: 'tokenId: undefined,' }],
+    edits: [{ file: forwarder, find: '? principal.tokenId : undefined,', replace: '? undefined : undefined,' }],
     test: carriesIdentity,
   },
   {

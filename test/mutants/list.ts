@@ -4,6 +4,7 @@ import { accessFileMutants } from './access-file.js';
 import { accessOperationMutants } from './access-operations.js';
 import { accessMutants } from './access.js';
 import { chaosProgramMutants } from './chaos-programs.js';
+import { credentialMutants } from './credentials.js';
 import { consoleMutants } from './console.js';
 import { bufferPoolMutants } from './buffer-pool.js';
 import { certificateMutants } from './certificates.js';
@@ -106,5 +107,6 @@ export const mutants: readonly Mutant[] = [
   ...accessOperationMutants,
   ...chaosProgramMutants,
   ...accessFileMutants,
+  ...credentialMutants,
   ...consoleMutants,
 ];

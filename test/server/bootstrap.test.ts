@@ -260,3 +260,24 @@ describe('identity', () => {
     expect(checkBootstrap(own('n1'), bootstrap, reported)).toBeUndefined();
   });
 });
+
+test('a cluster that must start closed is not founded with a member of an older format level', () => {
+  const found = (formatLevelMax: number): unknown => {
+    const view = new ClusterView(
+      'n1',
+      memberIds.map((nodeId) => ({ nodeId, address: `${nodeId}:1` })),
+    );
+    const localIdentity = { ...own('n1'), formatLevelMax: 10 };
+    const founder = new Bootstrapper({
+      localIdentity,
+      view,
+      initialAccess: 'AAA=',
+      newClusterId: () => 'c',
+      newSecret: () => secret,
+    });
+    founder.onEmptyPeer(hello('n2', { formatLevelMax: 10 }));
+    return founder.onEmptyPeer(hello('n3', { formatLevelMax }));
+  };
+  expect(found(9)).toMatchObject({ kind: 'stop', error: { code: 'CONFIG' } });
+  expect(found(10)).toMatchObject({ kind: 'join', membership: { bootstrap: { initialAccess: 'AAA=' } } });
+});

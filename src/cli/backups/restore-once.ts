@@ -6,12 +6,13 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { bootstrappingHeader } from '../../base/http.js';
 import { syncDirectory } from '../../server/backup/backup-directory.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import { localMemberAt } from '../../server/local-data-dir.js';
 import { httpOptionsFromFlags } from '../commands/doctor.js';
 import { joinFromTokenFile } from '../commands/join-token-file.js';
-import { NodeHttp, type HttpOptions } from '../doctor/node-http.js';
+import { HttpStatusError, NodeHttp, type HttpOptions } from '../doctor/node-http.js';
 import { isBootstrapping } from '../doctor/observation.js';
 import { MetricSamples } from '../doctor/samples.js';
 import { ResultError } from '../terminal/exit-codes.js';
@@ -106,6 +107,10 @@ async function probe(nodeId: string, address: string, options: HttpOptions): Pro
     if ((metrics.value('kvorum_cluster_voters') ?? 0) > 0) return { nodeId, state: 'member' };
     return isBootstrapping(metrics) ? { nodeId, state: 'empty' } : { nodeId, state: 'unknown', reason: 'starting' };
   } catch (error) {
+    const response = error instanceof HttpStatusError ? error.response : undefined;
+    if (response?.headers[bootstrappingHeader] !== undefined) return { nodeId, state: 'empty' };
+    // Only a member has an access table by which to ask for credentials.
+    if (response?.statusCode === 401) return { nodeId, state: 'member' };
     return { nodeId, state: 'unknown', reason: (error as Error).message };
   } finally {
     http.close();

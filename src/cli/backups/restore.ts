@@ -1,5 +1,7 @@
 // `kvorum backup restore`: fills the data directory of a restored cluster's first node, without starting it.
 
+import { parseInitialAccess, type InitialAccess } from '../../client/access/initial.js';
+import { checkInitialAccess } from '../../server/access/initial-access.js';
 import { openBackupToRestore } from '../../server/backup/file.js';
 import { checkMayRestore } from '../../server/backup/restore-node.js';
 import { restoreOffline } from '../../server/backup/restore-offline.js';
@@ -14,9 +16,15 @@ import { isRestoreDue, recordRestore, type OnceFlags } from './restore-once.js';
 export interface RestoreFlags extends IdentityFlags, OnceFlags {
   readonly cluster: string;
   readonly acceptDataLoss?: boolean;
+  readonly initialAccess?: string;
 }
 
-export async function restore(file: string, flags: RestoreFlags, signal: AbortSignal): Promise<void> {
+export async function restore(
+  file: string,
+  flags: RestoreFlags,
+  signal: AbortSignal,
+  readInitialAccess: (path: string) => Promise<InitialAccess>,
+): Promise<void> {
   const { node: nodeId, dataDir, once, acceptDataLoss } = flags;
   if (flags.joinTokenFile !== undefined && once === undefined) {
     throw new UsageError('--join-token-file can be used only with --once');
@@ -29,11 +37,16 @@ export async function restore(file: string, flags: RestoreFlags, signal: AbortSi
   if (once !== undefined && !(await isRestoreDue(once, cluster, flags, signal))) return;
   checkMayRestore(nodeId, cluster.members);
   checkNoMemberAt(dataDir);
+  const initialAccess =
+    flags.initialAccess === undefined
+      ? undefined
+      : parseInitialAccess(await readInitialAccess(flags.initialAccess), Date.now());
+  if (initialAccess !== undefined) checkInitialAccess(initialAccess, cluster);
   const identities = await readIdentities(flags);
   const backup = await openBackupToRestore(file, dataDir, signal, { acceptDataLoss, identities });
   try {
     const others = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
-    await restoreOffline(dataDir, { nodeId, address: own.address, others, backup, acceptDataLoss });
+    await restoreOffline(dataDir, { nodeId, address: own.address, others, backup, acceptDataLoss, initialAccess });
   } finally {
     await backup.close();
   }

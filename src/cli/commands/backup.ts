@@ -11,6 +11,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
 import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { requireCompleteOutput } from '../terminal/output.js';
+import { initialAccessOption, readInitialAccess } from './initial-access.js';
 
 export function addBackupCommands(program: Command): void {
   const backup = program.command('backup').description('save, verify, inspect and restore backups');
@@ -125,6 +126,7 @@ function addRestoreCommand(backup: Command): void {
     .requiredOption('--data-dir <directory>', 'empty data directory of this node', parseNonEmpty)
     .addOption(identityOption('decrypt the backup'))
     .option('--accept-data-loss', 'accept a salvaged backup, which is incomplete')
+    .addOption(initialAccessOption())
     .option(
       '--once <record-file>',
       'for use before every start of every node: restore only on the first node, while this file is missing and all other nodes run empty; then create the file',
@@ -136,7 +138,7 @@ function addRestoreCommand(backup: Command): void {
     .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
     .action(async (file: string, flags: RestoreFlags) => {
       const { restore } = await import('../backups/restore.js');
-      await interruptible(({ signal }) => restore(file, flags, signal));
+      await interruptible(({ signal }) => restore(file, flags, signal, readInitialAccess));
     });
 }
 

@@ -6,7 +6,7 @@ import { connect, type KvorumClient } from '../../client/index.js';
 import type { LocalCluster } from '../../local/local-cluster.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { tokenFromEnvironment } from '../terminal/token.js';
+import { tokenOptions } from '../terminal/token.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import { runFailover, waitUntilHealthy } from '../bench/failover.js';
 import { runLoad, type LoadOptions, type LoadResult, type Workload } from '../bench/load.js';
@@ -53,8 +53,8 @@ async function runBench(flags: BenchFlags, command: Command): Promise<void> {
     const connectionCount = Math.min(flags.connections, Math.max(...flags.clients));
     for (let index = 0; index < connectionCount; index++) {
       const tls = own?.cluster.tls;
-      const token = own === undefined ? tokenFromEnvironment() : undefined;
-      connections.push(await connect({ endpoints, tls, token, lazy: true, timeoutMs: flags.timeout }));
+      const token = own === undefined ? tokenOptions() : {};
+      connections.push(await connect({ endpoints, tls, ...token, lazy: true, timeoutMs: flags.timeout }));
     }
     const first = connections[0];
     if (first === undefined) throw new UsageError('--connections must be at least 1');

@@ -31,7 +31,7 @@ async function serveConsole(flags: ConsoleFlags): Promise<void> {
   const addresses = [...new Set([...endpoints, ...reachable].map((one) => one.replace(/^wss?:\/\//, '')))];
   if (reachable.length === 0)
     printMessage(`no node is reachable at the moment: ${nodes[0]?.reason ?? addresses.join(', ')}`);
-  const token = tokenVariable === undefined ? undefined : tokenFromEnvironment(tokenVariable);
+  const token = tokenVariable === undefined ? undefined : () => tokenFromEnvironment(tokenVariable);
   const print = (label: string, url: string): Promise<void> =>
     flags.json ? writeJson({ url }) : writeLine(`${label} ${url}`);
   const { startLocalConsole } = await import('../../gateway/console/local-server.js');

@@ -15,6 +15,7 @@ import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
 import { endProcess, printMessage } from '../terminal/output.js';
+import { initialAccessOption, loadInitialAccess } from './initial-access.js';
 import { addBackupFlags, backupConfigFromFlags, type BackupFlags } from './start-backup.js';
 import { followJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
 
@@ -27,6 +28,7 @@ interface StartFlags extends BackupFlags, StartConfigFlags {
   readonly audit?: AuditConfig['level'];
   readonly auditFile?: string;
   readonly recoverAccess?: boolean;
+  readonly initialAccess?: string;
   readonly logLevel: (typeof logLevels)[number];
   /**
    * Set by `kvorum chaos`: the directory where the node records the synced offsets of its WAL, which disk
@@ -94,6 +96,7 @@ export function addStartCommand(program: Command): void {
         'KVORUM_INSECURE',
       ),
     )
+    .addOption(initialAccessOption())
     .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
     .addOption(auditOption())
@@ -192,6 +195,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const cluster = readCluster();
   let backup: BackupFile | undefined;
   try {
+    const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
     backup = await openRestore(flags, name, cluster, dataDirectory, stopping.signal);
     server = await startServer({
       nodeId: name,
@@ -199,6 +203,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       dataDirectory,
       join,
       restore: backup,
+      initialAccess,
       ...backupConfigFromFlags(flags),
       recoverAccess: flags.recoverAccess,
       logLevel: flags.logLevel,

@@ -20,6 +20,16 @@ export interface NodeResponse {
   readonly dateMs: number;
 }
 
+/** A response with another status than 200. */
+export class HttpStatusError extends Error {
+  readonly response: Pick<IncomingMessage, 'statusCode' | 'headers'>;
+
+  constructor(response: IncomingMessage, body: string) {
+    super(`HTTP ${response.statusCode}: ${body.trim().slice(0, reasonLengthMax)}`);
+    this.response = response;
+  }
+}
+
 const bodyBytesMax = 1_048_576;
 const reasonLengthMax = 200;
 
@@ -73,7 +83,6 @@ async function readResponse(response: IncomingMessage): Promise<NodeResponse> {
     body += part;
     if (body.length > bodyBytesMax) throw new Error(`the response exceeds ${bodyBytesMax} bytes`);
   }
-  if (response.statusCode !== 200)
-    throw new Error(`HTTP ${response.statusCode}: ${body.trim().slice(0, reasonLengthMax)}`);
+  if (response.statusCode !== 200) throw new HttpStatusError(response, body);
   return { body, dateMs: Date.parse(response.headers.date ?? '') };
 }

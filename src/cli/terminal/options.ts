@@ -9,7 +9,7 @@ import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
 import { ownOptionsHeading, sharedOptionsHeading } from './help.js';
-import { tokenFromEnvironment } from './token.js';
+import { tokenOptions } from './token.js';
 
 /** Where a cluster of `kvorum dev` with default settings listens. */
 const defaultEndpoints = [0, 1, 2].map((offset) => `127.0.0.1:${defaultDevPort + offset}`);
@@ -23,7 +23,7 @@ export interface ClientFlags {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** The environment variable with the access token for this cluster. */
+  /** The environment variable with the access token for this cluster. With `_FILE` appended, it names a file. */
   readonly tokenVariable?: string | undefined;
   readonly timeout: number;
   readonly json?: boolean;
@@ -57,7 +57,8 @@ export function addClientFlags(command: Command): Command {
       .optionsGroup(ownOptionsHeading)
       .hook('preAction', (_command, called) => {
         applyNamedCluster(called);
-        if (process.env['KVORUM_TOKEN'] !== undefined) called.setOptionValue('tokenVariable', 'KVORUM_TOKEN');
+        if ((process.env['KVORUM_TOKEN'] ?? process.env['KVORUM_TOKEN_FILE']) !== undefined)
+          called.setOptionValue('tokenVariable', 'KVORUM_TOKEN');
       })
   );
 }
@@ -126,7 +127,7 @@ export async function withClient<T>(
   { needsLeader = false, endpointsOnly, signal }: WithClientOptions = {},
 ): Promise<T> {
   const { endpoints, ca, cert, key, tokenVariable, timeout } = flags;
-  const token = tokenVariable === undefined ? undefined : tokenFromEnvironment(tokenVariable);
+  const token = tokenVariable === undefined ? {} : tokenOptions(tokenVariable);
   // A function, so that long-running commands pick up renewed certificate files.
   const tls =
     (ca ?? cert ?? key) === undefined
@@ -136,7 +137,7 @@ export async function withClient<T>(
     endpoints,
     endpointsOnly,
     tls,
-    token,
+    ...token,
     timeoutMs: timeout,
     lazy: !needsLeader,
     signal,

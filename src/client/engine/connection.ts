@@ -95,6 +95,8 @@ export class Connection implements LinkOwner, RequestConnection {
   /** Why and when the connection was last lost or failed to open. */
   lastError: KvorumError | undefined = undefined;
   failedAtMs = -Infinity;
+  /** Whether `lastError` ended a ready connection rather than a dial. */
+  wasReady = false;
   private readonly context: EngineContext;
   private readonly events: ConnectionEvents;
   private link: LinkId | undefined;
@@ -481,6 +483,7 @@ export class Connection implements LinkOwner, RequestConnection {
   private lost(error: KvorumError): void {
     const nowMs = this.context.env.clock.nowMs();
     const wasStable = this.state === 'ready' && nowMs - this.readyAtMs >= stableAfterMs;
+    this.wasReady = this.state === 'ready';
     const requests = this.requestsInFlight.values();
     this.returnUnsent();
     this.reset();

@@ -31,6 +31,9 @@ export interface DialOptions {
  */
 const rebalanceMs = 3_000;
 
+/** How long streams wait for a token file to be renewed, after the last connection has ended. */
+const tokenRenewalMs = 60_000;
+
 export class Connections {
   private readonly context: EngineContext;
   private readonly events: ConnectionEvents;
@@ -48,6 +51,8 @@ export class Connections {
   /** The leader that `leaderConnection` reaches. */
   leaderId: string | undefined = undefined;
   private readonly forwardingRoute = new ForwardingRoute();
+  /** When a ready connection last ended. */
+  private disconnectedAtMs = -Infinity;
   /** The highest term seen. */
   private highestTerm = 0;
   /** Since when no leader has been known in `highestTerm`; `undefined` while one is known. */
@@ -198,17 +203,21 @@ export class Connections {
     }
     const node = request.nodeId === undefined ? 'no node' : `no node ${request.nodeId}`;
     const what = readFrom === 'leaderOnly' ? 'no leader' : node;
-    return this.accessError ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
+    const { clock, network } = this.context.env;
+    const awaitsToken = network.hasTokenFile === true && clock.nowMs() - this.disconnectedAtMs < tokenRenewalMs;
+    const accessError = awaitsToken ? undefined : this.accessError;
+    return accessError ?? new KvorumError('UNAVAILABLE', `${what} is connected (${this.describe()})`);
   }
 
   /**
    * The error with which to fail requests when access is denied. It is set if a node rejected this client's
-   * identity or version at the last dial, and no other node is connected or still on its first dial.
+   * identity or version at the last dial, and no other node is connected or has yet to respond to a dial. When a token
+   * expires all connections end together, and a node that refuses its successor must not decide for the others.
    */
   get accessError(): KvorumError | undefined {
     let denial: KvorumError | undefined;
-    for (const { address, state, lastError } of this.byAddress.values()) {
-      if (state === 'ready' || lastError === undefined) return undefined;
+    for (const { address, state, lastError, wasReady } of this.byAddress.values()) {
+      if (state === 'ready' || lastError === undefined || wasReady) return undefined;
       const { code, message, details } = lastError;
       if (isFinalRejection(lastError)) denial ??= new KvorumError(code, `${address}: ${message}`, { details });
     }
@@ -320,6 +329,7 @@ export class Connections {
   }
 
   onLost(connection: Connection): void {
+    if (connection.wasReady) this.disconnectedAtMs = connection.failedAtMs;
     // Dial this node's other addresses, which were unused (parked) while this connection was up.
     for (const other of this.byAddress.values()) {
       if (other.state === 'parked' && other.nodeId === connection.nodeId) other.dial();

@@ -9,6 +9,8 @@ export type { LinkId };
 
 /** Outbound connections of one client: message-oriented, ordered, and possibly gone at any moment. */
 export interface ClientNetwork {
+  /** The token comes from a file that another process renews, so a refusal may be temporary. */
+  readonly hasTokenFile?: boolean;
   /** The identity that the client presents to nodes: see `ClusterStatus`. */
   readonly principal?: string | undefined;
   /** Starts dialing `host:port`; `onOpen` or `onClosed` follows. The id is never reused in this process. */

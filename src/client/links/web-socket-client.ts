@@ -24,6 +24,8 @@ export interface WebSocketClientOptions {
   readonly credentials?: CredentialSource | undefined;
   /** Supplies the bearer token of each connection. */
   readonly token?: TokenSource | undefined;
+  /** See `ClientNetwork`. */
+  readonly hasTokenFile?: boolean;
   /**
    * Called after the handler when a link to `address` ends. `isDistrusted`: the node's certificate was
    * rejected, and the client has no other CA to try.
@@ -54,6 +56,10 @@ export class WebSocketClient implements ClientNetwork {
 
   get principal(): string | undefined {
     return this.options.credentials?.principal;
+  }
+
+  get hasTokenFile(): boolean {
+    return this.options.hasTokenFile === true;
   }
 
   /** Sets the handler for link events. Call it once, before the first `open`. */

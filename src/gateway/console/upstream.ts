@@ -22,8 +22,8 @@ export interface UpstreamOptions {
   readonly addresses: () => readonly string[];
   /** `ca`, `cert` and `key` are each a path or PEM text. Without this, connections are not encrypted. */
   readonly tls?: { readonly [Name in 'ca' | 'cert' | 'key' | 'passphrase']?: string | undefined } | undefined;
-  /** For requests without a token of their own. */
-  readonly token?: string | undefined;
+  /** For requests without a token of their own. A function is called for each request. */
+  readonly token?: string | (() => string | undefined) | undefined;
 }
 
 const bodyBytesMax = 4 * 1_048_576;
@@ -64,6 +64,7 @@ export class Upstream {
   /** Rejects with a `KvorumError` whose outcome is `unknown` if a write may have reached a node. */
   async forward(request: ApiRequest): Promise<Reply> {
     const body = await request.body(bodyBytesMax);
+    const token = typeof this.options.token === 'function' ? this.options.token() : this.options.token;
     const reasons: string[] = [];
     for (const address of this.addressesToTry()) {
       const socket = await this.dial(address).catch((error: Error) => {
@@ -72,7 +73,7 @@ export class Upstream {
       });
       if (socket === undefined) continue;
       try {
-        const reply = await this.exchange(socket, address, request, body);
+        const reply = await this.exchange(socket, address, request, body, token);
         if (reply.status === 503 || reply.status === 504) this.avoid(address);
         return reply;
       } catch (error) {
@@ -114,8 +115,13 @@ export class Upstream {
     });
   }
 
-  private async exchange(socket: Socket, address: string, request: ApiRequest, body: Uint8Array): Promise<Reply> {
-    const { token } = this.options;
+  private async exchange(
+    socket: Socket,
+    address: string,
+    request: ApiRequest,
+    body: Uint8Array,
+    token: string | undefined,
+  ): Promise<Reply> {
     const headers: Record<string, string> = { host: address };
     if (token !== undefined) headers['authorization'] = `Bearer ${token}`;
     if (body.length > 0) headers['content-length'] = String(body.length);

@@ -8,6 +8,7 @@
 import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { Hash64 } from '../../base/hash.js';
+import type { AccessChange } from '../access/model.js';
 import { kvLimits, type LeaseId, type Revision } from '../commands.js';
 import { headGrowth } from '../data-size.js';
 import { checkKnownLevel, type FormatSupport } from '../format-level.js';
@@ -30,10 +31,11 @@ import { decodeVersion, encodeVersion, withHeadLinks } from '../records/version-
 import { revisionMarginMin, revisionMarginAfterLoss, revisionBumpUnit } from '../revision-gaps.js';
 import { pushHead, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
-import type { OrderedStore, StoreOperation } from '../store.js';
+import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
 import { revisionTimeKey, revisionTimeRecord, type RevisionTime } from '../tables/revision-times.js';
 import { hashTableRecord } from '../tables/table.js';
 import { restoredAccessRecord } from './access.js';
+import { withInitialAccess } from './initial-access.js';
 import { checkContent, checkState, followsVersion, hashSavedVersion, incompleteBackup } from './integrity.js';
 import type { SavedState } from './state.js';
 import type { SavedPart, SavedVersion } from './types.js';
@@ -85,6 +87,9 @@ export class RestoreWriter {
   /** The keys of each lease, which are deleted at the end. */
   private readonly keysByLease = new Map<LeaseId, Set<ByteString>>();
   private lastAccessKey: ByteString = '';
+  private readonly initialAccess: readonly AccessChange[] | undefined;
+  /** With `initialAccess`, the backup's access table is held back until it is complete. */
+  private readonly savedAccess: StoreRecord[] = [];
   private isComplete = false;
   private hasTombstones = false;
   private operations: StoreOperation[] = [];
@@ -95,18 +100,29 @@ export class RestoreWriter {
 
   /**
    * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
-   * backup's format level is unsupported.
+   * backup's format level is unsupported. With `initialAccess`, the new cluster starts closed.
    */
-  constructor(store: Pick<OrderedStore, 'getSync'>, saved: SavedState, wallTimeMs: number, software: FormatSupport) {
+  constructor(
+    store: Pick<OrderedStore, 'getSync'>,
+    saved: SavedState,
+    wallTimeMs: number,
+    software: FormatSupport,
+    initialAccess?: readonly AccessChange[],
+  ) {
     checkKnownLevel(saved.formatLevel, software, 'the backup has');
     this.store = store;
     this.saved = saved;
+    this.initialAccess = initialAccess;
     const isMigration = saved.keepsRevisions === true;
     this.revisionOffset = isMigration ? 0 : revisionMarginAfterLoss(saved.revision, wallTimeMs);
     // A restore compacts history, so it needs at least the format level that introduced compaction. A
     // migrated cluster has no older nodes, so it starts at the highest level, like a new cluster.
     const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
-    this.formatLevel = Math.max(saved.formatLevel, levelMin);
+    this.formatLevel = Math.max(
+      saved.formatLevel,
+      levelMin,
+      initialAccess === undefined ? 0 : software.commandLevels.changeAccess,
+    );
     this.compactedRevision = saved.compactedRevision + this.revisionOffset;
     this.clusterTimeMs = saved.clusterTimeMs + clusterTimeJumpMs;
     this.wallTimeMs = Math.max(saved.wallTimeMs, wallTimeMs);
@@ -141,7 +157,8 @@ export class RestoreWriter {
         for (const item of part.items) {
           const { key, value } = restoredAccessRecord(item, this.lastAccessKey);
           this.lastAccessKey = key;
-          this.addTableRecord(key, value);
+          if (this.initialAccess === undefined) this.addTableRecord(key, value);
+          else this.savedAccess.push({ key, value });
         }
         return;
       case 'revisionTimes':
@@ -317,6 +334,8 @@ export class RestoreWriter {
     const { saved, savedContentHash, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
     checkContent(saved, lastRevision, savedContentHash);
     this.isComplete = true;
+    const access = this.initialAccess === undefined ? [] : withInitialAccess(this.savedAccess, this.initialAccess);
+    for (const { key, value } of access) this.addTableRecord(key, value);
     // The revisions that delete leased keys get the time of the restore.
     if (this.keysByLease.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
   }

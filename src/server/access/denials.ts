@@ -6,7 +6,7 @@ import { escapeHiddenInJson } from '../../base/text.js';
 import { anonymousUser, isExpired, userNameOf, type AccessView, type Token } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { KeySpan, PrincipalName } from '../../kv/commands.js';
-import type { Principal } from '../api/caller.js';
+import { hasJwtEnded, type Principal } from '../api/caller.js';
 import type { Rights } from './rights.js';
 
 export interface Denial {
@@ -25,8 +25,10 @@ const shownKeyBytesMax = 100;
 const decoder = new TextDecoder();
 
 /** Whether the principal's token, if it has one, is still valid. */
-export function hasValidToken(table: AccessView, { name, tokenId }: Principal, wallMs: () => number): boolean {
+export function hasValidToken(table: AccessView, principal: Principal, wallMs: () => number): boolean {
+  const { name, tokenId } = principal;
   if (tokenId === undefined) return true;
+  if (principal.jwt !== undefined) return !hasJwtEnded(principal, wallMs());
   const token = table.tokens.get(tokenId);
   // Every request passes here, so a token that never expires does not read the clock.
   return token !== undefined && tokenBelongsTo(token, name) && (token.expiresMs === 0 || !isExpired(token, wallMs()));

@@ -20,12 +20,13 @@ import { accessResponse } from './queries.js';
 import { RecentCallers } from './recent-callers.js';
 import type { Denial } from './denials.js';
 import { requiredRights, type Rights } from './rights.js';
-import { Tokens } from './tokens.js';
+import { Tokens, type JwtAuthenticator } from './tokens.js';
 
 export interface AccessGateOptions extends AuthorizerOptions, FreshnessGuardOptions {
   readonly clock: Clock;
   /** The cluster name that certificates carry; `undefined` without TLS. */
   readonly certifiedCluster: string | undefined;
+  readonly jwts?: JwtAuthenticator | undefined;
   readonly accessMarker: Pick<AccessMarker, 'isSet' | 'update'>;
   /** Whether the node is replaying a log that it had lost, so that its table may predate `enable`. */
   mayHaveMissedEnable(): boolean;
@@ -60,11 +61,13 @@ export class AccessGate implements AccessChecks {
     this.options = options;
     const authorizer = (this.authorizer = new Authorizer(options));
     const freshness = (this.freshness = new FreshnessGuard(options));
-    this.tokens = new Tokens({ authorizer, freshness, certifiedCluster: options.certifiedCluster });
     this.loginActivity = new LoginActivity(options.table, () => options.clock.wallMs());
+    const { certifiedCluster, jwts, timers } = options;
+    this.tokens = new Tokens({ authorizer, freshness, certifiedCluster, jwts, timers });
     const needsFreshTable = (): boolean => this.needsFreshTable;
     const isUndecided = (): boolean => this.isUndecided;
-    this.streams = new GuardedStreams({ authorizer, freshness, needsFreshTable, isUndecided });
+    const closeIfTokenInvalid = (principal: Principal): void => this.closeIfTokenInvalid(principal);
+    this.streams = new GuardedStreams({ authorizer, freshness, needsFreshTable, isUndecided, closeIfTokenInvalid });
     this.reauthorizedRevision = this.accessRevision;
     this.lastDisabledMs = options.clock.nowMs();
     this.recentCallers = new RecentCallers(this.lastDisabledMs);
@@ -173,7 +176,8 @@ export class AccessGate implements AccessChecks {
     // they are ended.
     const isOverdue = nowMs - this.lastDisabledMs > this.freshness.windowMs;
     if (isOverdue && !this.freshness.isFresh) this.streams.endUnconfirmed();
-    if (table.tokens.size === 0 || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
+    const mayHaveTokens = table.tokens.size > 0 || this.options.jwts !== undefined;
+    if (!mayHaveTokens || nowMs - this.expiryCheckedMs < expiryCheckMs) return;
     this.expiryCheckedMs = nowMs;
     this.tokens.reauthorizeAll();
     this.streams.reauthorize(true);

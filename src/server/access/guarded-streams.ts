@@ -3,10 +3,11 @@
 
 import type { PrincipalName } from '../../kv/commands.js';
 import { KvorumError } from '../../base/errors.js';
-import { isStorageFailure } from '../api/caller.js';
+import { isStorageFailure, type Principal } from '../api/caller.js';
 import type { PendingStreamOpen } from '../api/dispatcher.js';
 import type { StreamSource } from '../api/streams.js';
 import type { Authorizer } from './authorizer.js';
+import type { Denial } from './denials.js';
 import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
 import { requiredRights, type Rights } from './rights.js';
 import { UserSlots } from './user-limits.js';
@@ -21,6 +22,8 @@ export interface GuardedStreamsOptions {
   needsFreshTable(): boolean;
   /** Whether the access table may be too old to decide anything until a ReadIndex round confirms it. */
   isUndecided(): boolean;
+  /** Closes the connections that use the principal's token, if it has ended. */
+  closeIfTokenInvalid(principal: Principal): void;
 }
 
 interface GuardedStream extends PendingStreamOpen {
@@ -87,7 +90,7 @@ export class GuardedStreams {
       const denial = authorizer.findDenial(principal, rights);
       if (denial === undefined) continue;
       authorizer.reportDecision(stream.caller, rights, denial);
-      stream.out.end('DENIED', denial.message);
+      this.deny(stream, denial);
     }
   }
 
@@ -97,6 +100,12 @@ export class GuardedStreams {
       if (stream.source === undefined || !exposesKeys(rightsOfStream(stream))) continue;
       stream.out.end('UNAVAILABLE', unconfirmedMessage);
     }
+  }
+
+  /** A client gives up a denied stream, but resumes one whose connection closes, and then with a fresh token. */
+  private deny(stream: GuardedStream, { message }: Denial): void {
+    this.options.closeIfTokenInvalid(stream.caller.principal);
+    if (this.streams.has(stream)) stream.out.end('DENIED', message);
   }
 
   private isAllowedNow(stream: GuardedStream): boolean {
@@ -119,7 +128,7 @@ export class GuardedStreams {
     const rights = rightsOfStream(stream);
     const denial = authorizer.findDenial(caller.principal, rights);
     authorizer.reportDecision(caller, rights, denial);
-    if (denial !== undefined) return out.end('DENIED', denial.message);
+    if (denial !== undefined) return this.deny(stream, denial);
     try {
       const source = stream.open();
       // The source may have ended the stream while it opened.

@@ -132,7 +132,7 @@ function describeIdentity(
     exists: found !== undefined,
     roles: found?.roles ?? [],
     tokenId,
-    expiresMs: table.tokens.get(tokenId ?? '')?.expiresMs ?? 0,
+    expiresMs: (principal.jwt ?? table.tokens.get(tokenId ?? ''))?.expiresMs ?? 0,
   };
 }
 

@@ -1,9 +1,10 @@
 // Authenticates bearer tokens, and notifies the connections that hold one when it is revoked or expires.
 
+import type { Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { tokenUri } from '../../certificates/identity.js';
-import { parseTokenId, tokenMatches } from '../../certificates/tokens.js';
-import type { Token } from '../../kv/access/model.js';
+import { isJwt, parseTokenId, tokenMatches } from '../../certificates/tokens.js';
+import { userNameOf, type Token } from '../../kv/access/model.js';
 import { anonymous, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
@@ -12,7 +13,18 @@ import { badTokenDenial } from './denials.js';
 /** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
 export type AuthenticateCallback = (result: Principal | KvorumError) => void;
 
+/** Implemented by jwt-verifier.ts, which needs promises and files. */
+export interface JwtAuthenticator {
+  /** The principal of a JWT that was verified earlier and is still valid. */
+  findVerified(text: string): Principal | undefined;
+  /** Calls `done` once, from outside the node. It gets the principal, `DENIED` or `OVERLOADED`. */
+  verify(text: string, done: AuthenticateCallback): void;
+}
+
 export interface TokensOptions {
+  readonly timers: Pick<Timers, 'defer'>;
+  /** `undefined` if the node accepts no JWTs. */
+  readonly jwts: JwtAuthenticator | undefined;
   readonly authorizer: Authorizer;
   readonly freshness: FreshnessGuard;
   /** The cluster name in certificates, so that a user's token and certificate give the same principal. */
@@ -23,6 +35,8 @@ interface TokenWatchers {
   readonly principal: Principal;
   readonly endCallbacks: Set<() => void>;
 }
+
+const authenticateRights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
 
 export class Tokens {
   private readonly options: TokensOptions;
@@ -40,10 +54,10 @@ export class Tokens {
 
   /** Calls `done` once: immediately for a known or malformed token, otherwise after a ReadIndex round. */
   authenticate(text: string, address: string, done: AuthenticateCallback): void {
-    const { authorizer, freshness } = this.options;
+    const { authorizer, freshness, jwts } = this.options;
+    if (jwts !== undefined && isJwt(text)) return this.authenticateJwt(jwts, text, address, done);
     const deny = (): void => {
-      const rights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
-      authorizer.reportDecision({ principal: anonymous, address }, rights, badTokenDenial);
+      authorizer.reportDecision({ principal: anonymous, address }, authenticateRights, badTokenDenial);
       done(new KvorumError('DENIED', badTokenDenial.message, { details: { reason: badTokenDenial.reason } }));
     };
     const id = parseTokenId(text);
@@ -82,6 +96,23 @@ export class Tokens {
     if (holders === undefined || this.options.authorizer.hasValidToken(holders.principal)) return;
     this.watchersByTokenId.delete(tokenId);
     for (const ended of [...holders.endCallbacks]) ended();
+  }
+
+  private authenticateJwt(jwts: JwtAuthenticator, text: string, address: string, done: AuthenticateCallback): void {
+    const { authorizer, timers } = this.options;
+    const known = jwts.findVerified(text);
+    if (known !== undefined) return done(known);
+    const finish: AuthenticateCallback = (result) => {
+      if (!(result instanceof KvorumError)) {
+        const rights = { ...authenticateRights, operation: 'login' } as const;
+        authorizer.observe?.({ principal: result, address, user: userNameOf(result.name), rights, outcome: 'applied' });
+      } else if (result.code === 'DENIED') {
+        const denial = { reason: 'token', message: result.message } as const;
+        authorizer.reportDecision({ principal: anonymous, address }, authenticateRights, denial);
+      }
+      done(result);
+    };
+    jwts.verify(text, (result) => timers.defer(() => finish(result)));
   }
 
   private verifyToken(tokenId: string, text: string): Principal | undefined {

@@ -16,6 +16,13 @@ export interface Principal {
   readonly name: PrincipalName;
   /** The id of the token that authenticated the caller, if one did: at most 64 ASCII characters. */
   readonly tokenId?: string | undefined;
+  /** Set if the token is a JWT. Only the node that verified it knows it: it is not in the access table. */
+  readonly jwt?: { readonly expiresMs: number; isKeyTrusted(): boolean } | undefined;
+}
+
+/** Whether the principal's JWT has expired, or its key has left the JWKS file. False without a JWT. */
+export function hasJwtEnded({ jwt }: Principal, wallMs: number): boolean {
+  return jwt !== undefined && (jwt.expiresMs <= wallMs || !jwt.isKeyTrusted());
 }
 
 /** The principal of all unauthenticated callers. */

@@ -10,6 +10,7 @@ import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
 import type { Stores } from '../../kv/store.js';
+import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
 import { initialCurrentFile, readCurrent } from '../../storage/data-dir/current.js';
 import { openDataDirectory } from '../../storage/data-dir/identity.js';
 import { walExists } from '../../storage/wal/wal.js';
@@ -18,9 +19,9 @@ import { fieldLimits } from '../../wire/limits.js';
 import { ClusterSecret } from '../peers/secret.js';
 import { systemClock } from '../platform.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
-import { restoreStore, type RestoredStore } from './restore.js';
+import { restoreStore, type RestoredStore, type RestoreOptions } from './restore.js';
 
-export interface RestoreNodeOptions {
+export interface RestoreNodeOptions extends Pick<RestoreOptions, 'initialAccess'> {
   readonly disk: Disk;
   readonly stores: Stores;
   readonly entropy: Entropy;
@@ -77,11 +78,17 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   checkNoMember(disk);
   markRestore(disk);
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
-  const { formatLevel, header } = await restoreFirstStore(stores, backup, options.acceptDataLoss);
+  const { formatLevel, header } = await restoreFirstStore(
+    stores,
+    backup,
+    options.acceptDataLoss,
+    options.initialAccess,
+  );
   const clusterId = toHex(entropy.bytes(idBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
   const bootstrap = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
   const secret = ClusterSecret.generate(entropy);
+  if (options.initialAccess !== undefined) writeAccessMarker(disk);
   writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: others });
   unmarkRestore(disk);
 }
@@ -91,6 +98,7 @@ export function restoreFirstStore(
   stores: Stores,
   backup: AsyncIterable<Uint8Array>,
   acceptDataLoss = false,
+  initialAccess?: RestoreOptions['initialAccess'],
 ): Promise<RestoredStore> {
   const chunks = backup[Symbol.asyncIterator]();
   const wallTimeMs = Math.round(systemClock.wallMs());
@@ -102,7 +110,7 @@ export function restoreFirstStore(
       );
     };
     const options = { stores, storeName: initialCurrentFile.store, software: currentFormatSupport, wallTimeMs, read };
-    restoreStore({ ...options, acceptDataLoss }, (error, restored) => {
+    restoreStore({ ...options, acceptDataLoss, initialAccess }, (error, restored) => {
       if (restored === undefined) reject(error ?? new Error('nothing was restored'));
       else resolve(restored);
     });

@@ -5,6 +5,7 @@ import type { Done } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { BackupDecoder, type BackupPart } from '../../backup/decoder.js';
 import type { BackupHeader } from '../../backup/header.js';
+import type { AccessChange } from '../../kv/access/model.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
 import type { OpenStore, Stores } from '../../kv/store.js';
@@ -20,6 +21,8 @@ export interface RestoreOptions {
   readonly batchBytesMax?: number;
   /** Allows a salvaged backup. Default `false`. */
   readonly acceptDataLoss?: boolean;
+  /** Replaces the backup's users and roles, and enables access control. */
+  readonly initialAccess?: readonly AccessChange[] | undefined;
   /** Supplies the next bytes of the backup, or `undefined` at its end. */
   read(done: (error: Error | undefined, bytes: Uint8Array | undefined) => void): void;
 }
@@ -96,10 +99,10 @@ class Restore {
 
   private take(part: BackupPart): void {
     if (part.kind === 'header') {
-      const { wallTimeMs, software } = this.options;
+      const { wallTimeMs, software, initialAccess } = this.options;
       checkComplete(part.header, this.options.acceptDataLoss);
       this.header = part.header;
-      this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software);
+      this.writer = new RestoreWriter(this.store, part.header, wallTimeMs, software, initialAccess);
     } else if (part.kind !== 'end') {
       this.writer?.take(part);
     }

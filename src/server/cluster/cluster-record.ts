@@ -87,9 +87,10 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
   };
 }
 
-/** Replaces the record atomically and durably. For a node that joins, it first writes the access marker. */
+/** Replaces the record atomically and durably. For a new member of a closed cluster, it first writes the access marker. */
 export function writeClusterRecord(disk: Disk, record: ClusterRecord & JoinedMembership): void {
   if (record.isAccessEnabled === true) writeAccessMarker(disk);
+  else if (record.state === 'forming' && record.bootstrap.initialAccess !== undefined) writeAccessMarker(disk);
   const { state, memberId, members } = record;
   const stored: StoredClusterRecord = {
     state,
@@ -110,6 +111,7 @@ function isRecord(
   if (typeof bootstrap !== 'object' || bootstrap === null || typeof bootstrap.clusterId !== 'string') return false;
   if (!Array.isArray(bootstrap.members) || bootstrap.members.length === 0) return false;
   if (!Number.isSafeInteger(bootstrap.formatLevel)) return false;
+  if (typeof (bootstrap.initialAccess ?? '') !== 'string') return false;
   if (!isMembers(json['members']) || !isOptionalId(json['memberId'])) return false;
   const { admits = [] } = json;
   if (!Array.isArray(admits) || !admits.every((id) => id !== undefined && isOptionalId(id))) return false;

@@ -11,7 +11,7 @@ import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, ValuesOf } from '../../base/settings.js';
 import { decodeFileText } from '../../base/text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
-import { parseIdentityPath, isName, nameRuleText } from '../../certificates/identity.js';
+import { commonNamePrefix, parseIdentityPath, isName, nameRuleText } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';
 import { isNodeId, nodeIdRule } from '../../wire/node-id.js';
 import { addressProblem } from './address.js';
@@ -20,6 +20,7 @@ import { backupFields, type BackupConfig } from './backup.js';
 import { cgroupMemoryLimit } from './cgroup.js';
 import { etcdFields, type EtcdConfig } from './etcd.js';
 import { httpFields, type HttpConfig } from './http.js';
+import { jwtFields, type JwtConfig } from './jwt.js';
 import { divideMemory } from './memory-budget.js';
 import {
   defaultNodeConfig,
@@ -50,6 +51,8 @@ export interface ClusterConfig {
   readonly http?: HttpConfig | undefined;
   /** The settings of the etcd API, which is on by default. */
   readonly etcd?: EtcdConfig | undefined;
+  /** Accepts the JWTs of one issuer as tokens. Off by default. */
+  readonly jwt?: JwtConfig | undefined;
   /** The settings of the audit log. */
   readonly audit?: AuditConfig | undefined;
   /** The settings of scheduled backups, which are off by default. */
@@ -112,6 +115,7 @@ export const clusterFile = z.strictObject({
   ...settingGroups,
   http: httpFields.optional(),
   etcd: etcdFields.optional(),
+  jwt: jwtFields.optional(),
   audit: auditFields.optional(),
   backup: backupFields.optional(),
 });
@@ -149,6 +153,7 @@ function fieldsAt(path: readonly PropertyKey[]): string[] {
   if (part === 'members') return Object.keys(clusterFile.shape.members.element.shape);
   if (part === 'tls') return Object.keys(tlsFields.shape);
   if (part === 'etcd') return Object.keys(etcdFields.shape);
+  if (part === 'jwt') return Object.keys(jwtFields.shape);
   if (part === 'audit') return Object.keys(auditFields.shape);
   if (part === 'backup') return Object.keys(backupFields.shape);
   if (part === 'http') return Object.keys(httpFields.shape);
@@ -199,9 +204,15 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
       cause,
     });
   }
-  const config = withBackupDirectoryAt(dirname(path), parseClusterConfig(json, path, memoryBudgetBytes));
+  const base = dirname(path);
+  const config = withJwksAt(base, withBackupDirectoryAt(base, parseClusterConfig(json, path, memoryBudgetBytes)));
   if (config.tls === undefined) return config;
-  return { ...config, tls: { ...config.tls, folder: resolve(dirname(path), config.tls.folder) } };
+  return { ...config, tls: { ...config.tls, folder: resolve(base, config.tls.folder) } };
+}
+
+function withJwksAt(base: string, config: ClusterConfig): ClusterConfig {
+  const { jwt } = config;
+  return jwt === undefined ? config : { ...config, jwt: { ...jwt, jwks: resolve(base, jwt.jwks) } };
 }
 
 function withBackupDirectoryAt(base: string, config: ClusterConfig): ClusterConfig {
@@ -258,6 +269,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     tls: resolveTlsConfig(parsed.data, source),
     http: parsed.data.http,
     etcd: parsed.data.etcd,
+    jwt: parsed.data.jwt,
     audit: parsed.data.audit,
     backup: parsed.data.backup,
   };
@@ -309,6 +321,13 @@ function resolveTlsConfig({ name, tls }: z.infer<typeof clusterFile>, source: st
     );
   }
   const { folder = defaultCertDirectory, clients = 'required', names = {}, ...files } = tls;
-  const byHost = Object.entries(names).map(([host, path]) => [host.toLowerCase(), path] as const);
-  return { cluster: name, folder, files, clients, names: new Map(byHost) };
+  const entries = Object.entries(names).map(([key, path]) => {
+    if (!key.toUpperCase().startsWith(commonNamePrefix)) return [key.toLowerCase(), path] as const;
+    if (path.startsWith('user/')) return [commonNamePrefix + key.slice(commonNamePrefix.length), path] as const;
+    throw new KvorumError(
+      'CONFIG',
+      `${source}: tls.names.${key} must be user/<name>: a common name cannot identify a node`,
+    );
+  });
+  return { cluster: name, folder, files, clients, names: new Map(entries) };
 }

@@ -39,7 +39,10 @@ export interface TlsConfig {
   readonly files?: TlsFiles;
   /** `none` lets clients connect without a certificate. */
   readonly clients: 'required' | 'none';
-  /** Maps DNS names in certificates from external CAs to identities: `node/<id>` or `user/<name>`. */
+  /**
+   * Maps DNS names in certificates from external CAs to identities: `node/<id>` or `user/<name>`. A key
+   * `CN=<common name>` maps to a user.
+   */
   readonly names: ReadonlyMap<string, string>;
 }
 
@@ -51,7 +54,8 @@ export function tlsFilesVersion(tls: TlsConfig, nodeId: NodeId): string {
   return Object.values(tlsFilePaths(tls, nodeId)).map(fileVersion).join();
 }
 
-function fileVersion(path: string): string {
+/** A string that changes whenever the file changes or becomes inaccessible. Never throws. */
+export function fileVersion(path: string): string {
   try {
     const { ino, size, mtimeMs, ctimeMs } = statSync(path);
     return `${ino} ${size} ${mtimeMs} ${ctimeMs}`;

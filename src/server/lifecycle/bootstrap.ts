@@ -10,8 +10,8 @@
 
 import { assert } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
-import type { KvorumError } from '../../base/errors.js';
-import { formatLevels } from '../../kv/format-level.js';
+import { KvorumError } from '../../base/errors.js';
+import { formatLevels, initialAccessLevel } from '../../kv/format-level.js';
 import { decodeBootstrap } from '../../wire/commands/entry-codec.js';
 import { decodeMembers } from '../../wire/commands/members.js';
 import type { PeerBootstrap, PeerHello } from '../../wire/peers/frames.js';
@@ -23,6 +23,8 @@ import { checkBootstrap, type LocalIdentity } from '../cluster/identity.js';
 export interface BootstrapperOptions {
   readonly localIdentity: LocalIdentity;
   readonly view: ClusterView;
+  /** The result of `encodeInitialAccess`, if the cluster must start closed. */
+  readonly initialAccess?: string | undefined;
   newClusterId(): string;
   newSecret(): ClusterSecret;
 }
@@ -84,6 +86,11 @@ export class Bootstrapper {
       formatLevel: Math.max(formatLevel, bootstrap.formatLevel),
     });
     if (error !== undefined) return { kind: 'stop', error };
+    const isFoundedOpen = payload === undefined && bootstrap.initialAccess === undefined;
+    if (isFoundedOpen && this.options.initialAccess !== undefined) {
+      const message = `node ${localIdentity.memberIds[0]} has founded the cluster without access control, but this node has --initial-access: empty the data directories, and give every node the same file`;
+      return { kind: 'stop', error: new KvorumError('CONFIG', message) };
+    }
     const membership = { bootstrap, secret: new ClusterSecret(frame.secret) };
     return {
       kind: 'join',
@@ -103,7 +110,13 @@ export class Bootstrapper {
     const onEmptyPeer = [...this.emptyPeers.values()].map((peer) => peer.formatLevelMax);
     const formatLevel = Math.min(localIdentity.formatLevelMax, ...onEmptyPeer);
     assert(formatLevel >= formatLevels.min, `cannot bootstrap at format level ${formatLevel}`);
-    const bootstrap = { clusterId: this.options.newClusterId(), members, formatLevel };
+    const { initialAccess } = this.options;
+    if (initialAccess !== undefined && formatLevel < initialAccessLevel) {
+      const message = `--initial-access needs format level ${initialAccessLevel}, but a member supports only ${formatLevel}: run the same version on all members`;
+      return { kind: 'stop', error: new KvorumError('CONFIG', message) };
+    }
+    const closed = initialAccess === undefined ? {} : { initialAccess };
+    const bootstrap = { clusterId: this.options.newClusterId(), members, formatLevel, ...closed };
     return { kind: 'join', membership: { bootstrap, secret: this.options.newSecret() } };
   }
 }

@@ -76,6 +76,8 @@ export interface LifecycleOptions extends ProcessInfo {
   /** The name in the data directory, if it differs from `nodeId`. */
   readonly name?: string | undefined;
   readonly view: ClusterView;
+  /** See `BootstrapperOptions`. */
+  readonly initialAccess?: string | undefined;
   readonly config: NodeConfig;
   readonly clients: Pick<ClientConnections, 'notifyLeader' | 'resendHello' | 'closeAll'>;
   readonly peers: Peers;
@@ -348,9 +350,10 @@ export class Lifecycle {
 
   private beginBootstrap(localIdentity: LocalIdentity, opened: OpenedStore): void {
     const { current } = this.currentState;
+    const { view, initialAccess } = this.options;
     const newClusterId = (): string => toHex(this.env.entropy.bytes(idBytes));
     const newSecret = (): ClusterSecret => ClusterSecret.generate(this.env.entropy);
-    const firstStart = new Bootstrapper({ localIdentity, view: this.options.view, newClusterId, newSecret });
+    const firstStart = new Bootstrapper({ localIdentity, view, initialAccess, newClusterId, newSecret });
     const forming: Bootstrapping = { kind: 'forming', localIdentity, current, opened, bootstrapper: firstStart };
     this.currentState = forming;
     this.takeBootstrapStep(forming, firstStart.begin());

@@ -1,7 +1,7 @@
 // Declares a node's HTTP routes. The transport handles unknown paths, wrong methods and oversized bodies.
 
 import { KvorumError } from '../../base/errors.js';
-import { clientAddress, parseBearerToken } from '../../base/http.js';
+import { bootstrappingHeader, clientAddress, parseBearerToken } from '../../base/http.js';
 import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http.js';
 import { anonymous, toPrincipal, type Principal } from '../api/caller.js';
 import type { ServerNode } from '../node.js';
@@ -28,7 +28,7 @@ export function createRoutes(node: ServerNode, metrics: Metrics, hasEtcdApi = tr
  * with 503.
  */
 async function denyMetrics(
-  { access, stateMachine }: ServerNode,
+  { access, stateMachine, isBootstrapping }: ServerNode,
   { headers, identity, remote }: HttpRequest,
 ): Promise<HttpResponse | undefined> {
   if ((access.isEnabled ?? stateMachine?.access.state.isEnabled) !== true) return undefined;
@@ -44,6 +44,7 @@ async function denyMetrics(
       ? principal
       : await new Promise<KvorumError | undefined>((done) => access.authorize({ principal, address }, rights, done));
   if (error === undefined) return undefined;
+  if (isBootstrapping) return { ...text(503, error.message), headers: { [bootstrappingHeader]: 'true' } };
   if (error.code !== 'DENIED') return text(503, error.message);
   if (token === undefined && principal !== anonymous) return text(403, error.message);
   return { ...text(401, error.message), headers: { 'www-authenticate': 'Bearer' } };

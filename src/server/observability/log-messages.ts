@@ -91,6 +91,11 @@ const logMessages = {
     text: () => 'wrote a root token that is valid for one hour; remove --recover-access before the next start',
   },
   accessNotRecovered: { level: 'warn', text: () => '--recover-access wrote no token' },
+  jwksReloaded: { level: 'info', text: () => 'reloaded the JWT keys' },
+  jwksReloadFailed: {
+    level: 'warn',
+    text: ({ error }) => `failed to reload the JWT keys; keeping the previous ones: ${error}`,
+  },
   passwordWorkerFailed: {
     level: 'warn',
     text: () => 'the password hashing thread failed; until this node restarts, bursts of logins can delay requests',

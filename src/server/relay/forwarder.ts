@@ -105,7 +105,8 @@ export class Forwarder {
             kind: 'relayRequests',
             callerId,
             principal: principal.name,
-            tokenId: principal.tokenId,
+            // The peer cannot look up a JWT. It accepts the user on this node's word, as for a certificate.
+            tokenId: principal.jwt === undefined ? principal.tokenId : undefined,
             address: address === '' ? undefined : address,
             supportsSlots,
             supportsHealth,

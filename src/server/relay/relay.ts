@@ -3,7 +3,7 @@
 
 import type { Millis, NodeId } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-import type { Caller } from '../api/caller.js';
+import { hasJwtEnded, type Caller } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
 import { Forwarder, type ForwarderOptions, type ForwardedCaller } from './forwarder.js';
 import { ForwardReceiver, type ForwardReceiverOptions } from './receiver.js';
@@ -38,6 +38,8 @@ export class RequestForwarding {
     const { nodeId, leaderId } = this.options;
     const peer = frame.kind === 'status' ? frame.nodeId : onLeader ? leaderId() : undefined;
     if (peer === undefined || peer === nodeId) return false;
+    // Only this node can tell that a JWT has ended, so it refuses the request itself.
+    if (caller.principal.jwt !== undefined && hasJwtEnded(caller.principal, this.options.clock.wallMs())) return false;
     this.forwarder.forward(peer, caller, frame, (response) => {
       if (response.kind !== 'pong') caller.respond(response);
     });

@@ -8,6 +8,7 @@ import type { ClientCommand, CommandResult, EntryTimes } from '../../kv/commands
 import type { EntryToApply } from '../../kv/state-machine.js';
 import type { StoreRange } from '../../kv/store.js';
 import type { LogEntry, LogIndex, Term } from '../../raft/types.js';
+import { decodeInitialAccess } from '../../wire/commands/access.js';
 import { decodeEntryPayload, decodeBootstrap } from '../../wire/commands/entry-codec.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
@@ -150,7 +151,12 @@ export class Applier {
       const nothing = { index, term, times: undefined, commands: [] };
       if (entry.kind === 'noop') return nothing;
       if (index > 1) return { ...nothing, configuration: entry.payload };
-      return { ...nothing, formatLevel: decodeBootstrap(entry.payload).formatLevel };
+      const { formatLevel, initialAccess: encoded } = decodeBootstrap(entry.payload);
+      return {
+        ...nothing,
+        formatLevel,
+        initialAccess: encoded === undefined ? undefined : decodeInitialAccess(encoded),
+      };
     }
     const own = this.host.proposedEntries.findBatch(index, term);
     if (own !== undefined) {

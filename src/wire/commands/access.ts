@@ -5,7 +5,7 @@
 
 import { writeByteString, type ByteString } from '../../base/bytes.js';
 import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
-import { accessLimits } from '../../kv/access/model.js';
+import { accessLimits, type AccessChange } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { extendsLogins } from '../../kv/format-level.js';
 import { malformed, type Codec } from './layout.js';
@@ -35,6 +35,20 @@ function changeAccessFields({ changes, ifVersion }: ChangeAccessOperation): Byte
 function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperation {
   const changes = Array.from({ length: from.uint(2, accessLimits.changesMax) }, () => from.change());
   return { kind: 'changeAccess', changes, ...(flags === versionFlag ? { ifVersion: from.uint(8) } : {}) };
+}
+
+/** The initial access of a bootstrap record: the fields of a `changeAccess`, as base64. */
+export function encodeInitialAccess(changes: readonly AccessChange[]): string {
+  return Buffer.from(changeAccessFields({ kind: 'changeAccess', changes }), 'latin1').toString('base64');
+}
+
+/** Throws a `KvorumError` for malformed text. */
+export function decodeInitialAccess(text: string): readonly AccessChange[] {
+  const bytes = Buffer.from(text, 'base64');
+  const from = new AccessReader(bytes, 0, bytes.length);
+  const { changes } = readChangeAccess(from, 0);
+  if (from.offset !== bytes.length) malformed('the initial access has trailing bytes');
+  return changes;
 }
 
 /** The bytes after the command number. */

@@ -13,7 +13,7 @@ import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Authorization, Command, EntryTimes, PrincipalName } from '../../kv/commands.js';
 import { checkKnownLevel, type FormatSupport } from '../../kv/format-level.js';
-import { arrayAt, asciiAt, checkArity, hexAt, listAt, nodeIdAt, uintAt } from '../checks.js';
+import { arrayAt, asciiAt, bytesAt, checkArity, hexAt, listAt, nodeIdAt, uintAt } from '../checks.js';
 import { packValue, unpackArray } from '../codec.js';
 import {
   commandBytesMax,
@@ -24,12 +24,13 @@ import {
   principalTagBytesMax,
 } from '../limits.js';
 import { describe, type WireValue } from '../values.js';
+import { decodeInitialAccess } from './access.js';
 import { readCommand } from './command-codec.js';
 import { tooLarge } from './keys.js';
 import { checkPrincipalTag, principalTagBytes, PrincipalTagReader, PrincipalTagWriter } from './principal.js';
 
-/** The record's format version for a restored cluster and for any other. */
-const bootstrapFormatVersions = { restored: 3, plain: 2 } as const;
+/** The record's format version for a cluster that was founded closed, for a restored one and for any other. */
+const bootstrapFormatVersions = { closed: 4, restored: 3, plain: 2 } as const;
 
 export interface EntryContent {
   /** The format level that a reader must support. */
@@ -54,6 +55,8 @@ export interface BootstrapRecord {
   readonly formatLevel: number;
   /** The clusters that this one was restored from, newest last; absent if there are none. */
   readonly earlierIds?: readonly string[] | undefined;
+  /** If the cluster was founded closed: the result of `encodeInitialAccess`. A restore puts it in the store instead. */
+  readonly initialAccess?: string | undefined;
 }
 
 /**
@@ -171,8 +174,10 @@ export function decodeEntryTimes(payload: Uint8Array): EntryTimes {
 export function encodeBootstrap(bootstrap: BootstrapRecord): Uint8Array {
   const members: WireValue[] = [];
   for (const member of bootstrap.members) members.push(member.nodeId, member.instanceId, member.address);
-  const { clusterId, formatLevel, earlierIds } = bootstrap;
-  const { restored, plain } = bootstrapFormatVersions;
+  const { clusterId, formatLevel, earlierIds, initialAccess } = bootstrap;
+  const { closed, restored, plain } = bootstrapFormatVersions;
+  if (initialAccess !== undefined)
+    return packValue([closed, clusterId, members, formatLevel, Buffer.from(initialAccess, 'base64')]);
   return packValue(
     earlierIds === undefined
       ? [plain, clusterId, members, formatLevel]
@@ -197,9 +202,9 @@ function readBootstrap(payload: Uint8Array): BootstrapRecord {
   const positions = unpackArray(payload);
   const version = positions[0];
   if (typeof version !== 'number') throw corruptBootstrap(`its version is ${describe(version)}`);
-  const { restored, plain } = bootstrapFormatVersions;
-  if (version !== restored && version !== plain) throw unknownVersion(version);
-  checkArity(positions, version === restored ? 5 : 4, 'bootstrap');
+  const { closed, restored, plain } = bootstrapFormatVersions;
+  if (version !== closed && version !== restored && version !== plain) throw unknownVersion(version);
+  checkArity(positions, version === plain ? 4 : 5, 'bootstrap');
   const clusterId = asciiAt(positions, 1, 'clusterId', fieldLimits.clusterIdLengthMax);
   const list = listAt(positions, 2, 'members', 3, fieldLimits.membersMax);
   const members: FoundingMember[] = [];
@@ -218,9 +223,20 @@ function readBootstrap(payload: Uint8Array): BootstrapRecord {
   if (members.length === 0) throw corruptBootstrap('it has no members');
   const formatLevel = uintAt(positions, 3, 'formatLevel', fieldLimits.formatLevelMax, 1);
   if (version === plain) return { clusterId, members, formatLevel };
+  if (version === closed) return { clusterId, members, formatLevel, initialAccess: readInitialAccess(positions) };
   const earlier = arrayAt(positions, 4, 'earlierIds', fieldLimits.earlierClustersMax);
   const earlierIds = earlier.map((_, i) => asciiAt(earlier, i, 'earlierIds', fieldLimits.clusterIdLengthMax));
   return { clusterId, members, formatLevel, earlierIds };
+}
+
+function readInitialAccess(positions: ReturnType<typeof unpackArray>): string {
+  const text = asBuffer(bytesAt(positions, 4, 'initialAccess', entryLimits.initialAccessBytesMax)).toString('base64');
+  try {
+    decodeInitialAccess(text);
+  } catch (error) {
+    throw KvorumError.is(error) ? corruptBootstrap(`its initial access is invalid: ${error.message}`, error) : error;
+  }
+  return text;
 }
 
 /** The two lengths are at `offset`, followed by the principal tag. The command spans `start` to `end`. */
@@ -260,7 +276,7 @@ function corruptBootstrap(what: string, cause?: Error): KvorumError {
 }
 
 function unknownVersion(version: number): KvorumError {
-  const known = bootstrapFormatVersions.restored;
+  const known = bootstrapFormatVersions.closed;
   return new KvorumError(
     'CORRUPT',
     version > known

@@ -7,8 +7,8 @@ import { AtomicFile } from '../../backups/atomic-file.js';
 import { toJsonLine } from '../../../base/escapes.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { readStdin, type ClientFlags } from '../../terminal/options.js';
-import { requireCompleteOutput, writeData, writeJson, writeLine } from '../../terminal/output.js';
-import { parseAccessFile, tableToJson, tableToYaml, type AccessFile } from './file.js';
+import { printMessage, requireCompleteOutput, writeData, writeJson, writeLine } from '../../terminal/output.js';
+import { parseAccessFile, tableToJson, tableToYaml, withoutTokenHashes, type AccessFile } from './file.js';
 import { withAccess } from './shared.js';
 
 export interface ApplyFlags extends ClientFlags {
@@ -42,21 +42,29 @@ export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
   const name = path === '-' ? 'stdin' : path;
   const file = parseAccessFile(path === '-' ? await readStdin() : await readFileOrStdin(path), name);
   const { dryRun = false } = flags;
+  if (file.users.some(({ tokenHashes = [] }) => tokenHashes.length > 0))
+    printMessage('tokenHashes is ignored: it applies only when a cluster is founded or restored');
   const { version, changes } = await withAccess(flags, async (access) => {
     const table = await access.table();
     const found = diffAccessTable(table, file);
     // Check the version only if there are changes. A file that is already applied then causes no conflict, so
     // the command can be repeated.
     if (found.length > 0) checkVersion(table, file, name);
-    const { roles, users } = file;
     const after =
-      dryRun || found.length === 0 ? table : await access.replace({ roles, users }, { ifVersion: table.version });
+      dryRun || found.length === 0
+        ? table
+        : await access.replace(withoutTokenHashes(file), { ifVersion: table.version });
     return { version: after.version, changes: found };
   });
   if (flags.json) return writeJson({ version, dryRun, changes });
   for (const change of changes) await writeLine(`${change.action} ${change.kind} ${change.name}`);
   const outcome = changes.length === 0 ? 'no changes' : dryRun ? 'dry run: nothing was changed' : 'applied';
   await writeLine(`${outcome} (version ${version})`);
+}
+
+/** Throws `UsageError`. */
+export async function readAccessFile(path: string): Promise<AccessFile> {
+  return parseAccessFile(await readFileOrStdin(path), path);
 }
 
 async function readFileOrStdin(path: string): Promise<Uint8Array> {
@@ -78,16 +86,18 @@ function checkVersion({ version }: AccessTable, file: AccessFile, name: string):
   );
 }
 
-function diffAccessTable(table: AccessTable, { roles, users }: AccessFile): Difference[] {
+function diffAccessTable(table: AccessTable, file: AccessFile): Difference[] {
   const existing = {
     user: new Set(table.users.map(({ name }) => name)),
     role: new Set(table.roles.map(({ name }) => name)),
   };
-  return changesBetween(parseDefinitions(table), parseDefinitions({ roles, users })).flatMap((change): Difference[] => {
-    if (!('name' in change)) return [];
-    const { name } = change;
-    const kind = change.kind === 'putRole' || change.kind === 'removeRole' ? 'role' : 'user';
-    if (change.kind === 'removeRole' || change.kind === 'removeUser') return [{ action: 'remove', kind, name }];
-    return [{ action: existing[kind].has(name) ? 'change' : 'add', kind, name }];
-  });
+  return changesBetween(parseDefinitions(table), parseDefinitions(withoutTokenHashes(file))).flatMap(
+    (change): Difference[] => {
+      if (!('name' in change)) return [];
+      const { name } = change;
+      const kind = change.kind === 'putRole' || change.kind === 'removeRole' ? 'role' : 'user';
+      if (change.kind === 'removeRole' || change.kind === 'removeUser') return [{ action: 'remove', kind, name }];
+      return [{ action: existing[kind].has(name) ? 'change' : 'add', kind, name }];
+    },
+  );
 }

@@ -1,8 +1,9 @@
-// The file of `kvorum access export` and `apply`: all users and roles as YAML or JSON, without secrets. A
+// The file of `kvorum access export`, `apply` and `start --initial-access`: all users and roles as YAML or JSON, without secrets. A
 // mistake in it must never widen a grant, so an empty or cut-off bound is an error.
 
 import { Document, isAlias, isMap, isNode, isPair, isScalar, isSeq, visit } from 'yaml';
 import { parseRole, parseUser, checkObject, checkInteger } from '../../../client/access/arguments.js';
+import { parseTokenHashes, type InitialAccess } from '../../../client/access/initial.js';
 import { checkList } from '../../../client/arguments.js';
 import { parseDefinitions } from '../../../client/access/difference.js';
 import {
@@ -10,13 +11,12 @@ import {
   type AccessDefinitions,
   type AccessRoleDefinition,
   type AccessTable,
-  type AccessUserDefinition,
 } from '../../../client/index.js';
 import { quotingAdvice, truncatedValuePattern } from '../../terminal/transaction-yaml.js';
 import { findOffset, parseYamlFile, toPlainValue, type Path, type YamlFile } from '../../terminal/yaml-file.js';
 import { boundNames, grantToJson } from './grants.js';
 
-export interface AccessFile extends AccessDefinitions {
+export interface AccessFile extends InitialAccess {
   /** The version of the table that the file was exported from. */
   readonly version: number | undefined;
 }
@@ -71,7 +71,7 @@ export function parseAccessFile(bytes: Uint8Array, name: string): AccessFile {
   }
   const roles = checkList(given.roles, 'roles').map((role, index) => at(['roles', index], () => checkedRole(role)));
   const users = checkList(given.users, 'users').map((user, index) => at(['users', index], () => checkedUser(user)));
-  at([], () => parseDefinitions({ roles, users }));
+  at([], () => parseDefinitions(withoutTokenHashes({ roles, users })));
   const version = at(['version'], () =>
     given.version === undefined ? undefined : checkInteger(given.version, 'version', 0),
   );
@@ -85,11 +85,17 @@ function checkedRole(given: AccessRoleDefinition): AccessRoleDefinition {
   return role;
 }
 
-function checkedUser(given: AccessUserDefinition): AccessUserDefinition {
-  const { name, roles, limits } = checkObject(given, ['name', 'roles', 'limits'], 'a user');
+/** Only a cluster that starts closed takes tokens from the file. */
+export function withoutTokenHashes({ roles, users }: InitialAccess): AccessDefinitions {
+  return { roles, users: users.map(({ tokenHashes: _hashes, ...user }) => user) };
+}
+
+function checkedUser(given: AccessFile['users'][number]): AccessFile['users'][number] {
+  const { name, roles, limits, tokenHashes } = checkObject(given, ['name', 'roles', 'limits', 'tokenHashes'], 'a user');
   const user = { name, roles: roles ?? [], limits: limits ?? {} };
   parseUser(user);
-  return user;
+  parseTokenHashes(name, tokenHashes, 0);
+  return tokenHashes === undefined ? user : { ...user, tokenHashes };
 }
 
 /** Replaces a field such as `prefixBase64` with `prefix`. */

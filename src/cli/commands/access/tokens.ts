@@ -2,6 +2,8 @@
 // capture it.
 
 import { InvalidArgumentError, type Command } from 'commander';
+import { randomBytes } from 'node:crypto';
+import { formatTokenHash, mintToken } from '../../../certificates/tokens.js';
 import { checkName } from '../../../client/access/arguments.js';
 import type { NewToken } from '../../../client/index.js';
 import { formatTime, writeRow } from '../kit/shared.js';
@@ -24,6 +26,13 @@ export function addTokenCommands(access: Command): void {
       const options = { ttlMs: flags.ttl, note: flags.note };
       await printToken(flags, await withAccess(flags, (client) => client.createToken(user, options)));
     });
+  token
+    .command('generate')
+    .description(
+      'without a cluster: print a new token, and on stderr its hash for the file of `start --initial-access`',
+    )
+    .option('--json', 'print the token and its hash as JSON')
+    .action(generateToken);
   addClientFlags(token.command('list'))
     .description('list tokens: ID, user, kind, creation time, expiry time and note, separated by tabs')
     .option('--user <name>', "list only this user's tokens")
@@ -45,6 +54,15 @@ export function addTokenCommands(access: Command): void {
       await printToken(flags, await withAccess(guest, (client) => client.login(user, password)));
     });
   addClientFlags(access.command('logout')).description('end the login in KVORUM_TOKEN').action(logOut);
+}
+
+async function generateToken({ json }: Pick<ClientFlags, 'json'>): Promise<void> {
+  requireCompleteOutput();
+  const minted = mintToken({ bytes: (length) => randomBytes(length) });
+  const hash = formatTokenHash(minted);
+  if (json === true) return writeJson({ token: minted.text, id: minted.id, hash });
+  await writeLine(minted.text);
+  printMessage(`tokenHashes: [${hash}]`);
 }
 
 function parseTokenTtl(text: string): number {

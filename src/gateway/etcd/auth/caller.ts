@@ -40,7 +40,7 @@ async function resolvePrincipal({ backend }: EtcdContext, call: EtcdCall): Promi
   } catch (error) {
     if (!KvorumError.is(error, 'DENIED')) throw error;
     // While authentication is off, clients cannot get a new token and keep sending their last one.
-    if (backend.isAccessEnabled() === false) return call.principal;
+    if (backend.isAccessEnabled() === false && error.details['isJwt'] !== true) return call.principal;
     throw etcdErrors.invalidAuthToken;
   }
 }

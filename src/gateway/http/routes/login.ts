@@ -70,6 +70,7 @@ export const loginRoutes: readonly Route[] = [
       const id = principal.tokenId;
       if (id === undefined)
         throw invalid('the request has no bearer token; send the token of the login that should end');
+      if (principal.jwt !== undefined) throw invalid('a JWT cannot be logged out; it ends when it expires');
       await backend.withClient(principal, (client) => client.access.logout(id, { timeoutMs }));
       return jsonReply({ id });
     },

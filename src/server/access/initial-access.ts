@@ -1,0 +1,48 @@
+// Prepares a node of a cluster that starts closed. The founder puts the users, roles and tokens into the bootstrap
+// entry, and a restore puts them into the store, so the cluster has no state in which access control is off.
+
+import type { Disk } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { Hash64 } from '../../base/hash.js';
+import { accessLimits, rootRole, type AccessChange } from '../../kv/access/model.js';
+import { initializeAccess } from '../../kv/operations/access/initialize.js';
+import { AccessTable } from '../../kv/tables/access.js';
+import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
+import { encodeInitialAccess } from '../../wire/commands/access.js';
+import { entryLimits } from '../../wire/limits.js';
+import { readClusterRecord } from '../cluster/cluster-record.js';
+import type { ClusterConfig } from '../config/cluster-file.js';
+
+/** Throws `CONFIG` if the changes are rejected, too large, or leave no root user a way to authenticate. */
+export function checkInitialAccess(
+  changes: readonly AccessChange[],
+  { tls, jwt }: Pick<ClusterConfig, 'tls' | 'jwt'>,
+): void {
+  const { initialAccessBytesMax } = entryLimits;
+  const bytes =
+    changes.length > accessLimits.changesMax ? Infinity : Buffer.byteLength(encodeInitialAccess(changes), 'base64');
+  if (bytes > initialAccessBytesMax) {
+    reject(
+      `exceeds the limit of ${initialAccessBytesMax} encoded bytes: list fewer users, and add the others with kvorum access apply`,
+    );
+  }
+  const table = new AccessTable();
+  const rejection = initializeAccess(table, changes, new Hash64(0, 0));
+  if (rejection === 'senderNotRoot') reject(`has no user with the role "${rootRole}"`);
+  if (rejection === 'tokenExists') reject('lists a token twice');
+  if (rejection !== undefined) reject(`exceeds a limit of the access table (${rejection})`);
+  const jwtUsers = new Set(Object.values(jwt?.subjects ?? {}));
+  const hasCredentials = (name: string): boolean =>
+    tls !== undefined || jwtUsers.has(name) || table.tokensOf(name).length > 0;
+  if ([...table.users.values()].some(({ name, roles }) => roles.includes(rootRole) && hasCredentials(name))) return;
+  reject('gives no root user a way to authenticate: add a hash from kvorum access token generate to its tokenHashes');
+}
+
+/** Keeps a node that is not a member yet from serving anything until it has the cluster's access table. */
+export function closeUntilMember(disk: Disk): void {
+  if (readClusterRecord(disk) === undefined) writeAccessMarker(disk);
+}
+
+function reject(reason: string): never {
+  throw new KvorumError('CONFIG', `the initial access ${reason}`);
+}

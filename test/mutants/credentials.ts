@@ -1,0 +1,101 @@
+// Mutants of common names, JWTs, token files and the closed start.
+
+import type { Mutant } from './mutant.js';
+
+export const credentialMutants: readonly Mutant[] = [
+  {
+    id: 'CR1',
+    name: 'a common name identifies a node',
+    test: { file: 'test/certificates/common-names.test.ts', name: 'a common name never identifies a node' },
+    edits: [
+      { file: 'certificates/verify.ts', find: "identity?.kind === 'user' ? identity : undefined", replace: 'identity' },
+    ],
+  },
+  {
+    id: 'CR2',
+    name: 'a login outlives its JWT by the clock tolerance',
+    test: {
+      file: 'test/access/jwt-verifier.test.ts',
+      name: 'a JWT is refused if it is expired within the clock tolerance',
+    },
+    edits: [
+      {
+        file: 'server/access/jwt-verifier.ts',
+        find: 'expiresMs <= clock.wallMs()',
+        replace: 'expiresMs + 60_000 <= clock.wallMs()',
+      },
+    ],
+  },
+  {
+    id: 'CR3',
+    name: 'a login outlives its signing key',
+    test: {
+      file: 'test/access/jwt-verifier.test.ts',
+      name: 'a new key works at once, and removing a key ends its logins',
+    },
+    edits: [{ file: 'server/api/caller.ts', find: ' || !jwt.isKeyTrusted()', replace: '' }],
+  },
+  {
+    id: 'CR4',
+    name: 'the etcd API ignores a bad JWT while access control is off',
+    test: { file: 'test/e2e/jwt.test.ts', name: 'a bad JWT is audited and never becomes another identity' },
+    edits: [{ file: 'gateway/etcd/auth/caller.ts', find: " && error.details['isJwt'] !== true", replace: '' }],
+  },
+  {
+    id: 'CR5',
+    name: 'a watch gives up when its token file is renewed late',
+    test: {
+      file: 'test/e2e/jwt.test.ts',
+      name: 'a token file keeps locks and watches through expiry, a late renewal and key rotation',
+    },
+    edits: [
+      {
+        file: 'client/engine/connections.ts',
+        find: 'const tokenRenewalMs = 60_000;',
+        replace: 'const tokenRenewalMs = 0;',
+      },
+    ],
+  },
+  {
+    id: 'CR6',
+    name: 'a node serves requests before it has the initial access',
+    test: {
+      file: 'test/e2e/initial-access.test.ts',
+      name: 'a cluster is closed from its first request, and the initial access applies only once',
+    },
+    edits: [
+      {
+        file: 'server/access/initial-access.ts',
+        find: 'readClusterRecord(disk) === undefined',
+        replace: 'readClusterRecord(disk) !== undefined',
+      },
+    ],
+  },
+  {
+    id: 'CR7',
+    name: 'a node with initial access joins an open cluster',
+    test: {
+      file: 'test/e2e/initial-access.test.ts',
+      name: 'a node with initial access does not join a cluster that was founded open',
+    },
+    edits: [
+      {
+        file: 'server/lifecycle/bootstrap.ts',
+        find: 'const isFoundedOpen = payload === undefined',
+        replace: 'const isFoundedOpen = payload !== undefined',
+      },
+    ],
+  },
+  {
+    id: 'CR8',
+    name: 'a follower forwards the requests of an expired JWT',
+    test: { file: 'test/e2e/jwt.test.ts', name: 'the streams of a JWT end when it expires, also on a follower' },
+    edits: [
+      {
+        file: 'server/relay/relay.ts',
+        find: 'hasJwtEnded(caller.principal, this.options.clock.wallMs())',
+        replace: 'hasJwtEnded(caller.principal, 0)',
+      },
+    ],
+  },
+];
