@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { isRestoreDue } from '../../src/cli/backups/restore-once.js';
+import { isRestoreDue } from '../../src/cli/commands/restore-once.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';

@@ -184,6 +184,7 @@ describe('an installed package', () => {
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual([
       '@bufbuild/protobuf',
+      'age-encryption',
       'classic-level',
       'level',
       'msgpackr',

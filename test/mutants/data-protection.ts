@@ -57,7 +57,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP6',
     'a scheduled backup is not verified',
-    [directory, 'this.verify(partial, step)', 'readHeader(partial)'],
+    [directory, 'const header = await this.verifyPlain(path, step);', 'const header = await readHeader(path);'],
     ofSchedule('a backup that fails verification gets no name, and a corrupt one is not the newest'),
   ),
   mutant(

@@ -6,7 +6,7 @@ type Row = readonly [name: string, file: string, find: string, replace: string, 
 
 const mirrorTests = 'test/cli/mirror.slow.test.ts';
 const backupTests = 'test/server/scheduled-backups.test.ts';
-const once = 'cli/backups/restore-once.ts';
+const once = 'cli/commands/restore-once.ts';
 const onceTests = 'test/cli/restore-once.e2e.test.ts';
 const rollout = 'cli/commands/member-rollout.ts';
 const rolloutTests = 'test/cli/check-rollout.test.ts';

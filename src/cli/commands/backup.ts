@@ -5,7 +5,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import type * as Inspection from '../backups/inspection.js';
 import { identityOption, recipientOption } from '../backups/key-options.js';
 import type { RecipientFlags } from '../backups/keys.js';
-import type { RestoreFlags } from '../backups/restore.js';
+import type { RestoreFlags } from './backup-restore.js';
 import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { interruptible } from '../terminal/interruption.js';
@@ -137,7 +137,7 @@ function addRestoreCommand(backup: Command): void {
     .addOption(fileOption('--cert <file>', 'with --once: a client certificate for the other nodes', 'KVORUM_CERT'))
     .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
     .action(async (file: string, flags: RestoreFlags) => {
-      const { restore } = await import('../backups/restore.js');
+      const { restore } = await import('./backup-restore.js');
       await interruptible(({ signal }) => restore(file, flags, signal, readInitialAccess));
     });
 }

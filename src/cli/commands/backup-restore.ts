@@ -9,8 +9,8 @@ import { loadClusterFile } from '../../server/config/cluster-file.js';
 import { checkNoMemberAt } from '../../server/local-data-dir.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { printMessage } from '../terminal/output.js';
-import type { IdentityFlags } from './key-options.js';
-import { readIdentities } from './keys.js';
+import type { IdentityFlags } from '../backups/key-options.js';
+import { readIdentities } from '../backups/keys.js';
 import { isRestoreDue, recordRestore, type OnceFlags } from './restore-once.js';
 
 export interface RestoreFlags extends IdentityFlags, OnceFlags {
