@@ -69,6 +69,12 @@ restore:
   # Change this to restore the same file into a release of the same name again.
   id: ''
 
+# Starts the cluster closed. The file is applied once, when the cluster is founded or restored.
+initialAccess:
+  # A secret whose key `access.yaml` holds the users, roles and token hashes. With TLS, list the user of the client
+  # secret too: joins and the upgrade check connect as that user.
+  secretName: ''
+
 # A PodMonitor for the Prometheus Operator.
 podMonitor:
   enabled: false

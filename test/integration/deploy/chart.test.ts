@@ -48,6 +48,27 @@ describeWithProgram('helm', 'the chart', (helm) => {
     expect(statefulSetOf(denying).template).toEqual(statefulSetOf(plain).template);
   });
 
+  test('gives the initial access from a secret to the node and to its restore', async () => {
+    const restoring = {
+      restore: { volume: 'backups', file: 'a.backup' },
+      extraVolumes: [{ name: 'backups', emptyDir: {} }],
+    };
+    const manifests = await render(helm, { ...restoring, initialAccess: { secretName: 'access' } });
+    const including = (item: unknown): unknown => expect.arrayContaining([item]);
+    const container = {
+      args: including('--initial-access=/etc/kvorum/access/access.yaml'),
+      volumeMounts: including({ name: 'initial-access', mountPath: '/etc/kvorum/access', readOnly: true }),
+    };
+    expect(statefulSetOf(manifests).template.spec).toMatchObject({
+      initContainers: [container],
+      containers: [container],
+      volumes: including({
+        name: 'initial-access',
+        secret: { secretName: 'access', optional: true, defaultMode: 0o440 },
+      }),
+    });
+  });
+
   test('has cert-manager issue the secrets that the pods mount', async () => {
     const manifests = await render(helm, {
       replicas: 5,

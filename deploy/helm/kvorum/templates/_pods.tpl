@@ -75,6 +75,11 @@ securityContext:
 {{- end }}
 {{- end -}}
 
+{{/* The secret of a cluster that starts closed; empty without one. */}}
+{{- define "kvorum.accessSecret" -}}
+{{- (.Values.initialAccess | default dict).secretName | default "" -}}
+{{- end -}}
+
 {{/* The file that records the restore, relative to its volume; empty without a restore. */}}
 {{- define "kvorum.restoreRecord" -}}
 {{- $restore := .Values.restore | default dict -}}
@@ -99,6 +104,9 @@ securityContext:
     {{- if .Values.restore.identitySecret }}
     - --identity=/etc/kvorum/identity/identity
     {{- end }}
+    {{- if include "kvorum.accessSecret" . }}
+    - --initial-access=/etc/kvorum/access/access.yaml
+    {{- end }}
     {{- if .Values.restore.acceptDataLoss }}
     - --accept-data-loss
     {{- end }}
@@ -113,6 +121,9 @@ securityContext:
     - { name: data, mountPath: /var/lib/kvorum }
     - { name: config, mountPath: /etc/kvorum/config, readOnly: true }
     - { name: join, mountPath: /etc/kvorum/join, readOnly: true }
+    {{- if include "kvorum.accessSecret" . }}
+    - { name: initial-access, mountPath: /etc/kvorum/access, readOnly: true }
+    {{- end }}
     - { name: {{ .Values.restore.volume | quote }}, mountPath: /mnt/restore }
     {{- if .Values.restore.identitySecret }}
     - { name: restore-identity, mountPath: /etc/kvorum/identity, readOnly: true }

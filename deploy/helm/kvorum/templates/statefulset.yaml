@@ -69,6 +69,9 @@ spec:
             - --health={{ $anyHost }}:{{ int .Values.ports.health }}
             - --join-token-file=/etc/kvorum/join/$(KVORUM_NODE)
             - --log-level={{ .Values.logLevel }}
+            {{- if include "kvorum.accessSecret" . }}
+            - --initial-access=/etc/kvorum/access/access.yaml
+            {{- end }}
             {{- if .Values.insecure }}
             - --insecure
             {{- end }}
@@ -111,6 +114,9 @@ spec:
             - { name: data, mountPath: /var/lib/kvorum }
             - { name: config, mountPath: /etc/kvorum/config, readOnly: true }
             - { name: join, mountPath: /etc/kvorum/join, readOnly: true }
+            {{- if include "kvorum.accessSecret" . }}
+            - { name: initial-access, mountPath: /etc/kvorum/access, readOnly: true }
+            {{- end }}
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
             {{- include "kvorum.clientMounts" . | nindent 12 }}
@@ -145,6 +151,14 @@ spec:
         - name: restore-identity
           secret:
             secretName: {{ .Values.restore.identitySecret | quote }}
+            optional: true
+            defaultMode: 288
+        {{- end }}
+        {{- with include "kvorum.accessSecret" . }}
+        # Optional, so that members restart without it. An empty pod does not start without the file.
+        - name: initial-access
+          secret:
+            secretName: {{ . | quote }}
             optional: true
             defaultMode: 288
         {{- end }}
