@@ -31,7 +31,7 @@ const restoreRules = ['backup/access', 'backup/integrity', 'revision-gaps', 'sta
 
 /** The import table of the architecture page (ARCHITECTURE.md). */
 const importTable: Readonly<Record<string, DirectoryRule>> = {
-  base: { code: [], modules: ['node:buffer', 'node:zlib'] },
+  base: { code: [], modules: ['node:buffer', 'node:dns', 'node:zlib'] },
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
   wire: {

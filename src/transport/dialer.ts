@@ -9,6 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import { WebSocket, type ClientOptions } from 'ws';
 import { assert } from '../base/assert.js';
 import type { Identity, NodeId } from '../base/env.js';
+import { lookupHost } from '../base/host-lookup.js';
 import { wireLimits } from '../wire/limits.js';
 import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../wire/masking.js';
 import type { TransportLimits } from './limits.js';
@@ -153,14 +154,15 @@ export class Dialer {
     });
   }
 
-  /** `closeTimeout` is an option of ws that its type declarations do not have yet. */
-  private socketOptions(masks: FrameMasks): ClientOptions & { closeTimeout: number } {
+  /** The type declarations of ws lack the options `closeTimeout` and `lookup`. */
+  private socketOptions(masks: FrameMasks): ClientOptions & { closeTimeout: number; lookup: typeof lookupHost } {
     const { authenticator, peerId } = this;
     // With a custom `createConnection`, ws uses no agent, so no TLS session is cached for resumption.
     const connect = (options: TcpNetConnectOpts): Socket | undefined =>
       authenticator?.connect(peerId, options.host ?? '', options.port);
     return {
       ...(authenticator === undefined ? {} : { createConnection: connect as typeof createConnection }),
+      lookup: lookupHost,
       perMessageDeflate: false,
       maxPayload: wireLimits.messageBytesMax,
       closeTimeout: this.limits.closeTimeoutMs,

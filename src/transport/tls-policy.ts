@@ -6,6 +6,7 @@ import { constants, type X509Certificate } from 'node:crypto';
 import type { ServerOptions } from 'node:https';
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import type { Identity, NodeId } from '../base/env.js';
+import { lookupHost } from '../base/host-lookup.js';
 import { buildPeerChain, type Chain } from '../certificates/chain.js';
 import type { Credentials } from '../certificates/credentials.js';
 import { matchesMemberId, identityUri } from '../certificates/identity.js';
@@ -101,6 +102,7 @@ export class TlsAuthenticator {
     const socket: TLSSocket = connect({
       host,
       port,
+      lookup: lookupHost,
       secureContext: this.outboundContext,
       ALPNProtocols: [alpnProtocols.member],
       // Set explicitly, so that no environment variable can turn it off.

@@ -5,6 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { checkServerIdentity, connect, type TLSSocket } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
+import { lookupHost } from '../../base/host-lookup.js';
 import { parseIdentityUri, identityScheme } from '../../certificates/identity.js';
 import { describeChainError, verifyCertificate, certificateRejection } from '../../certificates/verify.js';
 import { parseSubjectNames } from '../../certificates/x509.js';
@@ -77,6 +78,7 @@ export class TlsDial {
     const socket: TLSSocket = connect({
       host,
       port: Number(port),
+      lookup: lookupHost,
       secureContext: credentials.context,
       // SNI does not allow IP addresses.
       servername: isAddress(expected) ? '' : expected,

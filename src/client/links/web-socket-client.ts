@@ -6,6 +6,7 @@ import { randomFillSync } from 'node:crypto';
 // A named import, because CommonJS transforms (jest with ts-jest) may not find a default export.
 import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
+import { lookupHost } from '../../base/host-lookup.js';
 import { errorCodeHeader } from '../../base/http.js';
 import { wireLimits } from '../../wire/limits.js';
 import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
@@ -75,6 +76,7 @@ export class WebSocketClient implements ClientNetwork {
     let socket: WebSocket;
     try {
       socket = new WebSocket(`${dial === undefined ? 'ws' : 'wss'}://${address}/client`, {
+        lookup: lookupHost,
         perMessageDeflate: false,
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,

@@ -1,0 +1,122 @@
+// Resolves host names for the connections of nodes and clients, so that a name whose resolver hangs delays no
+// other name.
+//
+// `getaddrinfo` cannot be cancelled and runs on libuv's thread pool, of which look-ups may take half. Redialing a
+// dead member would fill that half and queue all other names behind it. So each name has one look-up at a time,
+// slow names leave a thread free, and a name's last addresses stand in for a look-up that is late or fails.
+
+import * as dnsModule from 'node:dns';
+import type { LookupAddress, LookupOptions } from 'node:dns';
+
+type Resolved = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void;
+type LookupCallback = (error: NodeJS.ErrnoException | null, address: string | LookupAddress[], family?: number) => void;
+
+export interface HostLookupOptions {
+  resolve(name: string, options: LookupOptions, done: Resolved): void;
+  /** Calls `callback` after the delay, and returns a function that cancels it. */
+  setTimer(delayMs: number, callback: () => void): () => void;
+  /** How many look-ups the thread pool runs at once. */
+  threads(): number;
+}
+
+interface Name {
+  addresses: LookupAddress[] | undefined;
+  /** Its current or last look-up took longer than `slowAfterMs`. */
+  isSlow: boolean;
+  /** The callers that wait for the look-up in progress; `undefined` if there is none. */
+  waiters: Resolved[] | undefined;
+}
+
+const slowAfterMs = 250;
+const namesMax = 1_024;
+/** Callers give up without notice, so the oldest are failed while a look-up hangs. */
+const waitersMax = 16_384;
+
+export class HostLookup {
+  private readonly options: HostLookupOptions;
+  /** Least recently used first. */
+  private readonly names = new Map<string, Name>();
+
+  constructor(options: HostLookupOptions) {
+    this.options = options;
+  }
+
+  /** The `lookup` option of `net.connect`. All callers must ask for the same address family. */
+  readonly lookup = (host: string, options: LookupOptions, callback: LookupCallback): void => {
+    const done: Resolved = (error, addresses) => {
+      const [first] = addresses;
+      if (options.all === true || first === undefined) callback(error, [...addresses]);
+      else callback(null, first.address, first.family);
+    };
+    const name = this.touch(host);
+    const isRunning = name.waiters !== undefined;
+    if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.begin(host, name, options);
+    if (name.waiters === undefined || (name.isSlow && isRunning && name.addresses !== undefined)) {
+      this.options.setTimer(0, () => respond(name, [done], busyError(host)));
+    } else if (name.waiters.push(done) > waitersMax) {
+      respond(name, name.waiters.splice(0, 1), busyError(host));
+    }
+  };
+
+  private begin(host: string, name: Name, options: LookupOptions): void {
+    const waiters: Resolved[] = [];
+    let isLate = false;
+    this.options.resolve(host, { ...options, all: true }, (error, addresses) => {
+      cancelTimer();
+      name.isSlow = isLate;
+      name.waiters = undefined;
+      if (error === null) name.addresses = addresses;
+      respond(name, waiters, error);
+    });
+    name.waiters = waiters;
+    const cancelTimer = this.options.setTimer(slowAfterMs, () => {
+      isLate = name.isSlow = true;
+      if (name.addresses !== undefined) respond(name, waiters.splice(0), null);
+    });
+  }
+
+  private hasSpareThread(): boolean {
+    const slow = [...this.names.values()].filter(({ isSlow, waiters }) => isSlow && waiters !== undefined);
+    return slow.length < Math.max(1, this.options.threads() - 1);
+  }
+
+  private touch(host: string): Name {
+    const name = this.names.get(host) ?? { addresses: undefined, isSlow: false, waiters: undefined };
+    this.names.delete(host);
+    const [oldest] = this.names.keys();
+    if (oldest !== undefined && this.names.size >= namesMax) this.names.delete(oldest);
+    this.names.set(host, name);
+    return name;
+  }
+}
+
+function respond({ addresses }: Name, waiters: readonly Resolved[], error: Error | null): void {
+  for (const done of waiters) done(addresses === undefined ? error : null, addresses ?? []);
+}
+
+function busyError(host: string): NodeJS.ErrnoException {
+  const error = new Error(`getaddrinfo EAI_AGAIN ${host}: earlier look-ups have not finished`);
+  return Object.assign(error, { code: 'EAI_AGAIN', syscall: 'getaddrinfo' });
+}
+
+const defaultPoolThreads = 4;
+
+/** The size of libuv's thread pool. */
+export function poolThreads(): number {
+  return Number.parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '', 10) || defaultPoolThreads;
+}
+
+// Captured at load time, so that fake timers installed later by a test cannot stall a connection.
+const { setTimeout, clearTimeout } = globalThis;
+// As in `node:net`, an application's replacement of `dns.lookup` is honored. CommonJS has no default export.
+const dns = (dnsModule as { default?: typeof dnsModule }).default ?? dnsModule;
+
+/** Shared by all nodes and clients of the process, like the thread pool. */
+export const lookupHost: HostLookup['lookup'] = new HostLookup({
+  resolve: (name, options, done) => dns.lookup(name, { ...options, all: true }, done),
+  setTimer: (delayMs, callback) => {
+    const timer = setTimeout(callback, delayMs);
+    return () => clearTimeout(timer);
+  },
+  threads: () => Math.ceil(poolThreads() / 2),
+}).lookup;
