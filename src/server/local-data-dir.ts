@@ -5,7 +5,10 @@ import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { AccessMarker } from '../storage/data-dir/access-marker.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
+import type { Member } from '../wire/clients/responses.js';
 import { checkNoMember } from './backup/restore-node.js';
+import { loggedAddresses, planAddresses } from './cluster/address-record.js';
+import { resolveAddress, type AddressChoice } from './cluster/address-rule.js';
 import { readClusterRecord } from './cluster/cluster-record.js';
 import { readLocalMember, type LocalMember } from './lifecycle/join.js';
 import { systemClock, systemEntropy } from './platform.js';
@@ -15,6 +18,21 @@ import { makeToken, tokenTtl } from './members/token.js';
 export function localMemberAt(dataDirectory: string): LocalMember | undefined {
   rejectLegacyDirectory(dataDirectory);
   return readLocalMember(new NodeDisk(dataDirectory));
+}
+
+/** The member's own logged address, after the edits in `file`. Throws `CONFIG` if an address is in doubt. */
+export function localAddressAt(
+  dataDirectory: string,
+  file: readonly Member[],
+  choice: AddressChoice | undefined,
+): Pick<LocalMember, 'address' | 'isMoved'> | undefined {
+  const disk = new NodeDisk(dataDirectory);
+  const local = readLocalMember(disk);
+  if (local === undefined) return undefined;
+  const state = planAddresses(disk, local.record, file, choice);
+  const { members } = loggedAddresses(local.record);
+  const own = members.find(({ nodeId }) => nodeId === local.nodeId);
+  return { address: own && resolveAddress(state, members, own), isMoved: local.isMoved };
 }
 
 /** Calls `checkNoMember` on the directory at this path. */

@@ -28,6 +28,7 @@ import { InProcessLinks, type InProcessClient, type InProcessLink } from './api/
 import { LocalCallers } from './api/local-callers.js';
 import type { StreamTopics } from './api/streams.js';
 import { guardDisk, guardNetwork, guardStores, guardTimers } from './error-boundary.js';
+import type { AddressState } from './cluster/address-rule.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
@@ -345,8 +346,8 @@ export class ServerNode {
    * Updates the addresses used to dial members and advertised to clients. Throws `CONFIG` and changes nothing
    * if `members` lists different nodes than at startup.
    */
-  moveMembers(members: readonly Member[]): void {
-    for (const { nodeId, from, to } of this.options.view.move(members)) {
+  moveMembers(members: readonly Member[], state?: AddressState): void {
+    for (const { nodeId, from, to } of this.options.view.move(members, state)) {
       this.env.report({ kind: 'memberMoved', nodeId, from, to });
     }
     this.membersChanged();

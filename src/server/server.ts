@@ -37,6 +37,8 @@ import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './list
 import { guardTimers } from './error-boundary.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './observability/event-counts.js';
+import { planAddresses, saveAddressState } from './cluster/address-record.js';
+import { readClusterRecord } from './cluster/cluster-record.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
 import { AnonymousLeases } from './access/anonymous-leases.js';
@@ -70,6 +72,11 @@ export interface ServerOptions {
   readonly health?: string;
   /** Allows a non-loopback address without TLS. Default: `false`. */
   readonly insecure?: boolean;
+  /**
+   * Which member addresses to use if the node cannot determine whether `cluster` or its log is newer. Default:
+   * the start then rejects with `CONFIG`.
+   */
+  readonly addresses?: 'file' | 'logged' | undefined;
   /** Joins an existing cluster. Ignored if the data directory already belongs to a member. */
   readonly join?: JoinOptions | undefined;
   /**
@@ -264,12 +271,12 @@ async function startInDirectory(
 ): Promise<RunningServer> {
   const { log, audit } = logs;
   const { nodeId, dataDirectory } = options;
-  const { members, node: config } = options.cluster;
+  const { node: config } = options.cluster;
   const events = new EventCounts();
   const report = countAndLog(events, log);
   let shed = (): void => undefined;
   const directory = await openDataDir(dataDirectory, plan, report, () => shed());
-  const memberId = await prepareMember(directory, options, address, report);
+  const view = await prepareMember(directory, options, address, report);
   const limits = transportLimits(plan, config);
   const isAccessEnabled = (): boolean => node.access.isEnabled === true;
   const listeners = new Listeners(listenerOptions, tls, { limits, report, routes: () => routes, isAccessEnabled });
@@ -287,9 +294,9 @@ async function startInDirectory(
     observeAccess: audit?.observe,
     jwts,
     hashPassword: createBurstHasher(report),
-    nodeId: memberId,
+    nodeId: view.nodeId,
     name: nodeId,
-    view: new ClusterView(memberId, members, nodeId, options.clientProxies),
+    view,
     config,
     stores: directory.stores,
     topics: { [scrubTopic]: scrubber },
@@ -319,7 +326,7 @@ async function startInDirectory(
     ...statsAccessors(node),
     reload: (read) => {
       listeners.certificates?.read();
-      const cluster = reload({ ...options, listen }, node, read, report);
+      const cluster = reload({ ...options, listen }, node, directory.disk, read, report);
       if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
   };
@@ -491,17 +498,18 @@ async function openDataDir(
 }
 
 /**
- * Restores or joins if requested, and returns the member id of the data directory. Closes the directory on
+ * Restores or joins if requested, and returns the member's view of the cluster. Closes the directory on
  * failure.
  */
 async function prepareMember(
   directory: DataDir,
-  { nodeId: name, join, restore: backup, acceptDataLoss, accessChanges, cluster }: ResolvedOptions,
+  { nodeId: name, join, restore: backup, acceptDataLoss, accessChanges, cluster, addresses, clientProxies }: ResolvedOptions,
   address: string,
   report: Report<NodeEvent>,
-): Promise<string> {
+): Promise<ClusterView> {
   const { disk, stores } = directory;
   try {
+    const state = planAddresses(disk, readLocalMember(disk)?.record, cluster.fileMembers ?? cluster.members, addresses);
     if (accessChanges !== undefined) closeUntilMember(disk);
     if (backup !== undefined) {
       const others = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
@@ -522,7 +530,11 @@ async function prepareMember(
       const own = { address, formatLevelMax: currentFormatSupport.formatLevelMax };
       await joinCluster({ disk, entropy: systemEntropy, name }, own, join);
     }
-    return readLocalMember(disk)?.nodeId ?? name;
+    const local = readLocalMember(disk);
+    // The start of another node on this directory fails later, and its file must not count as an edit.
+    if ((local?.name ?? name) === name) saveAddressState(disk, state);
+    const save = saveAddressState.bind(undefined, disk);
+    return new ClusterView(local?.nodeId ?? name, cluster.members, name, clientProxies, { state, save });
   } catch (error) {
     await closeDataDir(directory, report);
     throw error;
@@ -561,12 +573,14 @@ function resolveListenAddress({ listen, nodeId, cluster }: ResolvedOptions, addr
 function reload(
   started: ResolvedOptions,
   node: ServerNode,
+  disk: Disk,
   read: () => ClusterOptions,
   report: Report<NodeEvent>,
 ): ClusterConfig | undefined {
   try {
     const cluster = completeCluster(read());
-    node.moveMembers(cluster.members);
+    const file = cluster.fileMembers ?? cluster.members;
+    node.moveMembers(cluster.members, planAddresses(disk, readClusterRecord(disk), file, started.addresses));
     const settings = changedSettings(started.cluster.node, cluster.node);
     const own = findMember({ ...started, cluster });
     if (cluster.listenOf.get(started.nodeId) !== started.cluster.listenOf.get(started.nodeId)) settings.push('listen');

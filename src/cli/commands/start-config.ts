@@ -30,6 +30,7 @@ export interface StartConfigFlags extends JoinFlags {
   readonly cluster?: string;
   readonly node?: string;
   readonly address?: string;
+  readonly addresses?: ServerOptions['addresses'];
   readonly dataDir?: string;
   readonly restore?: string;
   readonly joinTokenFile?: string;
@@ -43,6 +44,7 @@ export interface StartConfig {
   readonly dataDirectory: string;
   /** Reads the cluster file, if there is one, on every call. */
   readCluster(): ClusterConfig;
+  readonly addresses: ServerOptions['addresses'];
   /** How to join. Set only while the node does not belong to a cluster. */
   readonly join: ServerOptions['join'];
   /** The join flags in effect: those given, or those derived from `--join-token-file`. */
@@ -55,7 +57,7 @@ export interface StartConfig {
  */
 export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
   checkFlags(flags);
-  const { localMemberAt: dataDirectoryAt } = await import('../../server/local-data-dir.js');
+  const { localMemberAt: dataDirectoryAt, localAddressAt } = await import('../../server/local-data-dir.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
   const known = dataDirectory === undefined ? undefined : dataDirectoryAt(dataDirectory);
   const name = flags.node ?? known?.name;
@@ -65,6 +67,9 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     );
   }
   const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');
+  // A join may be retried with a corrected cluster file, which need not list the other members.
+  const isJoining = flags.join !== undefined && known?.role === 'newcomer';
+  const addresses = flags.addresses ?? (isJoining ? 'logged' : undefined);
   const readCluster = (): ClusterConfig => {
     const fromFile = flags.cluster === undefined ? undefined : loadClusterFile(flags.cluster, flags.memoryBudget);
     const listed = fromFile?.members.find(({ nodeId }) => nodeId === name)?.address;
@@ -72,9 +77,9 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
       // Without a shared member list, every node could consider itself the first and restore its own cluster.
       throw new UsageError(`--restore needs a --cluster file that lists ${name}, the same for all nodes`);
     }
-    // A join may be retried with a corrected cluster file.
-    const isJoining = flags.join !== undefined && known?.role === 'newcomer';
-    const configured = known?.isMoved === true && !isJoining ? known.address : (listed ?? known?.address);
+    const fileMembers = fromFile?.members ?? [];
+    const recorded = known && localAddressAt(dataDirectory, fileMembers, addresses);
+    const configured = recorded?.isMoved === true && !isJoining ? recorded.address : (listed ?? recorded?.address);
     const address = flags.address ?? configured;
     if (fromFile !== undefined && address === listed) return fromFile;
     if (address === undefined) throw new UsageError(missingAddressMessage(name, flags));
@@ -84,10 +89,11 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
       // The member list below contains only this node. Without stored membership or --join, the node would
       // bootstrap a new cluster by itself.
       if (known === undefined && flags.join === undefined) throw noMemberError(name, address, dataDirectory);
-      return parseClusterConfig({ members, memory: { budgetBytes: flags.memoryBudget } }, '--memory-budget');
+      const memory = { budgetBytes: flags.memoryBudget };
+      return { ...parseClusterConfig({ members, memory }, '--memory-budget'), fileMembers };
     }
     const others = fromFile.members.filter(({ nodeId }) => nodeId !== name);
-    return { ...fromFile, members: [...others, ...own.members] };
+    return { ...fromFile, members: [...others, ...own.members], fileMembers };
   };
   const hasJoined = known !== undefined;
   const warning = hasJoined && flags.join !== undefined ? await ignoredJoinFlags(known, flags) : undefined;
@@ -99,6 +105,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     name,
     dataDirectory,
     readCluster,
+    addresses,
     join: joins === undefined ? undefined : await joinOptions(joinFlags, joins, signal),
     joinFlags,
   };

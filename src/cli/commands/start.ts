@@ -11,6 +11,7 @@ import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, describeLowFileLimit } from '../../server/resources/open-files.js';
+import { addLookupThreads } from '../../server/resources/thread-pool.js';
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
@@ -97,6 +98,7 @@ export function addStartCommand(program: Command): void {
       ),
     )
     .addOption(initialAccessOption())
+    .addOption(addressesOption())
     .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
     .addOption(auditOption())
@@ -111,6 +113,12 @@ export function addStartCommand(program: Command): void {
 
 function parseProxies(text: string): Map<string, string> {
   return new Map(new URLSearchParams(text.replaceAll(',', '&')));
+}
+
+function addressesOption(): Option {
+  const text =
+    'which member addresses to use if the node cannot determine whether the cluster file or its log is newer';
+  return new Option('--addresses <source>', text).env('KVORUM_ADDRESSES').choices(['file', 'logged']);
 }
 
 function logLevelOption(): Option {
@@ -190,9 +198,11 @@ async function runStart(flags: StartFlags): Promise<void> {
   const tooFew = describeLowFileLimit(openFilesOfProcess());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
-  const { name, dataDirectory, readCluster, join, joinFlags } = await resolveStartConfig(flags, stopping.signal);
+  const config = await resolveStartConfig(flags, stopping.signal);
+  const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();
+  addLookupThreads(cluster.members);
   let backup: BackupFile | undefined;
   try {
     const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
@@ -201,6 +211,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       nodeId: name,
       cluster,
       dataDirectory,
+      addresses,
       join,
       restore: backup,
       initialAccess,

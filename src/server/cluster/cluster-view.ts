@@ -1,7 +1,7 @@
 // Tracks the cluster's members and their addresses. Membership comes from the cluster file before bootstrap,
 // and afterwards from the bootstrap configuration and later configuration entries. A member's address comes
-// from the cluster file until an entry sets it. An address that a peer merely reports for itself is never
-// trusted.
+// from the cluster file until an entry sets it, and again once the file is edited (address-rule.ts). An address
+// that a peer merely reports for itself is never trusted.
 
 import { defined } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
@@ -17,6 +17,7 @@ import {
   type ClusterMember,
   type ClusterMembers,
 } from '../../wire/commands/members.js';
+import { applyMembers, isRetired, noAddressState, resolveAddress, type AddressState } from './address-rule.js';
 import type { IndexedMembers } from './cluster-record.js';
 
 /** A change of a member's address. */
@@ -45,6 +46,14 @@ interface MembersClaim {
   readonly areMembersDecided: boolean;
 }
 
+/** The edits of the cluster file at startup, and how to persist later states. */
+export interface AddressEdits {
+  readonly state: AddressState;
+  save(state: AddressState): void;
+}
+
+const noEdits: AddressEdits = { state: noAddressState, save: () => undefined };
+
 export class ClusterView {
   readonly nodeId: NodeId;
   private readonly name: string;
@@ -52,6 +61,10 @@ export class ClusterView {
   readonly memberIds: readonly NodeId[];
   /** The addresses in the cluster file. */
   private readonly addresses: Map<NodeId, string>;
+  private addressState: AddressState;
+  private readonly edits: AddressEdits;
+  /** The removed members according to the data directory. A node that replays an older log does not dial them. */
+  private recordedRemovals: readonly NodeId[] = [];
   /** The membership in effect; `undefined` before bootstrap. */
   private effectiveMembers: ClusterMembers | undefined;
   private effectiveIndex: LogIndex = 0;
@@ -80,8 +93,11 @@ export class ClusterView {
     members: readonly Member[],
     name: string = nodeId,
     clientProxies?: ReadonlyMap<string, string>,
+    edits = noEdits,
   ) {
     this.clientProxies = clientProxies;
+    this.edits = edits;
+    this.addressState = edits.state;
     this.nodeId = nodeId;
     this.name = name;
     const listed = this.resolveListedMembers(members);
@@ -96,7 +112,32 @@ export class ClusterView {
 
   get members(): Member[] {
     const ids = this.effectiveMembers?.members.map((member) => member.nodeId).sort() ?? this.memberIds;
-    return ids.map((nodeId) => ({ nodeId, address: defined(this.addressOf(nodeId), 'address') }));
+    const logged = (nodeId: NodeId): string => defined(findMember(this.effectiveMembers, nodeId), 'member').address;
+    return ids.map((nodeId) => ({ nodeId, address: this.addressOf(nodeId) ?? logged(nodeId) }));
+  }
+
+  /** The membership in effect with the edits of the cluster file, on which the leader bases the next entry. */
+  get edited(): ClusterMembers {
+    const { current, addressState } = this;
+    const members = current.members.map((member) => ({
+      ...member,
+      address: resolveAddress(addressState, current.members, member) ?? member.address,
+    }));
+    return { ...current, members };
+  }
+
+  /** The members whose address in the cluster file is still to be logged. */
+  get editedIds(): NodeId[] {
+    const { members } = this.current;
+    const addresses = members.map((member) => resolveAddress(this.addressState, members, member));
+    // Logging the others would make the old address of an unlisted member look current.
+    if (addresses.includes(undefined)) return [];
+    return members.filter(({ address }, i) => address !== addresses[i]).map(({ nodeId }) => nodeId);
+  }
+
+  /** Whether an edit of the cluster file has replaced this address, so that logging it would have no effect. */
+  isRetired(member: Member): boolean {
+    return isRetired(this.addressState, member);
   }
 
   /** The members advertised to clients: all except those still catching up after a join and those leaving. */
@@ -104,7 +145,8 @@ export class ClusterView {
     const roleOf = new Map(this.effectiveMembers?.members.map(({ nodeId, role }) => [nodeId, role]));
     const serving = this.members.filter(({ nodeId }) => {
       const role = roleOf.get(nodeId);
-      return role !== 'newcomer' && role !== 'leaving';
+      const isCurrent = this.addressOf(nodeId) !== undefined && !this.recordedRemovals.includes(nodeId);
+      return isCurrent && role !== 'newcomer' && role !== 'leaving';
     });
     return serving.map(({ nodeId, address }) => ({ nodeId, address: this.proxyForClients(nodeId) ?? address }));
   }
@@ -126,6 +168,7 @@ export class ClusterView {
       for (const { nodeId } of more?.members ?? []) if (!this.isRemoved(nodeId)) ids.add(nodeId);
     }
     ids.delete(this.nodeId);
+    for (const nodeId of this.recordedRemovals) ids.delete(nodeId);
     const others = [...ids].flatMap((nodeId) => {
       const address = this.addressOf(nodeId);
       return address === undefined ? [] : [{ nodeId, address }];
@@ -140,11 +183,14 @@ export class ClusterView {
 
   addressOf(nodeId: NodeId): string | undefined {
     const usesPreviousAddress = this.unreachableIds.has(nodeId) && this.effectiveIndex > this.appliedIndex;
-    const member = usesPreviousAddress
-      ? this.appliedMembers?.members.find((candidate) => candidate.nodeId === nodeId)
-      : this.memberOf(nodeId);
-    if (member?.isMoved === true) return member.address;
-    return this.addresses.get(nodeId) ?? member?.address;
+    return this.addressIn(usesPreviousAddress ? this.appliedMembers : this.newestWith(nodeId), nodeId);
+  }
+
+  /** The address of a node according to one membership and the cluster file. */
+  addressIn(membership: Pick<ClusterMembers, 'members'> | undefined, nodeId: NodeId): string | undefined {
+    const member = findMember(membership, nodeId);
+    const logged = member && resolveAddress(this.addressState, membership?.members ?? [], member);
+    return member?.isMoved === true ? logged : (this.addresses.get(nodeId) ?? logged);
   }
 
   /** The nodes that may join a restored cluster without a token and have never been members. */
@@ -204,6 +250,7 @@ export class ClusterView {
     this.appliedMembers = decodeMembers(payload);
     this.appliedIndex = index;
     this.unreachableIds.clear();
+    this.setAddressState(applyMembers(this.addressState, index, this.appliedMembers.members));
   }
 
   /**
@@ -221,6 +268,7 @@ export class ClusterView {
       return this.reported !== before;
     }
     const reported = { index: claim.membersIndex, members: decodeMembers(claim.members), isSuspect: false };
+    if (from === this.nodeId) this.recordedRemovals = reported.members.removed;
     this.uncommittedReportsByPeer.delete(from);
     if (!claim.areMembersDecided) this.uncommittedReportsByPeer.set(from, reported);
     else if (reported.index > (this.committedReport?.index ?? 0)) this.committedReport = reported;
@@ -296,7 +344,7 @@ export class ClusterView {
    * Adopts the addresses of a reloaded cluster file and returns the changes. Throws `CONFIG` and changes
    * nothing if the file lists different nodes, since a file cannot add or remove members.
    */
-  move(given: readonly Member[]): AddressChange[] {
+  move(given: readonly Member[], state: AddressState = this.addressState): AddressChange[] {
     const members = this.resolveListedMembers(given);
     const listed = members.map((member) => member.nodeId).sort();
     if (listed.join() !== this.memberIds.join()) {
@@ -305,14 +353,20 @@ export class ClusterView {
         `the cluster file lists ${listed.join(', ')}, but this node was started with ${this.memberIds.join(', ')}: a reload can only change member addresses`,
       );
     }
-    const moves: AddressChange[] = [];
-    for (const { nodeId, address } of members) {
-      const from = this.addressOf(nodeId);
-      this.addresses.set(nodeId, address);
+    const ids = new Set([...members, ...this.members].map(({ nodeId }) => nodeId));
+    const before = [...ids].map((nodeId) => ({ nodeId, from: this.addressOf(nodeId) }));
+    this.setAddressState(state);
+    for (const { nodeId, address } of members) this.addresses.set(nodeId, address);
+    return before.flatMap(({ nodeId, from }) => {
       const to = this.addressOf(nodeId);
-      if (from !== undefined && to !== undefined && to !== from) moves.push({ nodeId, from, to });
-    }
-    return moves;
+      return from === undefined || to === undefined || to === from ? [] : [{ nodeId, from, to }];
+    });
+  }
+
+  private setAddressState(state: AddressState): void {
+    if (state === this.addressState) return;
+    this.edits.save(state);
+    this.addressState = state;
   }
 
   /** The newest membership reported by a member. It may contain members that this node does not know yet. */
@@ -335,17 +389,13 @@ export class ClusterView {
     return members.map((member) => (member.nodeId === name ? { ...member, nodeId } : member));
   }
 
-  private memberOf(nodeId: NodeId): ClusterMember | undefined {
+  private newestWith(nodeId: NodeId): ClusterMembers | undefined {
     const newestFirst = [
       this.isReportedNewer ? this.reported?.members : undefined,
       this.effectiveMembers,
       this.appliedMembers,
     ];
-    for (const members of [...newestFirst, this.reported?.members]) {
-      const found = members?.members.find((member) => member.nodeId === nodeId);
-      if (found !== undefined) return found;
-    }
-    return undefined;
+    return [...newestFirst, this.reported?.members].find((members) => findMember(members, nodeId) !== undefined);
   }
 
   private toConfiguration(members: ClusterMembers): Configuration {
@@ -353,4 +403,11 @@ export class ClusterView {
     this.membersByConfiguration.set(configuration, members);
     return configuration;
   }
+}
+
+function findMember(
+  membership: Pick<ClusterMembers, 'members'> | undefined,
+  nodeId: NodeId,
+): ClusterMember | undefined {
+  return membership?.members.find((member) => member.nodeId === nodeId);
 }

@@ -39,6 +39,8 @@ export interface ClusterConfig {
   readonly name?: string | undefined;
   /** The 1 to 7 members, each with its id and address (host:port). */
   readonly members: readonly Member[];
+  /** The members as the file lists them, if `kvorum start` has changed its own entry in `members`. @internal */
+  readonly fileMembers?: readonly Member[];
   /** The host:port that a member binds, if it differs from its advertised address. */
   readonly listenOf: ReadonlyMap<NodeId, string>;
   /** The host:port where a member serves health checks without TLS. */

@@ -25,7 +25,7 @@ export interface LocalMember {
   readonly nodeId: NodeId;
   /** The node's address as of the last membership change. */
   readonly address: string | undefined;
-  /** A configuration entry set `address`, so it overrides the cluster file. */
+  /** A configuration entry set `address`, so it overrides a cluster file that was not edited since. */
   readonly isMoved: boolean;
   /** The node's role and the member that it is to replace, as of the last membership change. */
   readonly role: MemberRole | undefined;

@@ -1,6 +1,6 @@
-// The leader's automatic membership changes: adds the empty nodes of a restored cluster, and promotes joining
-// learners once they have caught up. A blocked change is retried, and the member list shows the reason
-// (member-list.ts).
+// The leader's automatic membership changes: adds the empty nodes of a restored cluster, promotes joining
+// learners once they have caught up, and logs addresses from an edited cluster file. A blocked change is retried,
+// and the member list shows the reason (member-list.ts).
 
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -47,6 +47,7 @@ export class AutoPromoter {
     if (!isLeading(this.context)) return;
     this.admitExpected();
     this.promoteReady();
+    this.logEditedAddresses();
   }
 
   leadershipEnded(): void {
@@ -114,6 +115,13 @@ export class AutoPromoter {
     const ready = learners.filter(({ nodeId }) => this.catchUpRounds.isReady(nodeId));
     const nodeIds = nextVoters(ready, raft.configuration.voters);
     if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
+  }
+
+  /** Nodes that join later, or have no cluster file, know only the logged addresses. */
+  private logEditedAddresses(): void {
+    const { view, peers, nodeId } = this.context;
+    const isConfirmed = view.editedIds.some((id) => id === nodeId || peers.isUp(id));
+    if (isConfirmed && isLastChangeApplied(this.context)) this.tryPropose({ kind: 'logAddresses' });
   }
 
   private tryPropose(change: MemberChange): void {

@@ -35,7 +35,9 @@ export type MemberChange =
   | { readonly kind: 'promote'; readonly nodeIds: readonly NodeId[] }
   | { readonly kind: 'replace'; readonly nodeId: NodeId; readonly by: NodeId }
   | { readonly kind: 'remove'; readonly nodeId: NodeId }
-  | { readonly kind: 'move'; readonly nodeId: NodeId; readonly address: string };
+  | { readonly kind: 'move'; readonly nodeId: NodeId; readonly address: string }
+  /** Changes nothing, but logs the addresses that the leader has from an edited cluster file. */
+  | { readonly kind: 'logAddresses' };
 
 type JoinChange = Extract<MemberChange, { kind: 'join' }>;
 
@@ -75,6 +77,8 @@ export function nextMembers(
       return remove(current, change.nodeId, leaderView);
     case 'move':
       return move(current, change.nodeId, change.address, leaderView);
+    case 'logAddresses':
+      return current;
     default:
       return assertNever(change);
   }

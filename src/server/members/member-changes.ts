@@ -211,7 +211,8 @@ export class MemberChanges {
       isCatchingUp: (peer: string) => peers.isCatchingUp(peer),
       addressOf: (peer: string) => view.addressOf(peer),
     };
-    const next = nextMembers(view.current, change, leaderView);
+    this.checkNotRetired(change);
+    const next = nextMembers(view.edited, change, leaderView);
     if (next === undefined) return undefined;
     this.checkSoftware();
     this.checkResponsive(next, displacedVoters(view.current, next, leaderView));
@@ -222,6 +223,17 @@ export class MemberChanges {
     throw new KvorumError(
       'OVERLOADED',
       result?.reason === 'changeInProgress' ? inProgressMessage : 'the log cannot accept more entries right now; retry',
+    );
+  }
+
+  /** Throws if the nodes would ignore the address of a change, because their cluster files have replaced it. */
+  private checkNotRetired(change: MemberChange): void {
+    if (change.kind !== 'move' && change.kind !== 'join') return;
+    const nodeId = change.kind === 'move' ? change.nodeId : change.name;
+    if (!this.context.view.isRetired({ nodeId, address: change.address })) return;
+    throw new KvorumError(
+      'CONFLICT',
+      `the cluster file has moved node ${nodeId} away from ${change.address}: change the cluster files to move it back`,
     );
   }
 

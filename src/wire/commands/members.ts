@@ -35,7 +35,7 @@ const memberFields = {
   /** Identifies the member's data directory. */
   instanceId: hex(32),
   address: ascii(fieldLimits.addressLengthMax),
-  /** A log entry set the address, which overrides the one in the cluster files. */
+  /** A log entry set the address, which overrides cluster files that were not edited since. */
   isMoved: boolean,
   role: memberRole,
   /** For a `newcomer`: the member that is removed when this one is promoted. */

@@ -1,0 +1,52 @@
+// Reads and writes `addresses.json`, in which a node remembers its cluster file and the edits that the log does
+// not have yet (address-rule.ts). Earlier releases ignore the file.
+
+import { isDeepStrictEqual } from 'node:util';
+import type { Disk } from '../../base/env.js';
+import { isNoSpace } from '../../storage/disk/errno.js';
+import { readJsonFile, writeJsonFile } from '../../storage/data-dir/json-file.js';
+import type { Member } from '../../wire/clients/responses.js';
+import { decodeMembers, initialMembers } from '../../wire/commands/members.js';
+import {
+  adoptFile,
+  noAddressState,
+  type AddressChoice,
+  type AddressState,
+  type LoggedAddresses,
+} from './address-rule.js';
+import type { ClusterRecord } from './cluster-record.js';
+
+const recordPath = 'addresses.json';
+const formatVersion = 1;
+
+/** The addresses in a member's `cluster.json`. */
+export function loggedAddresses({ bootstrap, members }: ClusterRecord): LoggedAddresses {
+  const applied = members === undefined ? initialMembers(bootstrap) : decodeMembers(members.payload);
+  return { index: members?.index ?? 0, members: applied.members, founders: bootstrap.members };
+}
+
+/** The state after reading `file`. Writes nothing. Throws `CONFIG` if an address is in doubt, or `CORRUPT`. */
+export function planAddresses(
+  disk: Disk,
+  record: ClusterRecord | undefined,
+  file: readonly Member[],
+  choice: AddressChoice | undefined,
+): AddressState {
+  const listed = file.map(({ nodeId, address }) => ({ nodeId, address }));
+  return adoptFile(readAddressState(disk), listed, record && loggedAddresses(record), choice);
+}
+
+/** A full disk must not stop the node. The next start derives the state again from the earlier one. */
+export function saveAddressState(disk: Disk, state: AddressState): void {
+  if (isDeepStrictEqual(state, readAddressState(disk))) return;
+  try {
+    writeJsonFile(disk, recordPath, formatVersion, { ...state });
+  } catch (error) {
+    if (!isNoSpace(error)) throw error;
+  }
+}
+
+function readAddressState(disk: Disk): AddressState {
+  // The checksum shows that `saveAddressState` wrote the fields.
+  return (readJsonFile(disk, recordPath, formatVersion) as AddressState | undefined) ?? noAddressState;
+}

@@ -1,0 +1,169 @@
+// Decides between a member's logged address and its address in the cluster file, with pure functions.
+//
+// The newer of the two wins. A node remembers the file that it last read, so it can tell a file that was edited
+// from one that merely predates a `member move`. An edit retires the member's earlier addresses: the node
+// uses the file wherever the log has one of them, until the leader has logged the new address.
+//
+// A file that changes every address relocates the cluster, as for a copy of its volumes. The node then trusts
+// no membership from before the relocation, including those that it has yet to receive from its peers.
+
+import type { NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { LogIndex } from '../../raft/types.js';
+import type { Member } from '../../wire/clients/responses.js';
+import type { ClusterMember } from '../../wire/commands/members.js';
+import { hasNodeName } from '../../wire/node-id.js';
+
+/** The operator's decision on logged addresses that the cluster file leaves in doubt. */
+export type AddressChoice = 'file' | 'logged';
+
+export interface AddressState {
+  /** The cluster file as last read. Its ids are names, which a replacement shares with its predecessor. */
+  readonly listed: readonly Member[];
+  /** Addresses that an edit of the file has replaced, by name. */
+  readonly retired: readonly Member[];
+  /** The file has changed every address, and no membership with a new address has been applied since. */
+  readonly isRelocated: boolean;
+  /** The index of the applied membership at the last edit. */
+  readonly index: LogIndex;
+}
+
+export const noAddressState: AddressState = { listed: [], retired: [], isRelocated: false, index: 0 };
+
+/** The applied membership, and the members at bootstrap. */
+export interface LoggedAddresses {
+  readonly index: LogIndex;
+  readonly members: readonly ClusterMember[];
+  readonly founders: readonly Member[];
+}
+
+/** `unknown`: the file differs from the log, and no earlier address shows which of them changed. */
+type Edit = 'none' | 'edited' | 'unknown' | 'doubtful';
+
+interface ListedMember {
+  readonly member: ClusterMember;
+  readonly entry: Member;
+  readonly edit: Edit;
+}
+
+/** Enough for several edits of every member before the leader logs one. The oldest are dropped. */
+const retiredMax = 128;
+
+/**
+ * Returns the state after reading `file`, which is empty for a node without a cluster file. Throws `CONFIG`
+ * if a logged address is in doubt and `choice` does not settle it.
+ */
+export function adoptFile(
+  before: AddressState,
+  file: readonly Member[],
+  logged: LoggedAddresses | undefined,
+  choice: AddressChoice | undefined,
+): AddressState {
+  if (logged === undefined) return { ...noAddressState, listed: file };
+  const known = logged.members.flatMap((member): ListedMember[] => {
+    const entry = findEntry(file, member.nodeId);
+    return entry === undefined ? [] : [{ member, entry, edit: classifyEdit(member, entry, before, logged) }];
+  });
+  const unlisted = logged.members.filter(({ nodeId }) => findEntry(file, nodeId) === undefined);
+  const isAllNew = known.length > 0 ? known.every(({ edit }) => edit !== 'none') : hasOnlyNewAddresses(file, before);
+  const isDoubtful = ({ member, edit }: ListedMember): boolean =>
+    edit === 'doubtful' && (!isAllNew || logged.founders.some(({ nodeId }) => nodeId === member.nodeId));
+  const doubtful = known.filter(isDoubtful);
+  if (isAllNew && unlisted.length > 0 && choice !== 'logged') throw unlistedError(unlisted);
+  if (doubtful.length > 0 && choice === undefined) throw doubtfulError(doubtful);
+  const keepsLogged = choice === 'logged' && (doubtful.length > 0 || unlisted.length > 0);
+  const edited = known.filter((one) => {
+    if (isDoubtful(one)) return choice === 'file';
+    return one.edit === 'unknown' ? isAllNew : one.edit !== 'none';
+  });
+  const stillNeeded = before.listed.filter(({ nodeId: name }) => unlisted.some((one) => hasNodeName(one.nodeId, name)));
+  const listed = [...file, ...stillNeeded];
+  const retired = [...before.retired, ...edited.flatMap((one) => earlierAddresses(one, before))]
+    .filter((old, i, all) => !includes(listed, old) && !includes(all.slice(0, i), old))
+    .slice(-retiredMax);
+  if (edited.length === 0) return { ...before, listed, retired };
+  // Without an earlier file, the founders may have moved long ago, and a leader of that release logs no move.
+  const isCertain = before.listed.length > 0 || choice === 'file' || edited.some(({ member }) => member.isMoved);
+  const isRelocated = before.isRelocated || (isAllNew && isCertain);
+  return { listed, retired, isRelocated: isRelocated && !keepsLogged, index: logged.index };
+}
+
+/**
+ * The address of a member of `members` after the file's edits. `undefined` if the logged address predates a
+ * relocation and the file has none.
+ */
+export function resolveAddress(
+  state: AddressState,
+  members: readonly ClusterMember[],
+  member: ClusterMember,
+): string | undefined {
+  const isOutdated = predatesRelocation(state, members) || isRetired(state, member);
+  return isOutdated ? findEntry(state.listed, member.nodeId)?.address : member.address;
+}
+
+/** Whether an edit of the file has replaced this address of the member. */
+export function isRetired({ retired }: AddressState, { nodeId, address }: Member): boolean {
+  return retired.some((old) => old.address === address && hasNodeName(nodeId, old.nodeId));
+}
+
+/** Forgets the edits that an applied membership has overtaken, so that `member move` can reuse an address. */
+export function applyMembers(state: AddressState, index: LogIndex, members: readonly ClusterMember[]): AddressState {
+  if (index <= state.index || predatesRelocation(state, members)) return state;
+  const retired = state.retired.filter(({ nodeId: name }) =>
+    members.some((member) => hasNodeName(member.nodeId, name) && isRetired(state, member)),
+  );
+  if (!state.isRelocated && retired.length === state.retired.length) return state;
+  return { ...state, retired, isRelocated: false };
+}
+
+/** The leader writes its addresses into every membership, so a later one has some address of the new file. */
+function predatesRelocation({ isRelocated, listed }: AddressState, members: readonly ClusterMember[]): boolean {
+  return isRelocated && members.every(({ nodeId, address }) => findEntry(listed, nodeId)?.address !== address);
+}
+
+function classifyEdit(member: ClusterMember, entry: Member, before: AddressState, { founders }: LoggedAddresses): Edit {
+  if (entry.address === member.address) return 'none';
+  const earlier = findEntry(before.listed, member.nodeId);
+  if (earlier !== undefined) return earlier.address === entry.address ? 'none' : 'edited';
+  // Releases up to 0.2.0 did not remember the file, but the bootstrap record shows what it began with.
+  const founder = findEntry(founders, member.nodeId);
+  if (founder?.address === entry.address) return 'none';
+  if (!member.isMoved || founder?.address === member.address) return 'edited';
+  return founder === undefined ? 'unknown' : 'doubtful';
+}
+
+/** For a file whose members have all been replaced under other names. */
+function hasOnlyNewAddresses(file: readonly Member[], { listed }: AddressState): boolean {
+  return file.length > 0 && listed.length > 0 && file.every((entry) => !includes(listed, entry));
+}
+
+function earlierAddresses({ member, entry }: ListedMember, before: AddressState): Member[] {
+  const earlier = findEntry(before.listed, member.nodeId) ?? member;
+  return [member, earlier].map(({ address }) => ({ nodeId: entry.nodeId, address }));
+}
+
+function findEntry(list: readonly Member[], nodeId: NodeId): Member | undefined {
+  return list.find((entry) => entry.nodeId === nodeId) ?? list.find((entry) => hasNodeName(nodeId, entry.nodeId));
+}
+
+function includes(list: readonly Member[], { nodeId, address }: Member): boolean {
+  return list.some((entry) => entry.nodeId === nodeId && entry.address === address);
+}
+
+function unlistedError(unlisted: readonly Member[]): KvorumError {
+  const members = unlisted.map(({ nodeId, address }) => `${nodeId} (logged at ${address})`).join(', ');
+  return new KvorumError(
+    'CONFIG',
+    `the cluster file changes every address but does not list ${members}, so a copy of the data could reach the original cluster: list every member in the file, or start with --addresses logged if the logged addresses are still right`,
+  );
+}
+
+function doubtfulError(doubtful: readonly ListedMember[]): KvorumError {
+  const members = doubtful.map(
+    ({ member, entry }) => `${member.nodeId} is logged at ${member.address} and listed at ${entry.address}`,
+  );
+  return new KvorumError(
+    'CONFIG',
+    `cannot determine whether the cluster file or the log has the newer address (${members.join('; ')}): start with --addresses file if the cluster has moved or this is a copy, or with --addresses logged if the file is outdated`,
+  );
+}
