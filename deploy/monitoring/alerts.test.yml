@@ -234,6 +234,42 @@ tests:
     alert_rule_test:
       - { alertname: KvorumMembersDiverged, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumTwoClusters fires
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_foreign_nodes{job="kvorum", instance="n1"}
+        values: 2+0x30
+      - series: kvorum_cluster_info{job="kvorum-b", instance="n1", cluster_id="a"}
+        values: 1+0x30
+      - series: kvorum_cluster_info{job="kvorum-b", instance="n2", cluster_id="b"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumTwoClusters, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumTwoClusters
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: The nodes of kvorum have two cluster ids.
+              runbook: docs/operations/runbook.md#kvorumtwoclusters
+          - exp_labels: { severity: critical, job: kvorum-b }
+            exp_annotations:
+              summary: The nodes of kvorum-b have two cluster ids.
+              runbook: docs/operations/runbook.md#kvorumtwoclusters
+  - name: KvorumTwoClusters stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_foreign_nodes{job="kvorum", instance="n1"}
+        values: 0+0x30
+      - series: kvorum_cluster_info{job="kvorum", instance="n1", cluster_id="a"}
+        values: 1+0x30
+      - series: kvorum_cluster_info{job="kvorum", instance="n2", cluster_id="a"}
+        values: 1+0x30
+      - series: kvorum_cluster_info{job="kvorum-b", instance="n1", cluster_id="b"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumTwoClusters, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumFollowerLagging fires
     interval: 1m
     input_series:
@@ -499,6 +535,28 @@ tests:
         values: 0+0x30
     alert_rule_test:
       - { alertname: KvorumScrubOverdue, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumRepairPending fires
+    interval: 1m
+    input_series:
+      - series: kvorum_scrub_repair_pending{job="kvorum", instance="n1"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumRepairPending, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumRepairPending
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: n1 is corrupt and cannot be repaired yet.
+              runbook: docs/operations/runbook.md#kvorumrepairpending
+  - name: KvorumRepairPending stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_scrub_repair_pending{job="kvorum", instance="n1"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumRepairPending, eval_time: 20m, exp_alerts: [] }
 
   - name: KvorumCertificateExpiring fires
     interval: 1m

@@ -84,6 +84,17 @@ groups:
           summary: '{{ $labels.instance }} has found members with different data.'
           runbook: docs/operations/runbook.md#kvorummembersdiverged
 
+      - alert: KvorumTwoClusters
+        expr: >-
+          max by (job, namespace) (kvorum_cluster_foreign_nodes) > 0
+          or count by (job, namespace) (count by (job, namespace, cluster_id) (kvorum_cluster_info)) > 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The nodes of {{ $labels.job }} have two cluster ids.
+          runbook: docs/operations/runbook.md#kvorumtwoclusters
+
       - alert: KvorumFollowerLagging
         expr: >-
           max by (job, namespace, peer) (kvorum_raft_follower_lag_seconds
@@ -179,6 +190,15 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has completed no scrub for two intervals.'
           runbook: docs/operations/runbook.md#kvorumscruboverdue
+
+      - alert: KvorumRepairPending
+        expr: kvorum_scrub_repair_pending == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} is corrupt and cannot be repaired yet.'
+          runbook: docs/operations/runbook.md#kvorumrepairpending
 
       - alert: KvorumCertificateExpiring
         expr: kvorum_certificate_left_seconds < 14 * 86400 >= 3 * 86400

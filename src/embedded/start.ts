@@ -21,8 +21,8 @@ export interface InitialAccessOptions {
 
 /**
  * Starts one node and resolves once it listens; bootstrap and leader election continue in the background.
- * Rejects with `CONFIG` (unknown node id, port in use, too few file descriptors), `IDENTITY` (the data
- * directory is in use) or `DISK` (it cannot be created or locked). Errors in the directory's contents are
+ * Rejects with `CONFIG` (unknown node id, port in use, too few file descriptors, an address in doubt), `IDENTITY`
+ * (the data directory is in use, or a restored cluster has replaced this one) or `DISK` (it cannot be created or locked). Errors in the directory's contents are
  * found later: see `stopped`.
  *
  * @example

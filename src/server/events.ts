@@ -31,7 +31,9 @@ type ScrubEvent =
   | { readonly kind: 'scrubCompleted'; readonly verifiedBytes: number; readonly durationMs: Millis }
   /** The scrub ended without a result. */
   | { readonly kind: 'scrubInterrupted'; readonly error: string }
-  | { readonly kind: 'scrubFoundCorruption'; readonly problem: string };
+  | { readonly kind: 'scrubFoundCorruption'; readonly problem: string }
+  /** The node keeps running with the corruption, because the cluster cannot spare it. */
+  | { readonly kind: 'repairPostponed'; readonly what: 'store' | 'log' };
 
 /** Process startup and shutdown. */
 type ProcessEvent =
@@ -75,6 +77,8 @@ type BootstrapEvent =
   | { readonly kind: 'formingWaits'; readonly missing: readonly NodeId[] }
   /** A replica started: after bootstrap, after a restart, or on a new store and log. */
   | { readonly kind: 'replicaStarted'; readonly clusterId: string }
+  /** `isRestored`: the other cluster was restored from this cluster's data. */
+  | { readonly kind: 'otherClusterFound'; readonly address: string; readonly isRestored: boolean }
   | { readonly kind: 'fileListsNoMember'; readonly nodeId: NodeId }
   | {
       readonly kind: 'fileMovesMember';

@@ -16,6 +16,7 @@ import { isNoSpace } from '../storage/disk/errno.js';
 import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
+import type { BootstrapRecord } from '../wire/commands/entry-codec.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { AccessService } from './access/service.js';
 import type { UserSlots } from './access/user-limits.js';
@@ -32,7 +33,7 @@ import type { AddressState } from './cluster/address-rule.js';
 import type { ClusterView } from './cluster/cluster-view.js';
 import { removedError } from './cluster/identity.js';
 import { Lifecycle } from './lifecycle/lifecycle.js';
-import { storeOf } from './lifecycle/state.js';
+import { bootstrapOf, storeOf } from './lifecycle/state.js';
 import { partBytesMax, type MemoryPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
@@ -60,6 +61,8 @@ export interface NodeOptions extends ServicesOptions {
   readonly topics?: StreamTopics;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly warnings?: () => string;
+  /** Describes another cluster at a member's address, if there is one. */
+  readonly alarm?: () => string | undefined;
   /** The formats that this build supports. */
   readonly software: FormatSupport;
   readonly version: string;
@@ -88,6 +91,8 @@ export interface MemoryStats {
   readonly usedBytes: Readonly<Record<MemoryPart, number>>;
 }
 
+const withdrawnReason = 'this node has a corrupt store, and serves no client until it is repaired';
+
 type Phase = 'started' | 'stopping' | 'stopped';
 
 export class ServerNode {
@@ -115,6 +120,8 @@ export class ServerNode {
   private readonly lifecycle: Lifecycle;
   /** The services of the current replica. */
   private services: Services | undefined;
+  /** The replica whose store a scrub has found corrupt. */
+  private withdrawnReplica: Replica | undefined;
   private phase: Phase = 'started';
   private isFlushScheduled = false;
   private readonly afterStop: (() => void)[] = [];
@@ -154,7 +161,7 @@ export class ServerNode {
     this.inProcessClients = this.createClients(this.inProcessLinks, wake);
     this.localCallers = new LocalCallers({
       dispatcher: this.dispatcher,
-      isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false,
+      isServing: () => this.phase !== 'stopped' && this.replica?.isHalted === false && !this.isWithdrawn,
       drained: () => this.services?.api.reads.drained(),
       runGuarded,
     });
@@ -173,6 +180,7 @@ export class ServerNode {
       version: options.version,
       pid: options.pid,
       warnings: options.warnings ?? ((): string => ''),
+      alarm: options.alarm,
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) => (this.services = new Services(replica, { ...options, extendLogins }, marker)),
@@ -196,6 +204,11 @@ export class ServerNode {
   /** Whether the node is empty, and waits to become a member. */
   get isBootstrapping(): boolean {
     return this.lifecycle.state.kind === 'forming';
+  }
+
+  /** `undefined` while the node is opening its data or belongs to no cluster. */
+  get bootstrap(): BootstrapRecord | undefined {
+    return bootstrapOf(this.lifecycle.state);
   }
 
   /** The store in use. */
@@ -226,6 +239,7 @@ export class ServerNode {
     const { replica } = this;
     if (this.phase !== 'started') verdict('the node is stopping');
     else if (replica === undefined) verdict(`the node is not a running member yet: ${this.status().state}`);
+    else if (this.isWithdrawn) verdict(withdrawnReason);
     else replica.readiness.check(verdict);
   }
 
@@ -288,6 +302,10 @@ export class ServerNode {
     return this.lifecycle.running?.replica;
   }
 
+  private get isWithdrawn(): boolean {
+    return this.withdrawnReplica !== undefined && this.withdrawnReplica === this.replica;
+  }
+
   /** Requests and streams from within this process. They end with `UNAVAILABLE` while no replica runs. */
   get local(): Omit<LocalCallers, 'closeAll'> {
     return this.localCallers;
@@ -315,6 +333,27 @@ export class ServerNode {
   abort(error: Error): void {
     this.runGuarded(() => this.dispatcher.streams.serveReaders());
     this.fail(error);
+  }
+
+  /** Stops serving clients until the store is replaced. The node still votes and replicates. */
+  withdraw(): void {
+    this.runGuarded(() => {
+      this.dispatcher.streams.serveReaders();
+      this.withdrawnReplica = this.replica;
+      this.closeCallers(withdrawnReason);
+      this.replica?.stopServing();
+    });
+  }
+
+  /** Starts a leadership transfer. Returns whether this node was the leader and has another voter. */
+  stepDown(): boolean {
+    let hasBegun = false;
+    this.runGuarded(() => (hasBegun = this.replica?.stepDown() === true));
+    return hasBegun;
+  }
+
+  isPeerUp(nodeId: NodeId): boolean {
+    return this.peers.isUp(nodeId);
   }
 
   /** Opens the disk and joins the network. Errors arrive at `onStopped`. */
@@ -420,6 +459,7 @@ export class ServerNode {
 
   /** Returns the hello for clients, or the reason why the node cannot serve them yet. */
   serverHello(): ServerHello | string {
+    if (this.isWithdrawn) return withdrawnReason;
     const hello = this.phase === 'started' ? this.lifecycle.serverHello() : undefined;
     if (hello !== undefined) return hello;
     return this.isBootstrapping

@@ -38,8 +38,9 @@ import { guardTimers } from './error-boundary.js';
 import type { NodeEvent } from './events.js';
 import { EventCounts } from './observability/event-counts.js';
 import { planAddresses, saveAddressState } from './cluster/address-record.js';
-import { readClusterRecord } from './cluster/cluster-record.js';
+import { readClusterRecord, type ClusterRecord } from './cluster/cluster-record.js';
 import { ClusterView } from './cluster/cluster-view.js';
+import { nodeOtherClusters } from './cluster/node-other-clusters.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
 import { AnonymousLeases } from './access/anonymous-leases.js';
 import { AuditLog } from './observability/audit-log.js';
@@ -77,6 +78,11 @@ export interface ServerOptions {
    * the start then rejects with `CONFIG`.
    */
   readonly addresses?: 'file' | 'logged' | undefined;
+  /**
+   * Serves even if a cluster that was restored from this cluster's data runs at a member's address. Default:
+   * the start then fails with `IDENTITY`.
+   */
+  readonly ignoreRestoredCluster?: boolean | undefined;
   /** Joins an existing cluster. Ignored if the data directory already belongs to a member. */
   readonly join?: JoinOptions | undefined;
   /**
@@ -276,7 +282,7 @@ async function startInDirectory(
   const report = countAndLog(events, log);
   let shed = (): void => undefined;
   const directory = await openDataDir(dataDirectory, plan, report, () => shed());
-  const view = await prepareMember(directory, options, address, report);
+  const member = await prepareMember(directory, options, address, report);
   const limits = transportLimits(plan, config);
   const isAccessEnabled = (): boolean => node.access.isEnabled === true;
   const listeners = new Listeners(listenerOptions, tls, { limits, report, routes: () => routes, isAccessEnabled });
@@ -285,37 +291,38 @@ async function startInDirectory(
   shed = () => network.freeDescriptors();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
-  const scrubber = nodeScrubber(() => node, dataDirectory, config, report);
+  const checks = createChecks(options, member, listeners, () => node, report);
+  const { scrubber, pendingRepair, otherClusters } = checks;
   const node: ServerNode = new ServerNode({
     env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: log.report },
     events,
     ...staticNodeOptions(options),
-    warnings: () => [listeners.warnings, jwts?.warning, backups?.stats.failure].filter(Boolean).join('; '),
+    warnings: () => [listeners.warnings, jwts?.warning, backups?.stats.failure, pendingRepair.warning].filter(Boolean).join('; '),
+    alarm: () => otherClusters.alarm,
     observeAccess: audit?.observe,
     jwts,
     hashPassword: createBurstHasher(report),
-    nodeId: view.nodeId,
+    nodeId: member.view.nodeId,
     name: nodeId,
-    view,
+    view: member.view,
     config,
     stores: directory.stores,
     topics: { [scrubTopic]: scrubber },
     onStopped: (error) => resolveStopped(error),
   });
   const backups = nodeBackupScheduler(node, options, report);
-  const metrics = createMetrics(node, listeners, logs, { scrubber, backups }, config);
-  const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false);
+  const metrics = createMetrics(node, listeners, logs, { ...checks, backups }, config);
+  const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false, () => otherClusters.description);
   const leases = createAnonymousLeases(listenerOptions, directory, node, report);
   const env = { ...systemEnv, timers: serviceTimers(node) };
   const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
-    closeAll([metrics, jwts, leases, scrubber, backups, mounted], listeners, directory, report);
+    closeAll([metrics, jwts, leases, ...Object.values(checks), backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);
-  await listeners.listen().catch((error: unknown) => abortStart(error, close, report));
-  node.start();
-  scrubber.start();
+  const listening = otherClusters.checkBeforeStart(config.raft.electionTimeoutMsMin).then(() => listeners.listen());
+  await listening.catch((error: unknown) => abortStart(error, close, report));
+  for (const each of [node, otherClusters, scrubber, backups]) each?.start();
   jwts?.start(env.timers);
-  backups?.start();
   const stopped = ended.then((error) => afterClose(error, close, logs));
   report({ kind: 'nodeStarted', address, listen, dataDirectory });
   return {
@@ -347,6 +354,21 @@ function staticNodeOptions({
     software: currentFormatSupport,
     version: packageVersion,
     pid: process.pid,
+  };
+}
+
+/** The background checks of the node's data and of its members' addresses. */
+function createChecks(
+  { dataDirectory, cluster, ignoreRestoredCluster = false }: ResolvedOptions,
+  { view, record }: PreparedMember,
+  { network }: Listeners,
+  node: () => ServerNode,
+  report: Report<NodeEvent>,
+) {
+  const shared = { node, view, report, fetchPage: network.fetchPage.bind(network) };
+  return {
+    ...nodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
+    otherClusters: nodeOtherClusters({ ...shared, record, ignoresRestored: ignoreRestoredCluster }),
   };
 }
 
@@ -403,7 +425,7 @@ function createMetrics(
   node: ServerNode,
   listeners: Listeners,
   { log, audit }: NodeLogs,
-  jobs: Pick<MetricSource, 'scrubber' | 'backups'>,
+  jobs: Pick<MetricSource, 'scrubber' | 'pendingRepair' | 'otherClusters' | 'backups'>,
   { raft }: NodeConfig,
 ): Metrics {
   return new Metrics({
@@ -497,16 +519,19 @@ async function openDataDir(
   }
 }
 
-/**
- * Restores or joins if requested, and returns the member's view of the cluster. Closes the directory on
- * failure.
- */
+interface PreparedMember {
+  readonly view: ClusterView;
+  /** `undefined` if the node belongs to no cluster yet. */
+  readonly record: ClusterRecord | undefined;
+}
+
+/** Restores or joins if requested, and adopts the cluster file's addresses. Closes the directory on failure. */
 async function prepareMember(
   directory: DataDir,
   { nodeId: name, join, restore: backup, acceptDataLoss, accessChanges, cluster, addresses, clientProxies }: ResolvedOptions,
   address: string,
   report: Report<NodeEvent>,
-): Promise<ClusterView> {
+): Promise<PreparedMember> {
   const { disk, stores } = directory;
   try {
     const state = planAddresses(disk, readLocalMember(disk)?.record, cluster.fileMembers ?? cluster.members, addresses);
@@ -534,7 +559,8 @@ async function prepareMember(
     // The start of another node on this directory fails later, and its file must not count as an edit.
     if ((local?.name ?? name) === name) saveAddressState(disk, state);
     const save = saveAddressState.bind(undefined, disk);
-    return new ClusterView(local?.nodeId ?? name, cluster.members, name, clientProxies, { state, save });
+    const view = new ClusterView(local?.nodeId ?? name, cluster.members, name, clientProxies, { state, save });
+    return { view, record: local?.record };
   } catch (error) {
     await closeDataDir(directory, report);
     throw error;

@@ -93,8 +93,8 @@ export class TlsAuthenticator {
     return { kind, identity };
   }
 
-  /** Connects to a member. Nothing is sent before its certificate is verified. */
-  connect(peerId: NodeId, host: string, port: number): TLSSocket {
+  /** Connects to the member `peerId`, or else to any node. Nothing is sent before its certificate is verified. */
+  connect(peerId: NodeId | undefined, host: string, port: number): TLSSocket {
     this.outboundContext ??= createSecureContext({
       ...this.policy.credentials.toTlsMaterial(),
       minVersion: memberTlsVersion,
@@ -123,15 +123,16 @@ export class TlsAuthenticator {
 
   /**
    * Verifies an outbound connection. Throws `IDENTITY` or `DENIED` unless the remote side is the node
-   * `peerId`.
+   * `peerId`, or any node if that is `undefined`.
    */
-  verifyOutbound(socket: TLSSocket, peerId: NodeId): Identity {
+  verifyOutbound(socket: TLSSocket, peerId: NodeId | undefined): Identity {
     const leaf = this.certificateOf(socket);
-    if (leaf === undefined) throw certificateRejection(leaf, `node ${peerId} must present a certificate`);
+    if (leaf === undefined)
+      throw certificateRejection(leaf, `node ${peerId ?? 'at this address'} must present a certificate`);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     const identity = verifyCertificate(leaf, this.policy.rules, this.verifyChain(leaf));
     checkMember(socket, leaf, identity);
-    if (matchesMemberId(identity.name, peerId)) return identity;
+    if (peerId === undefined || matchesMemberId(identity.name, peerId)) return identity;
     throw certificateRejection(leaf, `it identifies ${identityUri(identity)}, but node ${peerId} was dialed`);
   }
 

@@ -19,6 +19,7 @@ import { defaultTransportLimits, type TransportLimits } from './limits.js';
 import { Reservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
+import { PageFetcher } from './page-fetcher.js';
 import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
 
 export interface WebSocketNetworkOptions extends Binding {
@@ -44,6 +45,7 @@ export class WebSocketNetwork implements Network {
   private readonly limits: TransportLimits;
   private readonly authenticator: TlsAuthenticator | undefined;
   private readonly listener: Listener;
+  private readonly pages: PageFetcher;
   private readonly linkEvents: LinkEvents;
   private readonly dialerEvents: DialerEvents;
   private handler: NetworkHandler | undefined;
@@ -67,6 +69,7 @@ export class WebSocketNetwork implements Network {
     this.report = options.report;
     this.limits = { ...defaultTransportLimits, ...options.limits };
     this.authenticator = options.tls && new TlsAuthenticator(options.tls);
+    this.pages = new PageFetcher(this.authenticator, this.limits.dialTimeoutMs);
     this.listener = new Listener({
       host: options.host,
       port: options.port,
@@ -141,6 +144,11 @@ export class WebSocketNetwork implements Network {
     const dialer = new Dialer({ peerId, address, limits, authenticator, events });
     this.dialers.set(peerId, dialer);
     dialer.start();
+  }
+
+  /** Fetches a page from the node at `address`. Resolves with `undefined` unless it responds with status 200. */
+  async fetchPage(address: string, path: string): Promise<string | undefined> {
+    return this.stopping !== undefined || this.isIsolated ? undefined : await this.pages.fetch(address, path);
   }
 
   /** Also closes the open link to the peer, as `close` does. */
@@ -373,6 +381,7 @@ export class WebSocketNetwork implements Network {
     clearInterval(this.livenessTimer);
     for (const dialer of this.dialers.values()) dialer.stop();
     this.dialers.clear();
+    this.pages.stop();
     const closed = this.listener.close();
     for (const id of [...this.links.keys()]) this.close(id, 'the node is stopping');
     const timer = setTimeout(() => {

@@ -46,6 +46,7 @@ import { restoreMutants } from './restores.js';
 import { scanMutants } from './scans.js';
 import { scheduleMutants } from './schedules.js';
 import { scrubMutants } from './scrubs.js';
+import { twoEventMutants } from './two-events.js';
 import { serviceMutants } from './services.js';
 import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
@@ -91,6 +92,7 @@ export const mutants: readonly Mutant[] = [
   ...memberCommandMutants,
   ...restoreMutants,
   ...scrubMutants,
+  ...twoEventMutants,
   ...dataProtectionMutants,
   ...quotaBackupMutants,
   ...operationsGuardMutants,

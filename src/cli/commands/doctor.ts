@@ -8,6 +8,7 @@ import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
+import { findOtherClusters } from '../other-clusters.js';
 import { diagnose, diagnosisLines } from '../doctor/diagnosis.js';
 import type { HttpOptions } from '../doctor/node-http.js';
 import { observe } from '../doctor/observation.js';
@@ -27,7 +28,7 @@ async function runDoctor(flags: DoctorFlags): Promise<void> {
   const observation = await withClient(flags, async (client) =>
     observe(client, await httpOptionsFromFlags(flags), flags.probe),
   );
-  const diagnosis = diagnose(observation);
+  const diagnosis = diagnose({ ...observation, otherClusters: await findOtherClusters(flags, observation.status) });
   if (flags.json) await writeJson(diagnosis);
   else for (const line of diagnosisLines(diagnosis)) await writeLine(line);
   if (observation.nodes.every(({ reachable, isBootstrapping }) => !reachable && !isBootstrapping))

@@ -29,7 +29,7 @@ export async function correctAddress({ client, server, options, wait, report }: 
   const { clusterId, nodeId, appliedIndex } = server.status();
   if (clusterId !== joinClusterId) {
     report(
-      `warning: --join was ignored: the data directory belongs to cluster ${clusterId}, not to cluster ${joinClusterId}; to join, start with an empty data directory`,
+      `warning: --join was ignored: the data directory belongs to cluster ${clusterId}, not to cluster ${joinClusterId}; to join, start with an empty data directory, and keep this one until its data is no longer needed`,
     );
     return false;
   }

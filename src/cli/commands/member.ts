@@ -4,9 +4,10 @@
 import type { Command } from 'commander';
 import type { ClusterMember } from '../../client/index.js';
 import { resolveMemberId, findMemberByName, resolveReplacedId } from '../../client/members/names.js';
+import { acceptsConnections } from '../reachability.js';
 import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, timeOption, withClient, type ClientFlags } from '../terminal/options.js';
-import { fitColumns, outputWidth, writeJson, writeLine } from '../terminal/output.js';
+import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addCheckRolloutCommand } from './member-rollout.js';
 
 /**
@@ -14,6 +15,7 @@ import { addCheckRolloutCommand } from './member-rollout.js';
  * catch up.
  */
 const changeTimeoutMs = 30_000;
+const connectTimeoutMs = 2_000;
 
 export function addMemberCommands(program: Command): void {
   const member = program
@@ -120,7 +122,13 @@ function addMoveCommand(member: Command): void {
       changeMembers(flags, { move: id, address }, async (client, before, options) => {
         await client.members.move(resolveMemberId(before, id), address, options);
         const moved = findMemberByName(before, id);
-        return moved?.address === address ? `node ${moved.id} is at ${address} already` : undefined;
+        if (moved?.address === address) return `node ${moved.id} is at ${address} already`;
+        if (!(await acceptsConnections(address, connectTimeoutMs))) {
+          printMessage(
+            `warning: nothing answers at ${address} from this machine, and ${id} is unavailable until it runs there: start it with --address ${address}, or correct the address with another move`,
+          );
+        }
+        return undefined;
       }),
     );
 }

@@ -35,9 +35,9 @@ async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
     if (problem === undefined) continue;
     const advice =
       members.length > 1
-        ? 'start it again to repair it from the other members, then repeat the scrub'
+        ? 'it stops as soon as the cluster can spare it; start it again to repair it from the other members, then repeat the scrub'
         : 'it has no peers to repair it from, so restore a backup';
-    throw new ResultError('safety', `node ${id} is corrupt and has stopped: ${advice}`);
+    throw new ResultError('safety', `node ${id} is corrupt: ${advice}`);
   }
 }
 

@@ -30,6 +30,7 @@ interface StartFlags extends BackupFlags, StartConfigFlags {
   readonly auditFile?: string;
   readonly recoverAccess?: boolean;
   readonly initialAccess?: string;
+  readonly ignoreRestoredCluster?: boolean;
   readonly logLevel: (typeof logLevels)[number];
   /**
    * Set by `kvorum chaos`: the directory where the node records the synced offsets of its WAL, which disk
@@ -99,6 +100,7 @@ export function addStartCommand(program: Command): void {
     )
     .addOption(initialAccessOption())
     .addOption(addressesOption())
+    .addOption(ignoreRestoredOption())
     .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
     .addOption(auditOption())
@@ -119,6 +121,11 @@ function addressesOption(): Option {
   const text =
     'which member addresses to use if the node cannot determine whether the cluster file or its log is newer';
   return new Option('--addresses <source>', text).env('KVORUM_ADDRESSES').choices(['file', 'logged']);
+}
+
+function ignoreRestoredOption(): Option {
+  const text = "serve even if a cluster restored from this cluster's data runs at a member's address";
+  return new Option('--ignore-restored-cluster', text);
 }
 
 function logLevelOption(): Option {
@@ -217,6 +224,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       initialAccess,
       ...backupConfigFromFlags(flags),
       recoverAccess: flags.recoverAccess,
+      ignoreRestoredCluster: flags.ignoreRestoredCluster,
       logLevel: flags.logLevel,
       audit: { level: flags.audit, file: flags.auditFile },
       ...(flags.listen === undefined ? {} : { listen: flags.listen }),
@@ -250,9 +258,9 @@ async function runStart(flags: StartFlags): Promise<void> {
 
 function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags): void {
   printMessage(`kvorum ${name} stopped: ${error.message}`);
-  if (joinTokenFile === undefined || !KvorumError.is(error, 'IDENTITY')) return;
+  if (joinTokenFile === undefined || !KvorumError.is(error, 'IDENTITY') || 'isSuperseded' in error.details) return;
   printMessage(
-    `to join as a new member, start ${name} with an empty data directory and a token from \`kvorum member token\` in ${joinTokenFile}`,
+    `to join as a new member, move any data of ${name} aside, and start it with an empty data directory and a token from \`kvorum member token\` in ${joinTokenFile}`,
   );
 }
 

@@ -7,6 +7,7 @@ import { escapeControls } from '../../base/escapes.js';
 import { ResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
+import { describeOtherClusters, findOtherClusters, type OtherCluster } from '../other-clusters.js';
 import { readWholeStatus } from '../whole-status.js';
 
 export function addStatusCommand(program: Command): void {
@@ -14,16 +15,21 @@ export function addStatusCommand(program: Command): void {
     .description('show every node, the voters and learners, and how many failures are tolerated')
     .action(async (flags: ClientFlags) => {
       const status = await withClient(flags, (client) => readWholeStatus(client, flags.timeout));
-      if (flags.json) await writeJson(statusToJson(status));
+      const otherClusters = await findOtherClusters(flags, status);
+      if (flags.json) await writeJson({ ...statusToJson(status), ...(otherClusters.length > 0 && { otherClusters }) });
       else for (const line of statusLines(status)) await writeLine(line);
-      const finding = findClusterProblem(status);
+      const finding = findClusterProblem(status, otherClusters);
       if (finding !== undefined) throw finding;
     });
 }
 
-/** The cluster's problems, in order of severity: diverged members, no quorum or leader, rejected writes. */
-export function findClusterProblem(status: ClusterStatus): ResultError | undefined {
+/** The cluster's problems, in order of severity: two clusters or diverged members, no quorum or leader, rejected writes. */
+export function findClusterProblem(
+  status: ClusterStatus,
+  others: readonly OtherCluster[] = [],
+): ResultError | undefined {
   const differences = new Set(status.nodes.flatMap(({ difference }) => difference ?? []));
+  if (others.length > 0) differences.add(describeOtherClusters(status, others));
   const alarms = [...differences].map((summary) => `alarm: ${summary}`);
   const { serving, summary } = assessHealth(status);
   const { spaceShortage } = status.nodes.find(({ id }) => id === status.leader) ?? {};

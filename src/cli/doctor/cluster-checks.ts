@@ -1,6 +1,7 @@
 // The `kvorum doctor` checks of the cluster as a whole: its members, failure tolerance and versions, and the
 // nodes' own warnings.
 
+import { describeOtherClusters } from '../other-clusters.js';
 import type { NodeObservation, Observation } from './observation.js';
 import { checkEach, critical, warning, type CheckResult, type Problem } from './results.js';
 
@@ -17,10 +18,28 @@ export function checkMembers(observation: Observation): CheckResult {
     problems: memberProblems(observation, node),
   }));
   const notJoined = (observation.status.notJoined ?? []).map((node) => ({
-    ...warning('it has not joined since the restore', 'Start it with an empty data directory.'),
+    ...warning(
+      'it has not joined since the restore',
+      'Start it with an empty data directory. Move any old one aside: it may hold the only copy of later writes.',
+    ),
     node,
   }));
-  return { summary, problems: [...problems, ...notJoined] };
+  return { summary, problems: [...otherClusterProblems(observation), ...problems, ...notJoined] };
+}
+
+function seesOtherCluster({ metrics }: NodeObservation): boolean {
+  return (metrics?.value('kvorum_cluster_foreign_nodes') ?? 0) > 0;
+}
+
+function otherClusterProblems({ status, nodes, otherClusters = [] }: Observation): Problem[] {
+  const advice =
+    'Both clusters may accept writes. Stop the nodes of one, and keep their data directories: they may hold the only copy of those writes (kvorum backup save --data-dir).';
+  const fromNodes = nodes.filter(seesOtherCluster).map(({ id, difference }) => ({
+    ...critical(difference ?? "two cluster ids: another cluster runs at a member's address", advice),
+    node: id,
+  }));
+  if (otherClusters.length === 0) return fromNodes;
+  return [critical(describeOtherClusters(status, otherClusters), advice), ...fromNodes];
 }
 
 /** The member list is not available before the bootstrap, so only the given endpoints can be named. */
@@ -131,10 +150,11 @@ export function checkVersions({ nodes }: Observation): CheckResult {
 }
 
 export function checkWarnings({ nodes }: Observation): CheckResult {
-  return checkEach(nodes, ({ reachable, trouble = '', difference }) => {
+  return checkEach(nodes, (node) => {
+    const { reachable, trouble = '', difference } = node;
     if (!reachable) return undefined;
     const problems: Problem[] = [];
-    if (difference !== undefined) {
+    if (difference !== undefined && !seesOtherCluster(node)) {
       const advice = 'Keep a copy of every data directory, then replace the member that differs from the majority.';
       problems.push(critical(`the members have diverged: ${difference}`, advice));
     }

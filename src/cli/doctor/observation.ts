@@ -4,6 +4,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
+import type { OtherCluster } from '../other-clusters.js';
 import { readWholeStatus } from '../whole-status.js';
 import { estimateClockOffset, type ClockOffset, type DateSample } from './clock-offset.js';
 import { NodeHttp, type HttpOptions } from './node-http.js';
@@ -33,6 +34,8 @@ export interface Observation {
   readonly nodes: readonly NodeObservation[];
   readonly voters: readonly string[];
   readonly probe: WriteProbeResult;
+  /** The endpoints that belong to another cluster than `status`. */
+  readonly otherClusters?: readonly OtherCluster[];
 }
 
 /** The duration of the measurement. It is longer than the one second for which a node caches its metrics. */

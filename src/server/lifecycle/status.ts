@@ -20,6 +20,8 @@ export interface ProcessInfo {
   readonly pid: number;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly warnings: () => string;
+  /** Describes another cluster at a member's address, if there is one. */
+  readonly alarm?: (() => string | undefined) | undefined;
 }
 
 export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatus {
@@ -42,7 +44,7 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatu
     formatLevel: statusFormatLevel(state),
     formatLevelMax: software.formatLevelMax,
     protocolMax: localVersions.protocolMax,
-    difference: describeHashDifference(state),
+    difference: describeHashDifference(state) ?? info.alarm?.()?.slice(0, fieldLimits.messageLengthMax),
     trouble: statusWarnings(info, state),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
   };

@@ -4,14 +4,21 @@ import { KvorumError } from '../../base/errors.js';
 import { bootstrappingHeader, clientAddress, parseBearerToken } from '../../base/http.js';
 import type { HttpRequest, HttpResponse, HttpRoutes } from '../../transport/http.js';
 import { anonymous, toPrincipal, type Principal } from '../api/caller.js';
+import { lineagePath } from '../cluster/lineage.js';
 import type { ServerNode } from '../node.js';
 import type { Metrics } from './metrics.js';
 import { createProbeRoutes } from './probes.js';
 
-/** The liveness, readiness and metrics routes. */
-export function createRoutes(node: ServerNode, metrics: Metrics, hasEtcdApi = true): HttpRoutes {
+/** The liveness, readiness, metrics and lineage routes. */
+export function createRoutes(node: ServerNode, metrics: Metrics, hasEtcdApi = true, lineage?: () => string | undefined): HttpRoutes {
   return {
     ...createProbeRoutes(node, hasEtcdApi),
+    [lineagePath]: {
+      GET: () => {
+        const description = lineage?.();
+        return description === undefined ? text(503, 'this node belongs to no cluster yet') : text(200, description);
+      },
+    },
     '/metrics': {
       GET: async (request) =>
         (await denyMetrics(node, request)) ?? {

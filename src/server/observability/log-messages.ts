@@ -72,6 +72,7 @@ const logMessages = {
     text: () => 'waiting for all members to connect before bootstrapping the cluster',
   },
   replicaStarted: { level: 'info', text: () => 'started as a cluster member' },
+  otherClusterFound: { level: 'error', text: () => "a node of another cluster runs at a member's address" },
   fileListsNoMember: {
     level: 'warn',
     text: () => 'the cluster file lists a node that is not a member; editing the file does not add members',
@@ -148,7 +149,11 @@ const logMessages = {
   scrubStarted: { level: 'info', text: () => 'scrub started' },
   scrubCompleted: { level: 'info', text: () => 'scrub completed: the data is intact' },
   scrubInterrupted: { level: 'warn', text: () => 'the scrub ended without a result' },
-  scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption; stopping this node' },
+  scrubFoundCorruption: { level: 'error', text: () => 'the scrub found corruption' },
+  repairPostponed: {
+    level: 'error',
+    text: () => 'this node will stop for its repair once there are two other voters or more, and all are ready',
+  },
   damageNoted: {
     level: 'error',
     text: ({ damage }) =>

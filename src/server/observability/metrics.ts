@@ -23,6 +23,8 @@ export interface MetricSource {
   readonly followerLag: FollowerLag;
   /** Absent if the node does not run on real files. */
   readonly scrubber?: Pick<Scrubber, 'stats' | 'intervalMs'>;
+  readonly pendingRepair?: { readonly isPending: boolean };
+  readonly otherClusters?: { readonly count: number };
   /** Absent if scheduled backups are off. */
   readonly backups?: Pick<BackupScheduler, 'stats'> | undefined;
   /** The responses of the HTTP API, by status. */
@@ -183,6 +185,21 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     from: 'server/observability',
     read: ({ node }) => node.health?.notJoined.length ?? 0,
+  },
+  kvorum_cluster_info: {
+    type: 'gauge',
+    help: 'Always 1. The label holds the first 8 digits of the cluster id. Absent until the node belongs to a cluster.',
+    unit: '1',
+    from: 'server/cluster',
+    labelName: 'cluster_id',
+    read: ({ node: { bootstrap } }) => (bootstrap ? [{ label: bootstrap.clusterId.slice(0, 8), value: 1 }] : []),
+  },
+  kvorum_cluster_foreign_nodes: {
+    type: 'gauge',
+    help: 'Member addresses at which a node of another cluster responds.',
+    unit: '1',
+    from: 'server/cluster',
+    read: ({ otherClusters }) => otherClusters?.count ?? 0,
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
@@ -443,6 +460,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'seconds',
     from: 'server/scrub',
     read: ({ scrubber }) => (scrubber?.stats.ageMs ?? 0) / 1_000,
+  },
+  kvorum_scrub_repair_pending: {
+    type: 'gauge',
+    help: '1 while the node runs with corruption that a scrub has found, because the cluster cannot spare it.',
+    unit: '1',
+    from: 'server/scrub',
+    read: ({ pendingRepair }) => Number(pendingRepair?.isPending === true),
   },
   kvorum_scrub_verified_bytes_total: {
     type: 'counter',

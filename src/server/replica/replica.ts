@@ -368,8 +368,15 @@ export class Replica implements LoopSink {
     });
   }
 
+  /** Starts a leadership transfer without waiting for it. Returns whether this member could. */
+  stepDown(): boolean {
+    if (this.halted || this.raft.role !== 'leader' || !this.hasOtherVoters) return false;
+    if (!this.raft.isTransferring) this.loop.step({ kind: 'transferLeadership' });
+    return true;
+  }
+
   /** Stops serving clients, because this member's state may be wrong. */
-  private stopServing(): void {
+  stopServing(): void {
     // A separate flag, because the core accepts proposals again if the leadership transfer times out.
     this.mayServe = false;
     this.readiness.halt();

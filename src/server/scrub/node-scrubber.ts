@@ -1,33 +1,64 @@
-// Connects a `Scrubber` to a node that runs on real files.
+// Connects a `Scrubber` and its `PendingRepair` to a node that runs on real files.
 
 import { defined } from '../../base/assert.js';
 import type { Report } from '../../base/env.js';
+import type { ClusterView } from '../cluster/cluster-view.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeEvent } from '../events.js';
 import type { ServerNode } from '../node.js';
 import { systemClock, systemTimers } from '../platform.js';
+import { PendingRepair } from './pending-repair.js';
 import { Scrubber } from './scrubber.js';
 import { verifyData } from './verify.js';
 
-/** `node` is a function because the node is constructed with the scrubber as one of its stream topics. */
-export function nodeScrubber(
-  node: () => ServerNode,
-  dataDirectory: string,
-  config: NodeConfig,
-  report: Report<NodeEvent>,
-): Scrubber {
-  return new Scrubber({
+export interface NodeScrubberOptions {
+  /** A function, because the node is constructed with the scrubber as one of its stream topics. */
+  readonly node: () => ServerNode;
+  readonly view: ClusterView;
+  readonly dataDirectory: string;
+  readonly config: NodeConfig;
+  readonly report: Report<NodeEvent>;
+  readonly fetchPage: (address: string, path: string) => Promise<string | undefined>;
+}
+
+export function nodeScrubber(options: NodeScrubberOptions): { scrubber: Scrubber; pendingRepair: PendingRepair } {
+  const { node, dataDirectory, config, report } = options;
+  const pendingRepair = createPendingRepair(options);
+  const scrubber: Scrubber = new Scrubber({
     clock: systemClock,
     timers: systemTimers,
     report,
     config: config.scrub,
     random: Math.random,
     generation: () => (node().openLog === undefined ? undefined : node().generation),
-    verify: (pace) => {
+    verify: async (pace) => {
       const { storeName, raft, openLog } = node();
       const log = { raft: defined(raft, 'the core of a running member'), wal: defined(openLog, 'its log') };
-      return verifyData({ dataDirectory, storeName, ...log }, pace);
+      const corruption = await verifyData({ dataDirectory, storeName, ...log }, pace);
+      if (corruption === undefined) pendingRepair.foundIntact();
+      return corruption;
     },
+    fail: (error) => {
+      pendingRepair.found(error);
+      scrubber.resume();
+    },
+  });
+  return { scrubber, pendingRepair };
+}
+
+function createPendingRepair({ node, view, report, fetchPage }: NodeScrubberOptions): PendingRepair {
+  return new PendingRepair({
+    nodeId: view.nodeId,
+    timers: systemTimers,
+    report,
+    generation: () => node().generation,
+    members: () => node().health?.members ?? [],
+    isReady: async (nodeId) => {
+      const address = node().isPeerUp(nodeId) ? view.addressOf(nodeId) : undefined;
+      return address !== undefined && (await fetchPage(address, '/readyz')) !== undefined;
+    },
+    withdraw: () => node().withdraw(),
+    stepDown: () => node().stepDown(),
     fail: (error) => node().abort(error),
   });
 }

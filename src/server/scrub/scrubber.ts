@@ -1,6 +1,6 @@
 // Runs scrubs, which read and verify all of a node's stored data. Scrubs run in the background and on
-// request, one at a time and at a bounded pace. Corruption found by a scrub stops the node, as it does when a
-// read finds it. The next start repairs the node from its peers (lifecycle/repair.ts).
+// request, one at a time and at a bounded pace. Corruption found by a scrub stops the node once the cluster can
+// spare it (pending-repair.ts). The next start repairs the node from its peers (lifecycle/repair.ts).
 
 import type { Clock, Millis, Report, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -36,7 +36,7 @@ export interface ScrubberOptions {
   generation(): number | undefined;
   /** Runs `verifyData` on the store and the log in use. */
   verify(pace: Pace): Promise<KvorumError | undefined>;
-  /** Sends the pending frames of all streams, then stops the node. */
+  /** Receives the corruption. No further scrub is scheduled until `resume`. */
   fail(error: KvorumError): void;
 }
 
@@ -106,6 +106,10 @@ export class Scrubber implements StreamTopic {
 
   start(): void {
     this.schedule((firstDelayMsMax * (1 + this.options.random())) / 2);
+  }
+
+  resume(): void {
+    this.schedule(this.options.config.intervalMs);
   }
 
   stop(): void {

@@ -63,7 +63,10 @@ const statusFields = {
   formatLevelMax: count,
   /** The highest protocol version that the node supports. */
   protocolMax: count,
-  /** Describes members whose states differ at the same index; `undefined` if no divergence is known. */
+  /**
+   * Describes members whose states differ at the same index, or another cluster at a member's address;
+   * `undefined` if no divergence is known.
+   */
   difference: optional(message),
   /** Warnings about the node; empty if it is healthy. */
   trouble: message,

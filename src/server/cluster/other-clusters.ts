@@ -1,0 +1,123 @@
+// Looks for nodes of other clusters at the members' addresses: once before the node listens, and then at every
+// address where no member is connected. Only responses to this node's own requests count, so a cluster
+// elsewhere cannot affect it by dialing it.
+
+import type { Millis, Report, TimerHandle, Timers } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import type { NodeEvent } from '../events.js';
+import { compareLineage, describeLineage, lineagePath, mustYield, type Lineage, type Relation } from './lineage.js';
+
+const intervalMs: Millis = 2_000;
+
+export interface OtherClustersOptions {
+  readonly timers: Pick<Timers, 'set' | 'clear'>;
+  readonly report: Report<NodeEvent>;
+  /** The operator wants this node to serve beside a cluster that was restored from its data. */
+  readonly ignoresRestored: boolean;
+  /** The page at a node's address, or `undefined`. With TLS, only a node of the cluster's CA can supply it. */
+  fetchPage(address: string, path: string): Promise<string | undefined>;
+  /** `undefined` while this node belongs to no cluster. */
+  lineage(): Lineage | undefined;
+  /** The addresses of the members, and of nodes expected to join, that are not connected yet or any more. */
+  unconnectedAddresses(): readonly string[];
+  hasHadLeader(): boolean;
+  fail(error: KvorumError): void;
+}
+
+export class OtherClusters {
+  private readonly options: OtherClustersOptions;
+  /** The addresses at which the last response came from another cluster. */
+  private readonly found = new Map<string, Relation>();
+  private readonly pendingAddresses = new Set<string>();
+  private timer: TimerHandle | undefined;
+  private phase: 'starting' | 'started' | 'stopped' = 'starting';
+  private refusal: KvorumError | undefined;
+
+  constructor(options: OtherClustersOptions) {
+    this.options = options;
+  }
+
+  get count(): number {
+    return this.found.size;
+  }
+
+  /** This node's own page for the checks of other nodes; `undefined` while it belongs to no cluster. */
+  get description(): string | undefined {
+    const own = this.options.lineage();
+    return own && describeLineage(own);
+  }
+
+  /** Describes the other clusters for the status; `undefined` if there are none. */
+  get alarm(): string | undefined {
+    const places = [...this.found].map(([address, relation]) =>
+      relation === 'successor' ? `${address} (restored from this cluster's data)` : address,
+    );
+    if (places.length === 0) return undefined;
+    return `two cluster ids: another cluster runs at ${places.join(', ')}; stop one of the two, and keep its data`;
+  }
+
+  /**
+   * Rejects with `IDENTITY` if a restored cluster responds within `timeoutMs`. A later
+   * response still stops the node, unless it has had a leader by then.
+   */
+  async checkBeforeStart(timeoutMs: Millis): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.timer = this.options.timers.set(timeoutMs, resolve);
+      const checks = this.options.unconnectedAddresses().map(async (address) => {
+        await this.check(address);
+        if (this.refusal !== undefined) resolve();
+      });
+      void Promise.all(checks).then(() => resolve());
+    });
+    this.clearTimer();
+    if (this.refusal !== undefined) throw this.refusal;
+  }
+
+  start(): void {
+    this.phase = 'started';
+    if (this.refusal === undefined) this.schedule();
+    else this.options.fail(this.refusal);
+  }
+
+  stop(): void {
+    this.phase = 'stopped';
+    this.clearTimer();
+  }
+
+  private schedule(): void {
+    this.timer = this.options.timers.set(intervalMs, () => {
+      const addresses = this.options.unconnectedAddresses();
+      for (const address of this.found.keys()) if (!addresses.includes(address)) this.found.delete(address);
+      for (const address of addresses) void this.check(address);
+      this.schedule();
+    });
+  }
+
+  private async check(address: string): Promise<void> {
+    const { fetchPage, lineage, report, ignoresRestored, hasHadLeader, fail } = this.options;
+    const own = lineage();
+    if (own === undefined || this.pendingAddresses.has(address)) return;
+    this.pendingAddresses.add(address);
+    const relation = compareLineage(own, await fetchPage(address, lineagePath));
+    this.pendingAddresses.delete(address);
+    if (this.phase === 'stopped') return;
+    if (relation === 'same' || relation === 'unknown') return void this.found.delete(address);
+    if (!this.found.has(address)) report({ kind: 'otherClusterFound', address, isRestored: relation === 'successor' });
+    this.found.set(address, relation);
+    if (!mustYield(relation, { hasHadLeader: hasHadLeader(), ignoresRestored })) return;
+    this.refusal = supersededError(address);
+    if (this.phase === 'started') fail(this.refusal);
+  }
+
+  private clearTimer(): void {
+    if (this.timer !== undefined) this.options.timers.clear(this.timer);
+  }
+}
+
+function supersededError(address: string): KvorumError {
+  return new KvorumError(
+    'IDENTITY',
+    `a cluster that was restored from this cluster's data runs at the member address ${address}, and both would accept writes. Keep this data directory, which may hold the only copy of later writes (kvorum backup save --data-dir saves them). To join the restored cluster, move the directory aside; to run the old cluster anyway, start with --ignore-restored-cluster`,
+    { details: { isSuperseded: true, address } },
+  );
+}

@@ -1,0 +1,35 @@
+// Decides what a node does about corruption that a scrub has found. No side effects.
+//
+// A repair needs a restart, a response from every other voter, and a leader among them
+// (lifecycle/recovery-rule.ts). A node that stopped any earlier could end the quorum without being repaired. Until
+// then it can still vote and acknowledge entries, because its term, its vote and the index of its log are in
+// memory.
+
+import type { NodeId } from '../../base/env.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
+
+/**
+ * `serve`: every log entry is verified when it is read, so a corrupt log cannot reach a client. `withdraw`: keep
+ * replicating but serve no client, because a corrupt block of the store can hide a key from a read.
+ */
+export type CorruptionStep = 'stop' | 'serve' | 'withdraw';
+
+export interface CorruptNode {
+  readonly nodeId: NodeId;
+  readonly what: 'store' | 'log';
+  readonly members: NodeHealth['members'];
+  /** The members that have just shown that they can serve a linearizable read. */
+  readonly readyIds: readonly NodeId[];
+}
+
+export function nextCorruptionStep({ nodeId, what, members, readyIds }: CorruptNode): CorruptionStep {
+  const voters = members.filter(({ role }) => role !== 'learner' && role !== 'newcomer');
+  const others = voters.filter((voter) => voter.nodeId !== nodeId);
+  if (others.length === voters.length) return 'stop';
+  // A sole voter that serves no client has no use.
+  if (others.length === 0 && what === 'store') return 'stop';
+  const isChanging = voters.some(({ role }) => role !== 'voter');
+  const areOthersReady = others.every((other) => other.isAvailable && readyIds.includes(other.nodeId));
+  if (others.length >= 2 && areOthersReady && !isChanging) return 'stop';
+  return what === 'log' ? 'serve' : 'withdraw';
+}

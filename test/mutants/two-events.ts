@@ -1,0 +1,68 @@
+// Mutants of the rules for copied data directories, restored clusters, name look-ups and postponed repairs.
+
+import type { Mutant } from './mutant.js';
+
+const addresses = 'test/server/address-rule.test.ts';
+const clusters = 'test/server/other-clusters.test.ts';
+const lookups = 'test/base/host-lookup.test.ts';
+const repairs = 'test/server/pending-repair.test.ts';
+
+function mutant(
+  id: string,
+  name: string,
+  [file, find, replace]: [string, string, string],
+  test: [string, string],
+): Mutant {
+  return { id, name, edits: [{ file, find, replace }], test: { file: test[0], name: test[1] } };
+}
+
+export const twoEventMutants: readonly Mutant[] = [
+  mutant(
+    'MB1',
+    'a logged address overrides an edited cluster file',
+    ['server/cluster/address-rule.ts', ' || isRetired(state, member);', ';'],
+    [addresses, 'one edit after a replacement'],
+  ),
+  mutant(
+    'MB2',
+    'a copy dials a member that its file omits',
+    ['server/cluster/address-rule.ts', 'isAllNew && unlisted.length > 0 &&', 'isAllNew && unlisted.length < 0 &&'],
+    [addresses, 'are in doubt for a copy whose file omits founders'],
+  ),
+  mutant(
+    'MB3',
+    'a copy trusts the entries of the original that it had missed',
+    ['server/cluster/address-rule.ts', 'predatesRelocation(state, members) || isRetired', 'isRetired'],
+    [addresses, 'a copy ignores the addresses in entries of the original that it had missed'],
+  ),
+  mutant(
+    'MB4',
+    'an old member starts beside a restored cluster',
+    ['server/cluster/other-clusters.ts', '    if (this.refusal !== undefined) throw this.refusal;\n', ''],
+    [clusters, 'a start is refused without waiting for silent addresses'],
+  ),
+  mutant(
+    'MB5',
+    'a serving member stops for a restored cluster',
+    ['server/cluster/lineage.ts', ' && !node.hasHadLeader', ''],
+    [clusters, 'a later restore stops only a node that has had no leader: true'],
+  ),
+  mutant(
+    'MB6',
+    'every dial starts a look-up',
+    ['base/host-lookup.ts', 'if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.begin', 'this.begin'],
+    [lookups, 'dials of one name share a look-up'],
+  ),
+  mutant(
+    'MB7',
+    'a scrub stops a node while another voter hangs',
+    ['server/scrub/stop-rule.ts', ' && readyIds.includes(other.nodeId)', ''],
+    [repairs, 'the step for a voter that is connected but hung'],
+  ),
+  mutant(
+    'MB8',
+    'a node serves from a store that a scrub has found corrupt',
+    ['server/scrub/pending-repair.ts', "    if (what === 'store') this.options.withdraw();\n", ''],
+    [repairs, 'a node with a corrupt store serves nothing, and stops when the member is back'],
+  ),
+];

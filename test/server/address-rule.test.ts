@@ -1,0 +1,133 @@
+// Which address wins: the one in the cluster file, or the logged one.
+
+import { describe, expect, test } from 'vitest';
+import {
+  adoptFile,
+  applyMembers,
+  noAddressState,
+  resolveAddress,
+  type AddressChoice,
+  type AddressState,
+} from '../../src/server/cluster/address-rule.js';
+import { ClusterView } from '../../src/server/cluster/cluster-view.js';
+import { encodeMembers, type ClusterMember } from '../../src/wire/commands/members.js';
+
+/** Parses `n1=a n2=b!`, where `!` marks an address that an entry has set. */
+function parse(text: string): ClusterMember[] {
+  return [...text.matchAll(/(\S+)=(\w+)(!?)/g)].map(([, nodeId = '', address = '', mark]) => {
+    return { nodeId, address, isMoved: mark === '!', instanceId: '0'.repeat(32), role: 'voter', replaces: undefined };
+  });
+}
+
+const founded = 'n1=a n2=b n3=c';
+const replaced = 'n1=a n2=b n3.0123abcd=c!';
+const restored = 'n1=a n2=b! n3=c!';
+const moved = 'n1=a n2=m! n3=c';
+const renamed = 'n1=a n2=b n4=d!';
+const elsewhere = 'n1=x n2=y n3=z';
+
+/** `earlier` is the file of the last start; `undefined` for data of 0.2.0. */
+function adopt(log: string, earlier: string | undefined, file: string, choice?: AddressChoice): AddressState {
+  const logged = { index: 5, members: parse(log), founders: parse(log === restored ? 'n1=a' : founded) };
+  return adoptFile({ ...noAddressState, listed: parse(earlier ?? '') }, parse(file), logged, choice);
+}
+
+function resolve(state: AddressState, log: string): string {
+  const members = parse(log);
+  return members.map((member) => resolveAddress(state, members, member) ?? '-').join(' ');
+}
+
+describe('the addresses at a start', () => {
+  test.each<[string, string, string | undefined, string, AddressChoice | undefined, string]>([
+    ['an unchanged file after a move', moved, founded, founded, undefined, 'a m c'],
+    ['a file that follows a move', moved, founded, 'n1=a n2=m n3=c', undefined, 'a m c'],
+    ['no file', moved, founded, '', undefined, 'a m c'],
+    ['an unchanged file that omits a member', renamed, founded, founded, undefined, 'a b d'],
+    ['a flag without a doubt', moved, founded, founded, 'file', 'a m c'],
+    ['one edit after a move', moved, founded, 'n1=a n2=y n3=c', undefined, 'a y c'],
+    ['one edit after a replacement', replaced, founded, 'n1=a n2=b n3=z', undefined, 'a b z'],
+    ['one edit after a restore', restored, founded, 'n1=a n2=b n3=z', undefined, 'a b z'],
+    ['one edit of a file that omits a member', renamed, founded, 'n1=x n2=b n3=c', undefined, 'x b d'],
+    ['a copy after a move', moved, founded, elsewhere, undefined, 'x y z'],
+    ['a copy after a replacement', replaced, founded, elsewhere, undefined, 'x y z'],
+    ['a copy after a restore', restored, founded, elsewhere, undefined, 'x y z'],
+    ['an omitted member that has stayed', renamed, founded, elsewhere, 'logged', 'x y d'],
+    ['0.2.0, unchanged after a move', moved, undefined, founded, undefined, 'a m c'],
+    ['0.2.0, unchanged, omitting a member', renamed, undefined, founded, undefined, 'a b d'],
+    ['0.2.0, unchanged after a restore and a move', restored, undefined, 'n1=a n2=old n3=c', undefined, 'a b c'],
+    ['0.2.0, one edit after a replacement', replaced, undefined, 'n1=a n2=b n3=z', undefined, 'a b z'],
+    ['0.2.0, a copy after a replacement', replaced, undefined, elsewhere, undefined, 'x y z'],
+    [
+      '0.2.0, a copy after a replacement elsewhere',
+      'n1=a n2=b n3.0123abcd=d!',
+      undefined,
+      elsewhere,
+      undefined,
+      'x y z',
+    ],
+    ['0.2.0, a copy after a restore', restored, undefined, elsewhere, undefined, 'x y z'],
+    ['0.2.0, a doubt decided for the file', moved, undefined, elsewhere, 'file', 'x y z'],
+    ['0.2.0, a doubt decided for the log', moved, undefined, elsewhere, 'logged', 'x m z'],
+  ])('%s', (_name, log, earlier, file, choice, expected) => {
+    const state = adopt(log, earlier, file, choice);
+    expect(resolve(state, log)).toBe(expected);
+    // The next start needs no flag, and may have no file.
+    const logged = { index: 5, members: parse(log), founders: parse(founded) };
+    for (const next of [file, ''])
+      expect(resolve(adoptFile(state, parse(next), logged, undefined), log)).toBe(expected);
+  });
+
+  test.each<[string, string, string | undefined, string, AddressChoice | undefined]>([
+    ['a copy whose file omits a member', renamed, founded, elsewhere, undefined],
+    ['a copy whose file omits a member, even with the flag', renamed, founded, elsewhere, 'file'],
+    ['a copy whose file omits founders', founded, founded, 'n1=x', undefined],
+    ['a copy whose file lists only former members', 'n4=d! n5=e!', founded, elsewhere, undefined],
+    ['0.2.0, a copy whose file omits a member', renamed, undefined, elsewhere, undefined],
+    ['0.2.0, a copy after a move', moved, undefined, elsewhere, undefined],
+    ['0.2.0, a third address after a move', moved, undefined, 'n1=a n2=y n3=c', undefined],
+  ])('are in doubt for %s', (_name, log, earlier, file, choice) => {
+    expect(() => adopt(log, earlier, file, choice)).toThrow(/--addresses logged/);
+  });
+});
+
+describe('memberships after an edit', () => {
+  test('a copy ignores the addresses in entries of the original that it had missed', () => {
+    const state = applyMembers(adopt(founded, founded, elsewhere), 6, parse(moved));
+    expect([resolve(state, moved), resolve(state, renamed)]).toEqual(['x y z', 'x y -']);
+  });
+
+  test('a move wins again once the edit is logged, even to the old address', () => {
+    const state = adopt(restored, founded, elsewhere);
+    expect(resolve(state, 'n1=x n2=m! n3=z!')).toBe('x m z');
+    expect(resolve(applyMembers(state, 6, parse('n1=x n2=y! n3=z!')), restored)).toBe('a b c');
+  });
+
+  test('an entry that is replayed at a start does not undo an edit', () => {
+    const state = adopt(moved, founded, 'n1=a n2=y n3=c');
+    expect(resolve(applyMembers(state, 4, parse('n1=a n2=k! n3=c')), moved)).toBe('a y c');
+  });
+
+  test('the view dials, advertises and logs the edited addresses, and saves what it forgets', () => {
+    const saved: AddressState[] = [];
+    const edits = { state: adopt(replaced, founded, elsewhere), save: (state: AddressState) => void saved.push(state) };
+    const view = new ClusterView('n1', parse(elsewhere), 'n1', undefined, edits);
+    const payload = encodeMembers({ members: parse(replaced), usedTokens: [], removed: ['n3'] });
+    view.setConfiguration(view.readConfiguration(payload), 5);
+    const addresses = [view.others, view.servingMembers, view.edited.members];
+    expect(addresses.map((list) => list.map(({ address }) => address).join(' '))).toEqual(['y z', 'x y z', 'x y z']);
+    expect(view.editedIds).toHaveLength(3);
+    view.apply({ index: 6, payload: encodeMembers(view.edited) });
+    expect(saved).toMatchObject([{ retired: [], isRelocated: false }]);
+  });
+
+  test('a node that replays the log does not dial a member that was removed before it joined', () => {
+    const view = new ClusterView('n4', parse('n4=d'));
+    const members = encodeMembers({ members: parse(renamed), usedTokens: [], removed: ['n3'] });
+    view.recordClaim('n4', { members, membersIndex: 9, areMembersDecided: true });
+    view.setConfiguration(
+      view.firstConfiguration({ clusterId: 'c', formatLevel: 1, members: parse(founded) }, undefined),
+      0,
+    );
+    expect(view.others.map(({ nodeId }) => nodeId)).toEqual(['n1', 'n2']);
+  });
+});

@@ -1,0 +1,84 @@
+// When a node stops for corruption that a scrub has found. Time is virtual.
+
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { KvorumError } from '../../src/base/errors.js';
+import { systemTimers } from '../../src/server/platform.js';
+import { PendingRepair } from '../../src/server/scrub/pending-repair.js';
+import { nextCorruptionStep } from '../../src/server/scrub/stop-rule.js';
+import type { MemberRole } from '../../src/wire/commands/members.js';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+test.each([
+  ['three ready voters', 'voter voter voter', 'stop', 'stop'],
+  ['a voter that is down', 'voter voter voter:down', 'serve', 'withdraw'],
+  ['a voter that is connected but hung', 'voter voter voter:hung', 'serve', 'withdraw'],
+  ['one of five voters down', 'voter voter voter voter voter:down', 'serve', 'withdraw'],
+  ['a learner that is down', 'voter voter voter learner:down', 'stop', 'stop'],
+  ['a change of voters', 'voter voter leaving joining', 'serve', 'withdraw'],
+  ['two voters', 'voter voter learner', 'serve', 'withdraw'],
+  ['one voter', 'voter', 'serve', 'stop'],
+  ['a corrupt learner', 'learner voter voter:down', 'stop', 'stop'],
+])('the step for %s', (_name, text, forLog, forStore) => {
+  const all = text.split(' ').map((word, i) => ({ nodeId: `n${i}`, parts: word.split(':') }));
+  const members = all.map(({ nodeId, parts }) => ({
+    nodeId,
+    role: parts[0] as MemberRole,
+    isAvailable: parts[1] !== 'down',
+  }));
+  const readyIds = all.filter(({ parts }) => parts.length === 1).map(({ nodeId }) => nodeId);
+  const steps = (['log', 'store'] as const).map((what) =>
+    nextCorruptionStep({ nodeId: 'n0', what, members, readyIds }),
+  );
+  expect(steps).toEqual([forLog, forStore]);
+});
+
+function corruptNode(nodeId: string, down: Set<string>, what: 'log' | 'store') {
+  const calls: string[] = [];
+  const state = { generation: 0 };
+  const repair: PendingRepair = new PendingRepair({
+    nodeId,
+    timers: systemTimers,
+    report: ({ kind }) => void calls.push(kind),
+    generation: () => state.generation,
+    members: () => ['n1', 'n2', 'n3'].map((id) => ({ nodeId: id, role: 'voter', isAvailable: true })),
+    isReady: (id) => Promise.resolve(!down.has(id)),
+    withdraw: () => void calls.push('withdraw'),
+    stepDown: () => !calls.includes('stepDown') && calls.push('stepDown') > 0,
+    // The others notice the stop only after a while.
+    fail: () => void (calls.push('fail'), setTimeout(() => down.add(nodeId), 1_500)),
+  });
+  repair.found(new KvorumError('CORRUPT', 'a bad bit', { details: what === 'store' ? { store: 'db' } : {} }));
+  return { repair, calls, state };
+}
+
+test('a node with a corrupt store serves nothing, and stops when the member is back', async () => {
+  const down = new Set(['n3']);
+  const { repair, calls } = corruptNode('n1', down, 'store');
+  await vi.advanceTimersByTimeAsync(100_000);
+  repair.foundIntact();
+  expect([calls, repair.isPending]).toEqual([['withdraw', 'repairPostponed', 'stepDown'], true]);
+  down.clear();
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(calls.at(-1)).toBe('fail');
+});
+
+test('of two corrupt nodes that wait for the same member, only one stops', async () => {
+  const down = new Set(['n3']);
+  const nodes = ['n1', 'n2'].map((id) => corruptNode(id, down, 'log'));
+  await vi.advanceTimersByTimeAsync(10_000);
+  down.clear();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(nodes.map(({ calls }) => calls.includes('fail'))).toEqual([true, false]);
+});
+
+test('a finding ends with the data that it concerns', async () => {
+  const down = new Set(['n3']);
+  const [compacted, replaced] = [corruptNode('n1', down, 'log'), corruptNode('n2', down, 'store')];
+  await vi.advanceTimersByTimeAsync(1_000);
+  compacted.repair.foundIntact();
+  replaced.state.generation++;
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect([compacted.repair.warning, replaced.repair.warning, vi.getTimerCount()]).toEqual(['', '', 0]);
+});
