@@ -278,6 +278,7 @@ async function startInDirectory(
   const { log, audit } = logs;
   const { nodeId, dataDirectory } = options;
   const { node: config } = options.cluster;
+  const { listen } = listenerOptions;
   const events = new EventCounts();
   const report = countAndLog(events, log);
   let shed = (): void => undefined;
@@ -287,7 +288,6 @@ async function startInDirectory(
   const isAccessEnabled = (): boolean => node.access.isEnabled === true;
   const listeners = new Listeners(listenerOptions, tls, { limits, report, routes: () => routes, isAccessEnabled });
   const { network } = listeners;
-  const { listen } = listenerOptions;
   shed = () => network.freeDescriptors();
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
@@ -314,8 +314,7 @@ async function startInDirectory(
   const metrics = createMetrics(node, listeners, logs, { ...checks, backups }, config);
   const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false, () => otherClusters.description);
   const leases = createAnonymousLeases(listenerOptions, directory, node, report);
-  const env = { ...systemEnv, timers: serviceTimers(node) };
-  const mounted = mount({ node, env, listeners, metrics, options, report });
+  const mounted = mount({ node, env: { ...systemEnv, timers: serviceTimers(node) }, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
     closeAll([metrics, jwts, leases, ...Object.values(checks), backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);

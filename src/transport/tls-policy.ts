@@ -132,7 +132,8 @@ export class TlsAuthenticator {
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     const identity = verifyCertificate(leaf, this.policy.rules, this.verifyChain(leaf));
     checkMember(socket, leaf, identity);
-    if (peerId === undefined || matchesMemberId(identity.name, peerId)) return identity;
+    if (peerId === undefined) return identity;
+    if (matchesMemberId(identity.name, peerId)) return identity;
     throw certificateRejection(leaf, `it identifies ${identityUri(identity)}, but node ${peerId} was dialed`);
   }
 

@@ -3,6 +3,7 @@
 import type { LookupAddress } from 'node:dns';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { HostLookup } from '../../src/base/host-lookup.js';
+import { systemTimers } from '../../src/server/platform.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -13,8 +14,8 @@ function setUp() {
   const { lookup } = new HostLookup({
     resolve: (name, _options, done) => void (running.set(name, done), begun.push(name)),
     setTimer: (delayMs, callback) => {
-      const timer = setTimeout(callback, delayMs);
-      return () => clearTimeout(timer);
+      const timer = systemTimers.set(delayMs, callback);
+      return () => systemTimers.clear(timer);
     },
     threads: () => 2,
   });

@@ -18,49 +18,49 @@ function mutant(
 
 export const twoEventMutants: readonly Mutant[] = [
   mutant(
-    'MB1',
+    'MB101',
     'a logged address overrides an edited cluster file',
     ['server/cluster/address-rule.ts', ' || isRetired(state, member);', ';'],
     [addresses, 'one edit after a replacement'],
   ),
   mutant(
-    'MB2',
+    'MB102',
     'a copy dials a member that its file omits',
     ['server/cluster/address-rule.ts', 'isAllNew && unlisted.length > 0 &&', 'isAllNew && unlisted.length < 0 &&'],
     [addresses, 'are in doubt for a copy whose file omits founders'],
   ),
   mutant(
-    'MB3',
+    'MB103',
     'a copy trusts the entries of the original that it had missed',
     ['server/cluster/address-rule.ts', 'predatesRelocation(state, members) || isRetired', 'isRetired'],
     [addresses, 'a copy ignores the addresses in entries of the original that it had missed'],
   ),
   mutant(
-    'MB4',
+    'MB104',
     'an old member starts beside a restored cluster',
     ['server/cluster/other-clusters.ts', '    if (this.refusal !== undefined) throw this.refusal;\n', ''],
     [clusters, 'a start is refused without waiting for silent addresses'],
   ),
   mutant(
-    'MB5',
+    'MB105',
     'a serving member stops for a restored cluster',
     ['server/cluster/lineage.ts', ' && !node.hasHadLeader', ''],
     [clusters, 'a later restore stops only a node that has had no leader: true'],
   ),
   mutant(
-    'MB6',
+    'MB106',
     'every dial starts a look-up',
     ['base/host-lookup.ts', 'if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.begin', 'this.begin'],
     [lookups, 'dials of one name share a look-up'],
   ),
   mutant(
-    'MB7',
+    'MB107',
     'a scrub stops a node while another voter hangs',
     ['server/scrub/stop-rule.ts', ' && readyIds.includes(other.nodeId)', ''],
     [repairs, 'the step for a voter that is connected but hung'],
   ),
   mutant(
-    'MB8',
+    'MB108',
     'a node serves from a store that a scrub has found corrupt',
     ['server/scrub/pending-repair.ts', "    if (what === 'store') this.options.withdraw();\n", ''],
     [repairs, 'a node with a corrupt store serves nothing, and stops when the member is back'],

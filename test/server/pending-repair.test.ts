@@ -47,7 +47,7 @@ function corruptNode(nodeId: string, down: Set<string>, what: 'log' | 'store') {
     withdraw: () => void calls.push('withdraw'),
     stepDown: () => !calls.includes('stepDown') && calls.push('stepDown') > 0,
     // The others notice the stop only after a while.
-    fail: () => void (calls.push('fail'), setTimeout(() => down.add(nodeId), 1_500)),
+    fail: () => void (calls.push('fail'), systemTimers.set(1_500, () => down.add(nodeId))),
   });
   repair.found(new KvorumError('CORRUPT', 'a bad bit', { details: what === 'store' ? { store: 'db' } : {} }));
   return { repair, calls, state };
