@@ -275,12 +275,11 @@ async function startInDirectory(
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
-  const { log, audit } = logs;
   const { nodeId, dataDirectory } = options;
   const { node: config } = options.cluster;
   const { listen } = listenerOptions;
   const events = new EventCounts();
-  const report = countAndLog(events, log);
+  const report = countAndLog(events, logs.log);
   let shed = (): void => undefined;
   const directory = await openDataDir(dataDirectory, plan, report, () => shed());
   const member = await prepareMember(directory, options, address, report);
@@ -294,12 +293,12 @@ async function startInDirectory(
   const checks = createChecks(options, member, listeners, () => node, report);
   const { scrubber, pendingRepair, otherClusters } = checks;
   const node: ServerNode = new ServerNode({
-    env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: log.report },
+    env: { ...systemEnv, disk: wrappedDisk(directory.disk, options), network, report: logs.log.report },
     events,
     ...staticNodeOptions(options),
-    warnings: () => [listeners.warnings, jwts?.warning, backups?.stats.failure, pendingRepair.warning].filter(Boolean).join('; '),
+    warnings: () => joinWarnings(listeners.warnings, jwts?.warning, backups?.stats.failure, pendingRepair.warning),
     alarm: () => otherClusters.alarm,
-    observeAccess: audit?.observe,
+    observeAccess: logs.audit?.observe,
     jwts,
     hashPassword: createBurstHasher(report),
     nodeId: member.view.nodeId,
@@ -314,7 +313,8 @@ async function startInDirectory(
   const metrics = createMetrics(node, listeners, logs, { ...checks, backups }, config);
   const routes = createRoutes(node, metrics, options.cluster.etcd?.enabled !== false, () => otherClusters.description);
   const leases = createAnonymousLeases(listenerOptions, directory, node, report);
-  const mounted = mount({ node, env: { ...systemEnv, timers: serviceTimers(node) }, listeners, metrics, options, report });
+  const env = { ...systemEnv, timers: serviceTimers(node) };
+  const mounted = mount({ node, env, listeners, metrics, options, report });
   const close = (): Promise<Error | undefined> =>
     closeAll([metrics, jwts, leases, ...Object.values(checks), backups, mounted], listeners, directory, report);
   network.setHandler(node.handler);
@@ -354,6 +354,10 @@ function staticNodeOptions({
     version: packageVersion,
     pid: process.pid,
   };
+}
+
+function joinWarnings(...warnings: readonly (string | undefined)[]): string {
+  return warnings.filter(Boolean).join('; ');
 }
 
 /** The background checks of the node's data and of its members' addresses. */
@@ -527,7 +531,16 @@ interface PreparedMember {
 /** Restores or joins if requested, and adopts the cluster file's addresses. Closes the directory on failure. */
 async function prepareMember(
   directory: DataDir,
-  { nodeId: name, join, restore: backup, acceptDataLoss, accessChanges, cluster, addresses, clientProxies }: ResolvedOptions,
+  {
+    nodeId: name,
+    join,
+    restore: backup,
+    acceptDataLoss,
+    accessChanges,
+    cluster,
+    addresses,
+    clientProxies,
+  }: ResolvedOptions,
   address: string,
   report: Report<NodeEvent>,
 ): Promise<PreparedMember> {

@@ -43,7 +43,7 @@ export const procedures = {
       await cluster.restore(isDown ? ['n1', 'n2'] : names);
       if (!isDown) return;
       const { code, stderr } = await cluster.launch('n3').result;
-      expect([code, stderr]).toEqual([9, expect.stringContaining('--ignore-restored-cluster')]);
+      expect([code, stderr]).toEqual([17, expect.stringContaining('--ignore-restored-cluster')]);
       cluster.moveAside('n3');
     },
   },

@@ -99,7 +99,7 @@ describe('old members', () => {
   test.each([false, true])('refuse to start beside a restore unless told to, with TLS: %s', async (isSecure) => {
     const cluster = await OperatedCluster.begin({ isSecure });
     await cluster.restore(['n1']);
-    expect((await cluster.launch('n2').result).code).toBe(9);
+    expect((await cluster.launch('n2').result).code).toBe(17);
     await cluster.startAll(['n2', 'n3'], '--ignore-restored-cluster');
     await cluster.untilLogs('n1', 'otherClusterFound');
     const status = await cluster.run('status', '--endpoints', cluster.endpoints[0] ?? '');

@@ -37,6 +37,8 @@ export const exitCodes = {
   critical: 15,
   /** `chaos`: the user's command, service or check failed, and no guarantee of kvorum was violated. */
   programFailed: 16,
+  /** `start`: a restored cluster has replaced this one. Unlike after `removed`, the data may still be needed. */
+  superseded: 17,
   /** Interrupted by Ctrl-C (128 + SIGINT). */
   interrupted: 130,
 } as const;
@@ -56,7 +58,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   lockLost: '`lock`: the lock was lost, and the command stopped',
   removed: '`start`: the node was removed from the cluster; do not restart it',
   safety:
-    '`sim`, `chaos`: a safety guarantee was violated; `status`: the members have diverged; `scrub`: a node is corrupt; `backup`: a salvaged backup is incomplete',
+    '`sim`, `chaos`: a safety guarantee was violated; `status`: the members have diverged, or have two cluster ids; `scrub`: a node is corrupt; `backup`: a salvaged backup is incomplete',
   liveness:
     '`sim`, `chaos`: the cluster did not recover after the faults, or a leader did not step down without a quorum',
   determinism: '`sim`: two runs of one plan differed',
@@ -64,6 +66,8 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   warning: '`doctor`: there are warnings, but no critical findings',
   critical: '`doctor`: there is a critical finding',
   programFailed: '`chaos`: your command, service or check failed or hung; no guarantee of kvorum was violated',
+  superseded:
+    '`start`: a cluster restored from this one runs at a member address; keep the data, and do not restart the node',
   interrupted: 'interrupted by Ctrl-C',
 };
 
@@ -138,6 +142,7 @@ export function exitCodeForError(error: unknown): number {
   if (error instanceof ChildExitError) return error.exitCode;
   if (!KvorumError.is(error)) return exitCodes.failure;
   if (error.code === 'IDENTITY' && error.details['isRemoved'] === true) return exitCodes.removed;
+  if (error.code === 'IDENTITY' && error.details['isSuperseded'] === true) return exitCodes.superseded;
   // A newer server may send a code that is not in the table.
   return Object.hasOwn(exitCodeByError, error.code) ? exitCodeByError[error.code] : exitCodes.failure;
 }

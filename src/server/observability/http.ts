@@ -10,7 +10,12 @@ import type { Metrics } from './metrics.js';
 import { createProbeRoutes } from './probes.js';
 
 /** The liveness, readiness, metrics and lineage routes. */
-export function createRoutes(node: ServerNode, metrics: Metrics, hasEtcdApi = true, lineage?: () => string | undefined): HttpRoutes {
+export function createRoutes(
+  node: ServerNode,
+  metrics: Metrics,
+  hasEtcdApi = true,
+  lineage?: () => string | undefined,
+): HttpRoutes {
   return {
     ...createProbeRoutes(node, hasEtcdApi),
     [lineagePath]: {
