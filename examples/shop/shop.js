@@ -1,27 +1,26 @@
-// Starts a cluster and four services, places orders, and checks that stock, money and orders add up.
-//
-//   node examples/shop/shop.js [--chaos | --restarts N] [--access] [--seconds N] [--verbose]
+// Runs the shop under `kvorum chaos`: four services, customers who place orders, and an audit of the result.
+// Options after `--` go to `kvorum chaos`.
 
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { connect } from 'kvorum';
-import { enableAccess } from './harness/access.js';
-import { audit, auditCalls } from './harness/audit.js';
-import { injectFaults } from './harness/chaos.js';
-import { Customers } from './harness/customers.js';
-import { Deployment } from './harness/deployment.js';
 
-const usage = 'usage: node examples/shop/shop.js [--chaos | --restarts N] [--access] [--seconds N] [--verbose]';
+const usage =
+  'usage: node examples/shop/shop.js [--chaos | --restarts N] [--access] [--seconds N] [--verbose] [-- options of kvorum chaos]';
 const secondsMax = 3_600;
 const restartsMax = 1_000;
-/** The time limit for starting, and for finishing the open orders. */
-const waitMs = 180_000;
+/** The longest run of `kvorum chaos`. The customers end it as soon as the restarts are done. */
+const chaosSecondsMax = 10_800;
 
 function parseOptions() {
   const flag = { type: 'boolean', default: false };
   try {
-    const { values } = parseArgs({
+    const { values, positionals } = parseArgs({
+      allowPositionals: process.argv.includes('--'),
       options: {
         chaos: flag,
         access: flag,
@@ -40,7 +39,7 @@ function parseOptions() {
       throw new Error(`--restarts must be an integer from 0 to ${restartsMax}, not "${values.restarts}"`);
     }
     if (restarts > 0 && values.chaos) throw new Error('--restarts and --chaos exclude each other');
-    if (!values.help) return { ...values, seconds, restarts };
+    if (!values.help) return { ...values, seconds, restarts, chaosOptions: positionals };
     console.log(usage);
     process.exit(0);
   } catch (error) {
@@ -49,80 +48,31 @@ function parseOptions() {
   }
 }
 
-const print = (line) => console.log(`${process.uptime().toFixed(1).padStart(6)} s  ${line}`);
-
-function inTime(what, work) {
-  const timeout = sleep(waitMs).then(() => {
-    throw new Error(`${what} took more than ${waitMs / 1_000} s; run with --verbose to see the errors`);
-  });
-  return Promise.race([work, timeout]);
-}
-
-/** Receipts are sent after an order completes, so they are the last work to finish. */
-async function untilReceiptsSent(kv, { orders }) {
-  const completed = [...orders.values()].filter(({ state }) => state === 'completed').length;
-  while ((await kv.count({ prefix: 'user/receipts/' })) < completed) await sleep(200);
-}
-
-async function restartServices(count) {
-  for (let number = 1; number <= count && !closing.signal.aborted; number++) {
-    await sleep(1_000);
-    await inTime('a rolling restart', deployment.restartServices());
-    print(`rolling restart ${number} of ${count} is done`);
-  }
-}
-
-async function run({ chaos, access, seconds, restarts, verbose }) {
-  const endpoints = await inTime('starting the nodes', deployment.startNodes(verbose));
-  const client = { endpoints, endpointsOnly: true, timeoutMs: waitMs };
-  const tokens = access ? await enableAccess(client) : {};
-  // A short TTL shows recovery quickly. Without faults, a long one keeps a busy machine from looking like one.
-  const settings = { verbose, ttlMs: chaos ? 2_000 : 30_000 };
-  const users = await inTime('starting the services', deployment.startServices(tokens, settings));
-  if (access) print(`the services run as the users ${users.join(', ')}; KVORUM_TOKEN=${tokens.admin}`);
-  const kv = await connect({ ...client, token: tokens.admin });
-  const customers = new Customers();
-  await inTime('filling the shop', customers.prepare(kv));
-  print(`the shop is open for ${seconds} s; KVORUM_ENDPOINTS=${endpoints.join(',')}`);
-
-  const restarting = restartServices(restarts);
-  Promise.all([sleep(seconds * 1_000), restarting]).then(() => closing.abort(), fail);
-  const work = Promise.all([
-    chaos ? injectFaults(deployment, kv, closing.signal, print) : undefined,
-    customers.shop(closing.signal).then(() => untilReceiptsSent(kv, customers.ledger)),
-    restarting,
-  ]);
-  if (!closing.signal.aborted) await Promise.race([work, once(closing.signal, 'abort')]);
-  print('the shop is closing: waiting for the open orders');
-  const [faults] = await inTime('finishing the open orders', work);
-  if (faults !== undefined) {
-    print(`service kills: ${faults.serviceKills}, node kills: ${faults.nodeKills}, cuts: ${faults.linkCuts}`);
-  }
-
-  const results = [...(await audit(kv, customers.ledger)), auditCalls(deployment.calls, chaos)];
-  for (const { name, summary, errors } of results) {
-    console.log(`${errors.length === 0 ? 'ok    ' : 'FAILED'} ${name}: ${summary}`);
-    for (const error of errors) console.log(`         ${error}`);
-  }
-  return results.every(({ errors }) => errors.length === 0);
-}
-
-async function exit(code) {
-  await deployment.stop();
-  process.exit(code);
-}
-
-function fail(error) {
-  console.error(`FAILED: ${error.message}`);
-  void exit(1);
-}
-
 const options = parseOptions();
-const closing = new AbortController();
-const deployment = new Deployment(fail);
-process.on('uncaughtException', fail);
-// The first Ctrl-C closes the shop early, and the second skips the check.
-process.on('SIGINT', () => (closing.signal.aborted ? exit(130) : closing.abort()));
-process.on('SIGTERM', () => exit(143));
-process.on('SIGHUP', () => exit(129));
-await exit((await run(options)) ? 0 : 1);
+const { chaos, access, seconds, restarts, chaosOptions } = options;
+const path = (name) => fileURLToPath(new URL(name, import.meta.url));
+const node = (script) => `"${process.execPath}" "${path(script)}"`;
+const args = [
+  ...['--seconds', String(restarts > 0 ? chaosSecondsMax : Math.max(5, Math.ceil(seconds)))],
+  ...(chaos ? [] : ['--faults', restarts > 0 ? 'app-restart' : 'none']),
+  ...(access ? ['--tls'] : []),
+  ...['user', 'order', 'inventory', 'payment'].flatMap((name) => ['--app', `${node('services/main.js')} ${name}`]),
+  ...['--check', node('test/check.js'), '--command-timeout', '3m', '--clients', '1'],
+  ...chaosOptions,
+  ...['--', process.execPath, path('test/load.js')],
+];
+
+const directory = mkdtempSync(join(tmpdir(), 'kvorum-shop-'));
+const env = {
+  ...process.env,
+  SHOP_DIRECTORY: directory,
+  SHOP_OPTIONS: JSON.stringify(options),
+};
+const run = spawn(process.execPath, [path('../../bin/kvorum.js'), 'chaos', ...args], { env, stdio: 'inherit' });
+// Ctrl-C reaches `kvorum chaos` from the terminal.
+process.on('SIGINT', () => undefined);
+process.on('SIGHUP', () => undefined);
+process.on('SIGTERM', () => run.kill());
+const [code] = await once(run, 'exit');
+rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+process.exit(code ?? 1);

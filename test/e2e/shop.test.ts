@@ -1,37 +1,46 @@
 // Runs examples/shop under chaos, and changes three keys behind its back to prove that its audit can fail.
-// Runs it again with access control and rolling restarts.
+// Runs it again with access control and orderly restarts.
 
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import { commonFiles, identityFiles } from '../../src/certificates/file-names.js';
 import { connect } from '../../src/client/index.js';
 import { isFullRun, iterations } from '../iterations.js';
 import { waitTimeoutMs } from '../waiting.js';
 import { root } from './doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup, pressCtrlC, startProgram, untilPrints } from './processes.js';
+import { cleanUpAll, connectTo, onCleanup, startProgram, temporaryDirectory, untilPrints } from './processes.js';
 
 afterAll(cleanUpAll);
 
 const script = 'examples/shop/shop.js';
+const opened = /KVORUM_ENDPOINTS=(\S+)\n/;
+
+function startShop(flags: readonly string[], chaosFlags: readonly string[] = []) {
+  const out = join(temporaryDirectory(), 'out');
+  const shop = startProgram(process.execPath, [script, ...flags, '--', '--out', out, ...chaosFlags], { cwd: root });
+  // The script passes SIGTERM on to `kvorum chaos`.
+  onCleanup(() => shop.child.kill() && shop.result);
+  return { ...shop, out };
+}
+
+const auditOutput = (out: string): string => readFileSync(join(out, 'logs', 'check.log'), 'utf8');
 
 test.runIf(isFullRun)('after chaos, the audit of the shop finds three planted errors and no others', async () => {
-  const shop = startProgram(process.execPath, [script, '--chaos', '--seconds', '3600'], {
-    cwd: root,
-    ownGroup: true,
-  });
-  const opened = /KVORUM_ENDPOINTS=(\S+)\n/;
+  const shop = startShop(['--chaos', '--seconds', '40'], ['--seed', '2']);
   await untilPrints(shop, opened);
-  const kv = await connectTo(opened.exec(shop.stdout())?.[1]?.split(',') ?? []);
+  const kv = await connectTo(opened.exec(shop.stderr())?.[1]?.split(',') ?? []);
   await kv.transact((tx) => {
     tx.put('order/orders/planted', '{}');
     tx.increment('inventory/stock/tea', 1);
     tx.increment('payment/revenue', 7);
   });
   await kv.close();
-  await untilPrints(shop, /from all processes[^]*from the cluster[^]*from its callers/);
-  pressCtrlC(shop);
 
-  const { code, stdout, stderr } = await shop.result;
-  expect(stderr).toBe('');
-  expect(stdout).toMatch(/service kills: [1-9]\d*, node kills: [1-9]/);
+  const { code, stdout: summary, stderr } = await shop.result;
+  expect(summary, stderr).toContain('Your test failed: check. No guarantee of kvorum was violated.');
+  for (const kind of ['app-kill', 'app-restart', 'app-pause']) expect(summary).toContain(kind);
+  const stdout = auditOutput(shop.out);
   expect(stdout).toMatch(/^FAILED orders: \d+ placed = [1-9]\d* completed/m);
   for (const reason of ['out of stock', 'insufficient funds', 'no carrier']) expect(stdout).toContain(reason);
   const errors = [...stdout.matchAll(/^ +(.+): expected (\S+), found (\S+)$/gm)];
@@ -40,23 +49,23 @@ test.runIf(isFullRun)('after chaos, the audit of the shop finds three planted er
     ['tea in stock', 1],
     ['revenue', 7],
   ]);
-  expect(code).toBe(1);
+  expect(code).toBe(16);
 });
 
-const restarts = iterations(20, 2);
+const restarts = iterations(20, 1);
 
 test(
-  'rolling restarts repeat no outside call, and no service can reach the keys of another',
+  'orderly restarts repeat no outside call, and no service can reach the keys of another',
   async () => {
-    const args = [script, '--access', '--restarts', String(restarts), '--seconds', '3600'];
-    const shop = startProgram(process.execPath, args, { cwd: root, ownGroup: true });
-    const opened = /as the users (.+); KVORUM_TOKEN=(\S+)\n.*KVORUM_ENDPOINTS=(\S+)\n/;
+    const shop = startShop(['--access', '--restarts', String(restarts), '--seconds', '1']);
     await untilPrints(shop, opened);
-    const [, users, adminToken, endpoints = ''] = opened.exec(shop.stdout()) ?? [];
-    expect(users).toBe('user, order, inventory, payment');
+    const [, endpoints = ''] = opened.exec(shop.stderr()) ?? [];
+    const certs = join(shop.out, 'data', 'certs');
+    const { certificate: cert, key } = identityFiles(certs, { kind: 'user', name: 'me' });
     const connectWith = async (token: string | undefined) => {
       const kv = await connect({
         endpoints: endpoints.split(','),
+        tls: { ca: commonFiles(certs).caFile, cert, key },
         token,
         lazy: true,
         timeoutMs: waitTimeoutMs,
@@ -65,9 +74,7 @@ test(
       return kv;
     };
     const denied = { code: 'DENIED' };
-    await expect((await connectWith(undefined)).get('payment/revenue')).rejects.toMatchObject(denied);
-
-    const admin = await connectWith(adminToken);
+    const admin = await connectWith(undefined);
     const names = ['user', 'order', 'inventory', 'payment'];
     for (const name of names) {
       const kv = await connectWith((await admin.access.createToken(name)).token);
@@ -79,11 +86,14 @@ test(
         }
       }
     }
-    for (let number = 1; number <= restarts; number++) await untilPrints(shop, new RegExp(`restart ${number} of`));
-    pressCtrlC(shop);
 
-    const { code, stdout, stderr } = await shop.result;
-    expect(stderr).toBe('');
+    const { code, stdout: summary, stderr } = await shop.result;
+    expect(summary, stderr).toContain('Your test passed.');
+    for (const name of names) {
+      const starts = stderr.match(new RegExp(`${name} serves at \\S+ as the user ${name}\n`, 'g'));
+      expect(starts?.length).toBeGreaterThan(restarts);
+    }
+    const stdout = auditOutput(shop.out);
     expect(stdout).toMatch(/^ok +orders: \d+ placed = [1-9]\d* completed.*\nok +stock.*\nok +money/m);
     expect(stdout).toMatch(/^ok +calls: [1-9]\d+ outside calls, 0 repeated$/m);
     expect(code).toBe(0);

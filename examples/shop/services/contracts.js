@@ -3,8 +3,14 @@
 import { log, service } from 'kvorum/kit';
 import { z } from 'zod';
 
-/** How long the work and the address of a dead process stay assigned to it, and how long a call may take. */
-export const ttlMs = Number(process.env.SHOP_TTL_MS ?? 2_000);
+/** The options of shop.js. */
+export const options = JSON.parse(process.env.SHOP_OPTIONS ?? '{}');
+
+/**
+ * How long the work and the address of a dead process stay assigned to it, and how long a call may take. A short time
+ * shows recovery quickly. Without faults, a long one keeps a busy machine from looking like one.
+ */
+export const ttlMs = options.chaos ? 2_000 : 30_000;
 
 /** The credit in every new account. */
 export const welcomeCents = 500;

@@ -19,7 +19,7 @@ export function holdMethods(kv, prefix, effects) {
   const withRow = (name, schema, change) => async (input) => {
     const request = schema.parse(input);
     const result = await kv.transact(async (tx) => change(tx, request, (await holds.in(tx).get(request.id))?.value));
-    await countCall(name, request.id);
+    countCall(name, request.id);
     return result;
   };
 

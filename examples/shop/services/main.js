@@ -3,7 +3,8 @@
 
 import { once } from 'node:events';
 import { connect } from 'kvorum';
-import { registry, ttlMs } from './contracts.js';
+import { options, registry, ttlMs } from './contracts.js';
+import { appendLine, readJson } from './files.js';
 import { serve } from './rpc.js';
 
 /** How long running handlers may go on after SIGTERM. Kubernetes kills a process after 30 s. */
@@ -12,21 +13,17 @@ const graceMs = 25_000;
 const drainMs = 1_000;
 
 const terminated = new Promise((resolve) => process.on('SIGTERM', resolve));
-process.on('disconnect', () => process.exit());
-if (!process.connected) process.exit();
+const name = process.argv[2];
+const token = options.access ? (await readJson('tokens.json'))[name] : undefined;
+const report = (error) => options.verbose && console.error(error.message);
 
-const { name, address, endpoints, verbose } = JSON.parse(process.argv[2]);
-const token = process.env.KVORUM_TOKEN;
-const report = (error) => verbose && console.error(`${name}: ${error.message}`);
-
-// The endpoints are links that the harness can cut, so the client must not bypass them. The long timeout lets a
-// service start during an outage.
-const kv = await connect({ endpoints, token, endpointsOnly: true, timeoutMs: 120_000 });
+// The endpoints come from KVORUM_ENDPOINTS. The long timeout lets a service start during an outage.
+const kv = await connect({ token, timeoutMs: 120_000 });
 const { user } = await kv.access.whoami();
 const { start } = await import(`./${name}.js`);
 const background = [];
 const server = await serve(await start(kv, (running) => background.push(running.on('error', report))));
-process.send({ user, port: server.address().port });
+const address = `127.0.0.1:${server.address().port}`;
 
 // The first registration fails if an outage outlasts its lease. Later ones are retried by the kit.
 let registration;
@@ -38,7 +35,8 @@ while (registration === undefined) {
     await kv.clock.sleep(500);
   }
 }
-process.send({ isRegistered: true });
+console.log(`${name} serves at ${address} as the user ${user}`);
+appendLine('starts.log', name);
 
 /** Leaves the registry first, so that no caller finds the port closed. Then waits for the open requests. */
 async function stopServing() {
