@@ -16,6 +16,7 @@ const benchmarks = new Map([
   ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
+  ['kit-waiting', 'the cost of sleeping tasks, and the time until a message resumes one'],
   ['large', 'loading, memory, restart and failover with a million keys, compared with etcd'],
   ['leases', 'the cost of leases, locks and typed collections'],
   ['memory', "a node's memory under each kind of request, with stalled clients, and with many watchers"],

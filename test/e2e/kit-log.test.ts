@@ -98,6 +98,19 @@ async function failSagas(prefix: string, ids: readonly string[]): Promise<void> 
   await worker.close();
 }
 
+test('kvorum task pauses, limits and resumes a queue, and sends a message', async () => {
+  const orders = task(running.client, 'paused/', { input: z.string() });
+  expect(await linesOf('task pause paused/')).toEqual(['paused; running 0, ready 0, workers 0']);
+  await using _ = orders.work((_, { receive }) => receive('approval', { timeoutMs: 3_600_000 }));
+  const handle = await orders.start('x', { id: 'a' });
+  expect(await linesOf('task send paused/ a approval {"by":"ada"}')).toEqual(['sent']);
+  expect(await run('task send paused/ b approval')).toMatchObject({ code: 3 });
+  expect(await run('task limit paused/ --starts 5')).toMatchObject({ code: 2 });
+  expect(await jsonOf('task limit paused/ --running 2')).toMatchObject([{ isPaused: true, counts: { ready: 1 } }]);
+  expect(await linesOf('task resume paused/')).toEqual([expect.stringMatching(/^active, at most 2 running; /)]);
+  expect(await handle.result()).toEqual({ by: 'ada' });
+});
+
 test('kvorum task shows why a saga failed, and pages and changes dead letters', async () => {
   await failSagas('sagas/', ['a', 'b', 'c']);
   const shown = (await linesOf('task show sagas/ a --max-length 4')).join('\n');

@@ -52,6 +52,7 @@ import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
 import { peerAuthenticationMutants } from './peer-authentication.js';
 import { taskDeploymentMutants } from './task-deployments.js';
+import { taskWaitMutants } from './task-waits.js';
 import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
 import { watchMutants } from './watches.js';
@@ -102,6 +103,7 @@ export const mutants: readonly Mutant[] = [
   ...taskMutants,
   ...scheduleMutants,
   ...taskDeploymentMutants,
+  ...taskWaitMutants,
   ...httpMutants,
   ...etcdStateMutants,
   ...etcdMigrationMutants,

@@ -43,7 +43,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT5',
     'a dead worker can claim',
     ['races', 'by a worker that is already dead takes nothing'],
-    ['claimer', 'compare: [{ key: queue.layout.workers + workerId, exists: true }],', 'compare: [],'],
+    ['claimer', '{ key: registration, exists: true }, ', ''],
   ),
   mutant(
     'KT6',

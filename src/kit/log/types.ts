@@ -157,7 +157,17 @@ export interface Subscription extends Running<SubscriptionStatus> {
 /** The tasks of `on`. Each has the id of its event. */
 export type EventTasks<Result = unknown> = Pick<
   Task<never, Result, LogEvent>,
-  'prefix' | 'handle' | 'list' | 'deadLetters' | 'retryDead' | 'discardDead'
+  | 'prefix'
+  | 'handle'
+  | 'list'
+  | 'counts'
+  | 'limit'
+  | 'limits'
+  | 'pause'
+  | 'resume'
+  | 'deadLetters'
+  | 'retryDead'
+  | 'discardDead'
 >;
 
 /** A log bound to a transaction. The events exist only if it commits. */

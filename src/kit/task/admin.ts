@@ -15,6 +15,7 @@ import { hasNeverRun } from './first-run.js';
 import { currentHistory } from './history.js';
 import { firstDependentStep } from './journal.js';
 import { Layout, parseTimedKey, taskStates, timedKey } from './layout.js';
+import { pauseQueue, readLimits, resumeQueue, setLimits } from './limits.js';
 import { locate, findLocation, buildStatus, type LocatedTask, type TaskLocation, type TaskReader } from './locate.js';
 import { Mailbox } from './mailbox.js';
 import { planRelease, toDelayed, toEnd, toReady, type TaskTransition } from './moves.js';
@@ -27,8 +28,11 @@ import type {
   DeadLetterPage,
   DeadLetterSelection,
   InspectOptions,
+  QueueLimits,
+  QueueLimitStatus,
   RetryTaskOptions,
   SendOptions,
+  TaskCounts,
   TaskDetails,
   TaskList,
   TaskState,
@@ -36,12 +40,6 @@ import type {
 } from './types.js';
 
 export type TaskStore = TaskReader & Pick<Kvorum, 'txn' | 'getMany' | 'count' | 'clock' | 'access'>;
-
-/**
- * The number of tasks in each state. A saga whose undo or confirm step keeps failing ("stuck") has no count of
- * its own: it counts as delayed, ready or running.
- */
-export type TaskCounts = Readonly<Record<TaskLocation['state'] | 'ended' | 'workers', number>>;
 
 /**
  * The next step of a retry, cancel or discard: either its result, or a transaction to commit (`TaskTransition`).
@@ -107,6 +105,22 @@ export class TaskAdmin {
       await this.#kv.count({ prefix: this.#layout[name] }),
     ];
     return Object.fromEntries(await Promise.all(names.map(count))) as TaskCounts;
+  }
+
+  limits(): Promise<QueueLimitStatus> {
+    return readLimits(this.#kv, this.#layout);
+  }
+
+  limit(limits: QueueLimits): Promise<void> {
+    return setLimits(this.#kv, this.#layout, limits);
+  }
+
+  pause(): Promise<void> {
+    return pauseQueue(this.#kv, this.#layout);
+  }
+
+  resume(): Promise<void> {
+    return resumeQueue(this.#kv, this.#layout);
   }
 
   /** Throws INVALID_ARGUMENT for an unknown state. */

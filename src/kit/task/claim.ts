@@ -402,7 +402,7 @@ export class Claim {
       ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + ticket.id }] : []),
       ...toEnd(layout, ticket, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
       ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(ticket.id) } }] : []),
-      ...(this.journal.usesMailbox ? [{ delete: { prefix: this.mailbox.prefix } }] : []),
+      ...(this.journal.usesMailbox || outcome === 'cancelled' ? [{ delete: { prefix: this.mailbox.prefix } }] : []),
       ...this.#journalDeletes(),
     ];
     const plan = (): ReturnType<typeof planRelease> => this.retrying(() => planRelease(kv, layout, ticket));

@@ -8,6 +8,7 @@ import type { ClaimedTask } from './claim.js';
 import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
 import { hasNeverRun, isUnclaimed } from './first-run.js';
+import type { Gate, Permit } from './gate.js';
 import { allLanes, Lanes, needsKey, type ClaimableTask } from './lanes.js';
 import type { Members } from './members.js';
 import { batchMax } from './moves.js';
@@ -27,6 +28,7 @@ const transactionsMax = 8;
 
 export interface ClaimerHost {
   readonly queue: Queue;
+  readonly gate: Gate;
   readonly members: Members;
   readonly slots: Slots;
   readonly report: (error: unknown) => void;
@@ -69,22 +71,37 @@ export class Claimer {
 
   /** Claims one batch. Returns how long to wait before the next call, or `undefined` to wait for an event. */
   async claimNext(): Promise<number | undefined> {
-    const { slots, queue } = this.#host;
+    const { slots, queue, gate } = this.#host;
     if (slots.freeCount <= 0) return undefined;
+    if (gate.isStale) await gate.refresh();
     if (this.#haveMembersChanged) this.lanes.rewind();
     this.#haveMembersChanged = false;
-    if (!this.deferredTasks.isEmpty) {
-      const deferred = await this.deferredTasks.take(slots.freeCount);
-      await this.#claimAll(
-        deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
-        false,
-      );
-    }
+    if (gate.isLimited) return this.#claimLimited();
+    if (!this.deferredTasks.isEmpty) await this.#claimDeferred();
     const waitMs = slots.freeCount > 0 ? await this.#claimReady(queue.kv.clock.nowMs()) : undefined;
     return this.deferredTasks.isEmpty ? waitMs : 0;
   }
 
-  async #claimReady(nowMs: number): Promise<number | undefined> {
+  async #claimLimited(): Promise<number | undefined> {
+    const { queue, gate } = this.#host;
+    if (this.deferredTasks.isEmpty && !this.lanes.mayHaveWork(allLanes)) return (this.#idleSinceMs = undefined);
+    const permit = await gate.request();
+    if (typeof permit !== 'object') return permit;
+    if (this.deferredTasks.isEmpty) return this.#claimReady(queue.kv.clock.nowMs(), permit);
+    await this.#claimDeferred(permit);
+    return 0;
+  }
+
+  async #claimDeferred(permit?: Permit): Promise<void> {
+    const deferred = await this.deferredTasks.take(Math.min(this.#host.slots.freeCount, permit?.count ?? Infinity));
+    await this.#claimAll(
+      deferred.filter(({ ticket }) => !this.#mustRunAlone(ticket)),
+      false,
+      permit,
+    );
+  }
+
+  async #claimReady(nowMs: number, permit?: Permit): Promise<number | undefined> {
     const { slots } = this.#host;
     let lanes = this.#ownLanes;
     if (this.lanes.mayHaveWork(lanes)) {
@@ -99,7 +116,8 @@ export class Claimer {
       return undefined;
     }
     await this.lanes.refill(lanes);
-    const batch = this.lanes.peek(lanes, Math.min(slots.freeCount, transactionsMax * this.#tasksPerClaimMax));
+    const countMax = Math.min(slots.freeCount, transactionsMax * this.#tasksPerClaimMax, permit?.count ?? Infinity);
+    const batch = this.lanes.peek(lanes, countMax);
     const [first] = batch;
     if (first === undefined) return 0;
     // The owners of other lanes may be unable to run these tasks, so keep serving those lanes too.
@@ -111,7 +129,7 @@ export class Claimer {
       this.lanes.reread(first);
       return allLanesScanIntervalMs;
     }
-    await this.#claimAll(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0);
+    await this.#claimAll(suspectAt < 0 ? batch : batch.slice(0, Math.max(1, suspectAt)), suspectAt === 0, permit);
     return 0;
   }
 
@@ -123,10 +141,10 @@ export class Claimer {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
   }
 
-  async #claimAll(entries: readonly ClaimableTask[], isAlone: boolean): Promise<void> {
-    const batches = splitClaims(entries, this.#tasksPerClaimMax);
+  async #claimAll(entries: readonly ClaimableTask[], isAlone: boolean, permit: Permit | undefined): Promise<void> {
+    const batches = splitClaims(entries, this.#tasksPerClaimMax).slice(0, permit === undefined ? undefined : 1);
     this.#cancelRevisionsById = new Map();
-    const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone)));
+    const claims = await Promise.allSettled(batches.map((batch) => this.#claim(batch, isAlone, permit)));
     this.#cancelRevisionsById = undefined;
     const lost = claims.flatMap((claim) => (claim.status === 'fulfilled' ? claim.value : []));
     for (const entry of lost) this.lanes.reread(entry);
@@ -135,21 +153,28 @@ export class Claimer {
   }
 
   /** Returns the entries that another worker has taken. */
-  async #claim(batch: readonly ClaimableTask[], isAlone: boolean): Promise<ClaimableTask[]> {
-    const { queue, members, fail } = this.#host;
-    const workerId = members.ownId;
+  async #claim(
+    batch: readonly ClaimableTask[],
+    isAlone: boolean,
+    permit: Permit | undefined,
+  ): Promise<ClaimableTask[]> {
+    const { queue, gate, members, fail } = this.#host;
+    const registration = queue.layout.workers + members.ownId;
+    const limits = gate.plan(permit, batch.length);
     const followers = batch.map((entry) => this.lanes.tasksQueuedBehind(entry));
     try {
       const { succeeded, results, revision } = await queue.kv.txn({
-        compare: [{ key: queue.layout.workers + workerId, exists: true }],
-        success: batch.map((entry, at) => this.#buildClaimStep(entry, followers[at] ?? [])),
+        compare: [{ key: registration, exists: true }, ...limits.compare],
+        success: [...batch.map((entry, at) => this.#buildClaimStep(entry, followers[at] ?? [])), ...limits.success],
+        failure: [{ get: registration }],
       });
       if (!succeeded) {
-        fail(leaseLostError());
+        if (results[0]?.entry === undefined) fail(leaseLostError());
+        gate.isStale = true;
         return [];
       }
       this.#tasksPerClaimMax = Math.min(batchMax, this.#tasksPerClaimMax + 1);
-      return batch.filter((entry, at) => {
+      const lost = batch.filter((entry, at) => {
         const [outcome, behind = []] = [results[at]?.transaction, followers[at]];
         const hasMoved = outcome?.succeeded === true || wasParked(outcome);
         // If a follower had left, the entry itself may still be in its lane.
@@ -160,6 +185,9 @@ export class Claimer {
         this.#host.onClaimed({ ...claimed, isCancelled }, isAlone);
         return false;
       });
+      const claimedCount = results.filter(({ transaction }) => transaction?.succeeded === true).length;
+      if (permit !== undefined && claimedCount < batch.length) await gate.refund(permit, claimedCount, revision);
+      return lost;
     } catch (error) {
       if (!KvorumError.is(error) || error.outcome !== 'none') {
         for (const { ticket } of batch) this.uncertainTaskIds.add(ticket.id);

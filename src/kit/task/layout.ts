@@ -14,6 +14,8 @@
 //   k/<key>              the number of tasks that hold or wait for an ordering key
 //   cron/<name>          a schedule: its definition, next time and input
 //   ct/<time><name>      the timer of a schedule
+//   limits               the limits of the queue, and whether it is paused
+//   gate                 rewritten by each claim of a limited queue; holds the recent claims
 //   w/<worker>           a live worker; the only key with a lease
 //
 // A task is under exactly one of the six keys from q/ to x/. It moves by a transaction that compares the key
@@ -84,6 +86,9 @@ export class Layout {
   readonly schedules: string;
   readonly scheduleTimers: string;
   readonly workers: string;
+  /** These two are single keys. */
+  readonly limits: string;
+  readonly gate: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
@@ -101,6 +106,8 @@ export class Layout {
     this.schedules = `${prefix}cron/`;
     this.scheduleTimers = `${prefix}ct/`;
     this.workers = `${prefix}w/`;
+    this.limits = `${prefix}limits`;
+    this.gate = `${prefix}gate`;
   }
 
   lane(index: number): string {

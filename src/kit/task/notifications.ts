@@ -6,7 +6,7 @@ import type { Kvorum, WatchEvent } from '../../client/index.js';
 
 export interface Notifications {
   readonly prefixes: readonly string[];
-  readonly filter?: 'puts';
+  readonly filter?: 'puts' | 'deletes';
   /** Called once the watch has started, and after every gap: any key may have changed before. */
   readonly onStart: () => void;
   readonly onEvent: (event: WatchEvent) => void;

@@ -14,6 +14,7 @@ import { Claimer } from './claimer.js';
 import { taskFormat } from './envelope.js';
 import { leaseLostError } from './errors.js';
 import type { ExecutionHost } from './execution.js';
+import { Gate } from './gate.js';
 import { sweepHistories } from './history.js';
 import { sweepMailboxes } from './mailbox.js';
 import { Members, readWorkers, type Registration } from './members.js';
@@ -42,6 +43,7 @@ export class Session {
   readonly #lease: Lease;
   readonly #members: Members;
   readonly #claimer: Claimer;
+  readonly #gate: Gate;
   readonly #delayedTasks: Scheduler;
   readonly #scheduleTimers: Scheduler;
   readonly #wakeups: Readonly<
@@ -87,8 +89,11 @@ export class Session {
       clock: wakeup(),
     };
     const fail = (error: unknown): void => this.end(error);
+    const onOpen = (): void => this.#wakeups.claim.notify();
+    this.#gate = new Gate({ queue, signal: this.#endingController.signal, onOpen, fail });
     this.#claimer = new Claimer({
       queue,
+      gate: this.#gate,
       members,
       slots,
       report,
@@ -179,7 +184,7 @@ export class Session {
         onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
       },
       {
-        prefixes: [layout.workers],
+        prefixes: [layout.workers, layout.limits],
         onStart: () => this.#onWorkersChanged(true),
         onEvent: ({ kind }: WatchEvent) => this.#onWorkersChanged(kind === 'delete'),
       },
@@ -269,7 +274,10 @@ export class Session {
     }
   }
 
+  /** Also called when the limits have changed. */
   #onWorkersChanged(mayHaveDied: boolean): void {
+    this.#gate.isStale = true;
+    this.#wakeups.claim.notify();
     this.#needsRecovery ||= mayHaveDied;
     this.#wakeups.members.notify();
   }

@@ -31,10 +31,13 @@ import type {
   DeadLetterPage,
   DeadLetterSelection,
   Handle,
+  QueueLimits,
+  QueueLimitStatus,
   RetryTaskOptions,
   StartedHandle,
   StartOptions,
   Task,
+  TaskCounts,
   TaskHandler,
   TaskList,
   TaskOptions,
@@ -173,6 +176,26 @@ export class OpenTask<Input = unknown, Result = unknown, Value = Input, Output =
 
   list(state: TaskState): TaskList {
     return this.#admin.list(state);
+  }
+
+  counts(): Promise<TaskCounts> {
+    return this.#admin.counts();
+  }
+
+  limit(limits: QueueLimits): Promise<void> {
+    return this.#admin.limit(limits);
+  }
+
+  limits(): Promise<QueueLimitStatus> {
+    return this.#admin.limits();
+  }
+
+  pause(): Promise<void> {
+    return this.#admin.pause();
+  }
+
+  resume(): Promise<void> {
+    return this.#admin.resume();
   }
 
   deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage> {

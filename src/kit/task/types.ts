@@ -391,6 +391,35 @@ export interface WorkerStatus {
   }[];
   /** Why it is `connecting`, and since when. */
   readonly blocked?: { readonly error: ErrorRecord; readonly sinceMs: number } | undefined;
+  /** Present while the queue is paused. */
+  readonly isPaused?: true | undefined;
+  /** Present while the queue has limits that workers of 0.2.0 ignore. */
+  readonly warning?: string | undefined;
+}
+
+/**
+ * The number of tasks in each state, and of live workers. A stuck saga counts as delayed, ready or running, and a
+ * suspended task as delayed. `ended` counts the tasks that have succeeded, or were cancelled or discarded.
+ */
+export type TaskCounts = Readonly<
+  Record<'ready' | 'delayed' | 'waiting' | 'running' | 'dead' | 'ended' | 'workers', number>
+>;
+
+/** The limits that all workers of a queue share. They count claims, so also retries and the ends of waits. */
+export interface QueueLimits {
+  /** How many tasks run at once. 0 to 1,000,000; 0 pauses the queue. Default: no limit. */
+  readonly running?: number | undefined;
+  /** How many tasks are claimed within any `perMs`. 1 to 1,000,000,000. Default: no limit. */
+  readonly starts?: number | undefined;
+  /** Required with `starts`. From 1 ms to 31 days. */
+  readonly perMs?: number | undefined;
+}
+
+/** The result of `limits`. */
+export interface QueueLimitStatus extends QueueLimits {
+  readonly isPaused: boolean;
+  /** How many live workers ignore these limits, because they run 0.2.0. */
+  readonly ignoredBy: number;
 }
 
 /** The tasks in one state, fetched page by page during iteration. */
@@ -439,6 +468,19 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
   schedules(options?: SchedulePageOptions): Promise<SchedulePage>;
   /** Lists the tasks in a state. A task that moves meanwhile may be missed. */
   list(state: TaskState): TaskList;
+  /** Counts the tasks in each state. Its cost grows with their number. */
+  counts(): Promise<TaskCounts>;
+  /**
+   * Replaces the limits of the queue, for all workers and until the next call; `{}` removes them. It does not end a
+   * `pause`. Fails with CONFLICT while a worker of 0.2.0 is running, which would ignore them.
+   */
+  limit(limits: QueueLimits): Promise<void>;
+  /** Reads the limits, and whether the queue is paused. */
+  limits(): Promise<QueueLimitStatus>;
+  /** Once this has resolved, no worker claims a task until `resume`. Running tasks go on. Fails as `limit` does. */
+  pause(): Promise<void>;
+  /** Ends a pause, also one by `running: 0`. The other limits stay. */
+  resume(): Promise<void>;
   /** Reads one page of dead letters. */
   deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage>;
   /** Retries dead letters, each in its own transaction. After an error, some may have been retried. */

@@ -6,6 +6,7 @@ import { backoffMs, pause } from '../common/backoff.js';
 import { toErrorRecord } from '../common/errors.js';
 import { parseGraceMs, ErrorListeners, type CloseOptions, type Running } from '../common/running.js';
 import type { ExecutionHost } from './execution.js';
+import { describeIgnoredLimits, readLimits } from './limits.js';
 import { Session } from './session.js';
 import type { Queue, WorkSettings } from './settings.js';
 import { Slots } from './slots.js';
@@ -36,10 +37,19 @@ export class Worker implements Running<WorkerStatus> {
   async status(): Promise<WorkerStatus> {
     const { kv, layout } = this.#host.queue;
     const count = (prefix: string): Promise<number> => kv.count({ prefix });
-    const [ready, waiting, dead] = await Promise.all([count(layout.ready), count(layout.waiting), count(layout.dead)]);
+    const [ready, waiting, dead, { isPaused, ignoredBy }] = await Promise.all([
+      count(layout.ready),
+      count(layout.waiting),
+      count(layout.dead),
+      readLimits(kv, layout),
+    ]);
+    const limits = {
+      ...(isPaused && { isPaused }),
+      ...(ignoredBy > 0 && { warning: describeIgnoredLimits(layout.prefix, ignoredBy) }),
+    };
     const { takenCount: running, overdue } = this.#slots;
     const blocked = this.#blocked === undefined ? {} : { blocked: this.#blocked };
-    return { state: this.#state, lag: ready + waiting, dead, running, overdue, ...blocked };
+    return { state: this.#state, lag: ready + waiting, dead, running, overdue, ...blocked, ...limits };
   }
 
   on(event: 'error', listener: (error: Error) => void): this {

@@ -154,3 +154,47 @@ test('a worker of 0.2.0 leaves a due schedule alone, and runs the task that a cu
   expect(ran).toContain('x');
   await queue.unschedule('tick');
 });
+
+test('0.2.0 leaves a waiting task, its messages and its children intact, and its cancel reaches the parent', async () => {
+  const [queue, parts] = [current('waits/'), current('waits-parts/')];
+  const handler: Handler = async (_, { receive, children }) => {
+    const received = [await receive('go', { timeoutMs: 3_600_000 }), await receive('go', { timeoutMs: 3_600_000 })];
+    return [received, (await children('parts', parts, ['a', 'b'])).map(({ state }) => state)];
+  };
+  const calls: string[] = [];
+  /** Runs a worker of 0.2.0 until it has claimed a task and put it back. */
+  const offerToOld = async (prefix: string, handle: kit.Handle): Promise<void> => {
+    const worker = work(old(prefix), (input) => calls.push(input));
+    await until(async () => (await handle.status())?.error !== undefined, 'the old worker to put the task back');
+    await worker.close();
+  };
+  /** Makes a delayed task ready, as its timer would. */
+  const wake = async (prefix: string): Promise<void> => {
+    for (const { key, value } of await kv.range({ prefix: `${prefix}at/` }).all()) {
+      await kv.batch([{ delete: key }, { putStamped: `${prefix}q/0/`, value }]);
+    }
+  };
+  const first = work(queue, handler);
+  const handle = await queue.start('x', { id: 'a' });
+  await reach(handle, 'delayed');
+  await first.close();
+  await handle.send('go', 1);
+  await offerToOld('waits/', handle);
+  await handle.send('go', 2);
+  work(queue, handler);
+  await until(async () => (await handle.status())?.waitingFor?.kind === 'children', 'the children to start');
+  const idPrefix = (await handle.status())?.waitingFor?.children?.idPrefix;
+  expect(await old('waits-parts/').handle(`${idPrefix}1`).cancel()).toBe(true);
+  await offerToOld('waits-parts/', parts.handle(`${idPrefix}0`));
+  await wake('waits-parts/');
+  work(parts, () => undefined);
+  await parts.handle(`${idPrefix}0`).result();
+  await wake('waits/');
+  expect([await handle.result(), calls]).toEqual([
+    [
+      [1, 2],
+      ['succeeded', 'cancelled'],
+    ],
+    [],
+  ]);
+});

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, task, type Handle, type Task, type TaskHandler } from '../../../src/kit/index.js';
+import { iterations } from '../../iterations.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
 type Handler = TaskHandler<string, unknown>;
@@ -118,6 +119,17 @@ describe('a sleep', () => {
     await f.reach(handle, 'stuck');
     expect((await handle.status())?.error?.message).toContain('is ctx.receive in the journal, but ctx.sleep');
   });
+});
+
+test('an approval that takes three days arrives, and one that takes longer times out', async () => {
+  await using f = await setUp();
+  f.jobs.work(receiving(1, 3 * dayMs));
+  const [approved, forgotten] = [await f.jobs.start('x'), await f.jobs.start('x')];
+  await f.c.skip(3 * dayMs - 60_000);
+  await approved.send('go', 'yes');
+  expect([await approved.result(soon), (await forgotten.status())?.state]).toEqual([['yes'], 'delayed']);
+  await f.c.skip(60_000);
+  expect([await forgotten.result(soon), f.errors]).toEqual([['timeout'], []]);
 });
 
 describe('a message', () => {
@@ -306,15 +318,17 @@ describe('children', () => {
     expect([await (await f.jobs.start('')).result(soon), await leftovers(f)]).toEqual([[], []]);
   });
 
-  test('can be 500, in the queue and the only slot of their parent', async () => {
+  test('can be many, in the queue and the only slot of their parent', async () => {
+    const count = iterations(500, 40);
     await using f = await setUp();
     f.jobs.work(async (input, { children }) =>
       input === 'child'
         ? 1
-        : (await children('all', f.jobs, Array<string>(500).fill('child'))).filter(({ state }) => state === 'succeeded')
-            .length,
+        : (await children('all', f.jobs, Array<string>(count).fill('child'))).filter(
+            ({ state }) => state === 'succeeded',
+          ).length,
     );
-    expect(await (await f.jobs.start('parent')).result({ timeoutMs: 100_000 })).toBe(500);
+    expect(await (await f.jobs.start('parent')).result({ timeoutMs: 100_000 })).toBe(count);
   });
 
   test('are cancelled with their parent, which is undone only after they have ended', async () => {
@@ -366,7 +380,7 @@ describe('children', () => {
     f.jobs.work(fanOut(f));
     const handle = await startSuspended(f, 'a');
     await f.kv.batch([{ delete: { prefix: 'parts/' } }]);
-    await wakeParent(f);
+    await f.c.skip(300_000);
     expect(await handle.result(soon)).toEqual(['missing undefined']);
   });
 
@@ -387,7 +401,7 @@ describe('children', () => {
   test('that end just before their parent suspends again are noticed', async () => {
     await using f = await setUp();
     const gate = new Gate();
-    f.open('w', intercepting(/"!=":"0"/, gate.hold)).work(fanOut(f));
+    f.open('w', intercepting(/^(?!.*parts\/q\/).*c\/wake/, gate.hold)).work(fanOut(f));
     const handle = await startSuspended(f, 'a');
     const child = await childOf(f, 0);
     await wakeParent(f);

@@ -14,7 +14,7 @@ import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { injectFaults } from '../faults.js';
 import { skewed } from './fixture.js';
 
-const Job = z.object({
+export const Job = z.object({
   id: z.string(),
   /** The position among the tasks of its ordering key. */
   n: z.number(),
@@ -186,7 +186,7 @@ export class Workload implements AsyncDisposable {
     const jobs = this.#open(this.kv);
     for (let round = 0; ; round++) {
       for await (const { id } of jobs.list('dead')) await this.#resolve(jobs, id);
-      const left = [...(await this.read('jobs/'))].filter(([key]) => !key.startsWith('w/'));
+      const left = [...(await this.read('jobs/'))].filter(([key]) => !/^(w\/|limits$|gate$)/.test(key));
       if (left.length === 0) return;
       if (round > 500) throw new Error(`the queue does not drain: ${JSON.stringify(left.slice(0, 20))}`);
       await this.c.advance(400);

@@ -3,10 +3,10 @@
 
 import { expect, test } from 'vitest';
 import type { Kvorum } from '../../../src/client/index.js';
-import { Fatal, type HandlerContext } from '../../../src/kit/index.js';
+import { Fatal, task, type HandlerContext } from '../../../src/kit/index.js';
 import { iterations } from '../../iterations.js';
 import { kitSeeds } from '../faults.js';
-import { timeoutMs, Workload, type Job } from './workload.js';
+import { timeoutMs, Job, Workload } from './workload.js';
 
 const seeds = kitSeeds(iterations(1));
 
@@ -85,3 +85,77 @@ test.each(seeds)('sagas are confirmed or undone completely and once (seed %i)', 
   expect(checked.filter(([, { calls }]) => calls.has('undo') === calls.has('confirm'))).toEqual([]);
   expect(checked.filter(([, { calls, job }]) => calls.has('confirm') && !done.has(job))).toEqual([]);
 });
+
+/** Sends two messages to every task, over and over. A repeat wakes nothing, so it cannot hide a lost wake-up. */
+async function sendMessages(w: Workload, isOver: () => boolean): Promise<void> {
+  const kv = w.c.client({ name: 'sender', timeoutMs: 1_000 });
+  const jobs = task(kv, 'jobs/', { input: Job });
+  const sendBoth = async (id: string): Promise<void> => {
+    await kv.clock.sleep(w.random.integer(0, 400));
+    await jobs.handle(id).send('go', 1, { id: 'first' });
+    await kv.clock.sleep(w.random.integer(0, 20));
+    await kv.transact((tx) => jobs.in(tx).send(id, 'go', 2, { id: 'second' }));
+  };
+  while (!isOver()) {
+    const ids = await w.read('jobs/t/').then(
+      (records) => [...records.keys()].filter((id) => !id.includes('.')),
+      () => [],
+    );
+    await Promise.allSettled([...ids.map(sendBoth), kv.clock.sleep(400)]);
+  }
+}
+
+// A lost wake-up keeps the queue from draining: no timer of a waiting task is due before the workload gives up.
+test.each(seeds)(
+  'tasks that wait lose no wake-up, and stay within the limit of their queue (seed %i)',
+  async (seed) => {
+    await using w = await Workload.start(seed);
+    const running = seed % 2 === 1 ? 3 : undefined;
+    await task(w.kv, 'jobs/', { input: Job }).limit({ running });
+    let isOver = false;
+    const sending = sendMessages(w, () => isOver);
+    await w.run((kv) => {
+      const jobs = task(kv, 'jobs/', { input: Job });
+      return async (job, { id, tx, step, sleep, receive, children }) => {
+        const check = (isRight: boolean, what: string): unknown => isRight || w.surprises.push(`${id}: ${what}`);
+        if (job.n < 0) {
+          check((await kv.count({ prefix: 'jobs/run/' })) <= (running ?? Infinity), 'too many tasks run');
+          await misbehave(w, kv);
+          return (tx.increment(`parts/${id}`), job.id);
+        }
+        const sinceMs = await step('begin', { run: () => kv.clock.wallMs() });
+        await sleep('nap', 700);
+        if (job.n % 2 === 0) {
+          const received = [
+            await receive('go', { timeoutMs: 3_600_000 }),
+            await receive('go', { timeoutMs: 3_600_000 }),
+          ];
+          check(received.join() === '1,2', `received ${received.join()}`);
+          check((await receive('go', { timeoutMs: 50 })) === undefined, 'received a message twice');
+        } else {
+          const parts = [0, 1, 2].map((n) => ({ id: `${job.id}-${n}`, n: -1, isDoomed: false }));
+          for (const [n, outcome] of (await children('parts', jobs, parts)).entries()) {
+            check(
+              outcome.state === 'succeeded'
+                ? outcome.result === parts[n]?.id
+                : outcome.state === 'dead' || w.touched.has(outcome.id),
+              JSON.stringify(outcome),
+            );
+          }
+        }
+        return step('end', {
+          async run() {
+            check(kv.clock.wallMs() - sinceMs > 200, 'the sleep ended early');
+            await misbehave(w, kv);
+            if (job.isDoomed) throw new Fatal('planned');
+          },
+          confirm: (context) => context.tx.putStamped('done/', JSON.stringify(job)),
+        });
+      };
+    });
+    isOver = true;
+    await sending;
+    await checkOutcomes(w);
+    expect(new Set((await w.read('parts/')).values())).toEqual(new Set(['1']));
+  },
+);

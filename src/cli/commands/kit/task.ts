@@ -1,6 +1,7 @@
 // `kvorum task`: lists, shows, retries, cancels and discards the tasks of a queue.
 
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { KvorumError } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/escapes.js';
 import { TaskAdmin } from '../../../kit/task/admin.js';
 import { matchingFailure, type FailureFilter } from '../../../kit/task/failure-filter.js';
@@ -12,6 +13,7 @@ import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { addScheduleCommands } from './schedules.js';
 import { formatError, formatTime, kitCommand, writeRow } from './shared.js';
 import { formatTaskDetails } from './task-details.js';
+import { addLimitCommands } from './task-limits.js';
 
 interface PageFlags extends ClientFlags {
   readonly after?: string;
@@ -76,6 +78,14 @@ export function addTaskCommands(program: Command): void {
       .action((prefix: string, flags: BulkFlags) => changeDeadLetters(name, prefix, flags));
     if (name === 'retry') bulk.addOption(stepsOption());
   }
+  command('send')
+    .description("send a message to a task's ctx.receive")
+    .argument('<id>', idHelp, parseNonEmpty)
+    .argument('<name>', 'the name that the task gives to ctx.receive', parseNonEmpty)
+    .argument('[json]', 'the data, as JSON (default: null)', parseJson)
+    .option('--message-id <id>', 'ignore the message if the task was already sent one with this ID', parseNonEmpty)
+    .action(sendMessage);
+  addLimitCommands(command);
   addScheduleCommands(command);
 }
 
@@ -130,6 +140,29 @@ async function showTask(
   );
   if (details === undefined) throw notFound(prefix, id);
   await (flags.json ? writeJson(details) : writeLine(formatTaskDetails(details).join('\n')));
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new InvalidArgumentError('It must be JSON, such as true, "yes" with the quotes, or {"by":"ada"}.');
+  }
+}
+
+async function sendMessage(
+  prefix: string,
+  id: string,
+  name: string,
+  data: unknown,
+  flags: ClientFlags & { readonly messageId?: string },
+): Promise<void> {
+  const isNew = await withClient(flags, (client) =>
+    new TaskAdmin(client, prefix).send(id, name, data, { id: flags.messageId }).catch((error: unknown) => {
+      throw KvorumError.is(error, 'CONFLICT') && error.details?.['state'] === 'unknown' ? notFound(prefix, id) : error;
+    }),
+  );
+  await writeRow(flags, { isNew }, [isNew ? 'sent' : 'already sent']);
 }
 
 /** Prints the task's status after the change. */

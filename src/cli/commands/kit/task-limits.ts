@@ -1,0 +1,59 @@
+// `kvorum task limit`, `pause` and `resume`: control how fast all workers of a queue claim tasks.
+
+import { Option, type Command } from 'commander';
+import { escapeControls } from '../../../base/escapes.js';
+import { TaskAdmin } from '../../../kit/task/admin.js';
+import { describeIgnoredLimits } from '../../../kit/task/limits.js';
+import type { QueueLimits } from '../../../kit/task/types.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
+import { printMessage } from '../../terminal/output.js';
+import { writeRow } from './shared.js';
+
+interface LimitFlags extends ClientFlags, QueueLimits {
+  readonly clear?: boolean;
+}
+
+export function addLimitCommands(command: (name: string) => Command): void {
+  command('limit')
+    .description('show the limits that all workers of a queue share, or replace them with the given ones')
+    .option('--running <n>', 'run at most this many tasks at once', integerParser(0, 1_000_000))
+    .option('--starts <n>', 'claim at most this many tasks within --per-ms', integerParser(1, 1_000_000_000))
+    .option('--per-ms <ms>', 'the interval of --starts', integerParser(1, 31 * 86_400_000))
+    .addOption(new Option('--clear', 'remove the limits; a pause stays').conflicts(['running', 'starts', 'perMs']))
+    .action(changeLimits);
+  command('pause')
+    .description('stop all workers of a queue from claiming tasks; those that are running finish')
+    .action((prefix: string, flags: ClientFlags) => changeAndPrint(prefix, flags, (admin) => admin.pause()));
+  command('resume')
+    .description('end the pause of a queue; its other limits stay')
+    .action((prefix: string, flags: ClientFlags) => changeAndPrint(prefix, flags, (admin) => admin.resume()));
+}
+
+async function changeLimits(prefix: string, flags: LimitFlags): Promise<void> {
+  const { running, starts, perMs, clear } = flags;
+  if ((starts === undefined) !== (perMs === undefined)) throw new UsageError('give --starts and --per-ms together');
+  const isChange = (clear ?? running ?? starts) !== undefined;
+  await changeAndPrint(prefix, flags, (admin) => (isChange ? admin.limit({ running, starts, perMs }) : undefined));
+}
+
+async function changeAndPrint(
+  prefix: string,
+  flags: ClientFlags,
+  change: (admin: TaskAdmin) => Promise<void> | undefined,
+): Promise<void> {
+  await withClient(flags, async (client) => {
+    const admin = new TaskAdmin(client, prefix);
+    await change(admin);
+    const [limits, counts] = await Promise.all([admin.limits(), admin.counts()]);
+    const { isPaused, running, starts, perMs, ignoredBy } = limits;
+    const parts = [
+      isPaused ? 'paused' : 'active',
+      ...(running === undefined ? [] : [`at most ${running} running`]),
+      ...(starts === undefined ? [] : [`at most ${starts} starts per ${perMs} ms`]),
+    ];
+    const load = `running ${counts.running}, ready ${counts.ready}, workers ${counts.workers}`;
+    await writeRow(flags, { ...limits, counts }, [`${parts.join(', ')}; ${load}`]);
+    if (ignoredBy > 0) printMessage(escapeControls(describeIgnoredLimits(prefix, ignoredBy)));
+  });
+}

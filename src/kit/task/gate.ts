@@ -1,0 +1,142 @@
+// Enforces the limits of a queue in one worker. A limited claim reads the key `gate`, then counts run/, and compares
+// and rewrites `gate` in its commit. Claims are thus serialized, and run/ can only have shrunk since the count. Ending
+// a task needs no decrement, so a crash leaks nothing.
+
+import type { Entry } from '../../client/index.js';
+import { parseRecord } from '../common/json-record.js';
+import { isLimited, isPaused, parseLimits, type StoredLimits } from './limits.js';
+import type { TaskTransition } from './moves.js';
+import { watchKeys } from './notifications.js';
+import type { Queue } from './settings.js';
+import { addStarts, countStarts, trimStarts, type StartLog } from './start-log.js';
+
+/** The longest wait for the rate. It limits how late a claim is if the wall clock jumps forward. */
+const recheckMsMax = 10_000;
+
+/** Allows one transaction to claim up to `count` tasks of a limited queue. */
+export interface Permit {
+  readonly count: number;
+  readonly gateRevision: number;
+  readonly starts: StartLog;
+}
+
+export interface GateHost {
+  readonly queue: Queue;
+  /** Aborts when the worker's session ends. */
+  readonly signal: AbortSignal;
+  /** A claim that was refused may be allowed now. */
+  readonly onOpen: () => void;
+  readonly fail: (error: unknown) => void;
+}
+
+export class Gate {
+  /** The limits must be read before the next claim. */
+  isStale = true;
+  readonly #host: GateHost;
+  #limits: StoredLimits = {};
+  #limitsRevision = 0;
+  /** run/ was full, and no key has left it since. */
+  #isFull = false;
+  /** The monotonic time before which the rate allows no claim. */
+  #opensAtMs = 0;
+  #runningWatch: AbortController | undefined;
+
+  constructor(host: GateHost) {
+    this.#host = host;
+    host.signal.addEventListener('abort', () => this.#runningWatch?.abort());
+  }
+
+  get isLimited(): boolean {
+    return isLimited(this.#limits);
+  }
+
+  async refresh(): Promise<void> {
+    const { kv, layout } = this.#host.queue;
+    // Reset it before the await, so that a change during the read is not missed.
+    this.isStale = false;
+    try {
+      const entry = await kv.get(layout.limits);
+      [this.#limits, this.#limitsRevision] = [parseLimits(entry), entry?.modRevision ?? 0];
+    } catch (error) {
+      this.isStale = true;
+      throw error;
+    }
+    [this.#isFull, this.#opensAtMs] = [false, 0];
+    this.#watchRunning(this.#limits.running !== undefined && !this.#host.signal.aborted);
+  }
+
+  /** Returns a permit, or how long to wait for one; `undefined` waits for `onOpen` or for new limits. */
+  async request(): Promise<Permit | number | undefined> {
+    const { kv, layout, clusterClock } = this.#host.queue;
+    const { running, starts: startsMax = Infinity, perMs = 0 } = this.#limits;
+    if (isPaused(this.#limits) || this.#isFull) return undefined;
+    if (this.#opensAtMs > kv.clock.nowMs()) return this.#opensAtMs - kv.clock.nowMs();
+    const [gate] = await Promise.all([kv.get(layout.gate), clusterClock.sync()]);
+    const nowMs = clusterClock.wallMs();
+    const starts = perMs === 0 ? [] : trimStarts(parseStarts(gate), perMs, nowMs);
+    const startsLeft = startsMax - countStarts(starts);
+    if (startsLeft <= 0) {
+      const waitMs = Math.min((starts[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
+      this.#opensAtMs = kv.clock.nowMs() + waitMs;
+      return waitMs;
+    }
+    const count = Math.min(startsLeft, running === undefined ? Infinity : await this.#countFree(running));
+    return count > 0 ? { count, gateRevision: gate?.modRevision ?? 0, starts } : undefined;
+  }
+
+  /** What the transaction that claims `count` tasks must add. Every claim compares the limits that it has followed. */
+  plan(permit: Permit | undefined, count: number): TaskTransition {
+    const { layout, clusterClock } = this.#host.queue;
+    const limits = { key: layout.limits, modRevision: this.#limitsRevision };
+    if (permit === undefined) return { compare: [limits], success: [] };
+    const { perMs } = this.#limits;
+    const starts = perMs === undefined ? [] : addStarts(permit.starts, count, perMs, clusterClock.wallMs());
+    return {
+      compare: [limits, { key: layout.gate, modRevision: permit.gateRevision }],
+      success: [{ put: layout.gate, value: JSON.stringify({ starts }) }],
+    };
+  }
+
+  /**
+   * Corrects the rate after the commit at `revision` has claimed only `count` of its tasks. If that fails, the queue
+   * only runs below its rate for one window.
+   */
+  async refund(permit: Permit, count: number, revision: number): Promise<void> {
+    if (this.#limits.perMs === undefined) return;
+    await this.#host.queue.kv.txn(this.plan({ ...permit, gateRevision: revision }, count)).catch(() => undefined);
+  }
+
+  async #countFree(runningMax: number): Promise<number> {
+    const { kv, layout } = this.#host.queue;
+    // Set before the count, so that a task that leaves meanwhile resets it.
+    this.#isFull = true;
+    let freeCount = 1;
+    try {
+      return (freeCount = runningMax - (await kv.count({ prefix: layout.running })));
+    } finally {
+      if (freeCount > 0) this.#isFull = false;
+    }
+  }
+
+  #watchRunning(isWanted: boolean): void {
+    if (!isWanted) {
+      this.#runningWatch?.abort();
+      this.#runningWatch = undefined;
+    }
+    if (!isWanted || this.#runningWatch !== undefined) return;
+    const { queue, onOpen, fail } = this.#host;
+    const onEvent = (): void => {
+      this.#isFull = false;
+      onOpen();
+    };
+    const wanted = { prefixes: [queue.layout.running], filter: 'deletes', onStart: onEvent, onEvent } as const;
+    this.#runningWatch = new AbortController();
+    watchKeys(queue.kv, wanted, this.#runningWatch.signal).catch(fail);
+  }
+}
+
+function parseStarts(entry: Entry | undefined): StartLog {
+  return entry === undefined
+    ? []
+    : parseRecord<{ starts: StartLog }>(entry, 'the recent claims of a queue', { starts: 'object' }).starts;
+}

@@ -1,0 +1,104 @@
+// Reads and changes the limits of a queue. They are stored in one key, so that all workers follow the same values.
+// `gate.ts` enforces them.
+
+import { KvorumError } from '../../base/errors.js';
+import type { Entry, Kvorum } from '../../client/index.js';
+import { invalid } from '../../client/internal.js';
+import { checkInteger, checkOptions } from '../common/arguments.js';
+import { retryUntilKnown } from '../common/commit.js';
+import { parseRecord } from '../common/json-record.js';
+import type { Layout } from './layout.js';
+import { readWorkers } from './members.js';
+import type { QueueLimits, QueueLimitStatus } from './types.js';
+
+type Store = Pick<Kvorum, 'get' | 'range' | 'txn' | 'clock'>;
+
+/** A pause is separate from the other limits, so that an application that sets those at start-up does not end it. */
+export interface StoredLimits extends QueueLimits {
+  readonly isPaused?: true | undefined;
+}
+
+const conflictRetriesMax = 100;
+
+export function parseLimits(entry: Entry | undefined): StoredLimits {
+  return entry === undefined ? {} : parseRecord<StoredLimits>(entry, 'the limits of a queue', {});
+}
+
+export function isPaused({ isPaused, running }: StoredLimits): boolean {
+  return isPaused === true || running === 0;
+}
+
+export function isLimited({ isPaused, running, starts }: StoredLimits): boolean {
+  return (isPaused ?? running ?? starts) !== undefined;
+}
+
+export async function readLimits(kv: Store, layout: Layout): Promise<QueueLimitStatus> {
+  const limits = parseLimits(await kv.get(layout.limits));
+  return {
+    ...limits,
+    isPaused: isPaused(limits),
+    ignoredBy: isLimited(limits) ? await countLegacyWorkers(kv, layout) : 0,
+  };
+}
+
+export async function setLimits(kv: Store, layout: Layout, limits: QueueLimits): Promise<void> {
+  const { running, starts, perMs } = checkOptions(limits, 'limit', ['running', 'starts', 'perMs']);
+  if ((starts === undefined) !== (perMs === undefined))
+    throw invalid('limit takes starts and perMs together, or neither');
+  if (running !== undefined) checkInteger(running, 'running', 0, 1_000_000);
+  if (starts !== undefined) checkInteger(starts, 'starts', 1, 1_000_000_000);
+  if (perMs !== undefined) checkInteger(perMs, 'perMs', 1, 31 * 86_400_000);
+  await update(
+    kv,
+    layout,
+    (stored) => ({ running, starts, perMs, isPaused: stored.isPaused }),
+    isLimited({ running, starts }),
+  );
+}
+
+export function pauseQueue(kv: Store, layout: Layout): Promise<void> {
+  return update(kv, layout, (stored) => ({ ...stored, isPaused: true }), true);
+}
+
+export function resumeQueue(kv: Store, layout: Layout): Promise<void> {
+  const resume = (stored: StoredLimits): StoredLimits => ({
+    ...stored,
+    running: stored.running === 0 ? undefined : stored.running,
+    isPaused: undefined,
+  });
+  return update(kv, layout, resume, false);
+}
+
+/** `mustBeFollowed`: refuse the change if a worker would ignore it. */
+async function update(
+  kv: Store,
+  layout: Layout,
+  change: (stored: StoredLimits) => StoredLimits,
+  mustBeFollowed: boolean,
+): Promise<void> {
+  const key = layout.limits;
+  for (let races = 0; races < conflictRetriesMax; races++) {
+    const entry = await kv.get(key);
+    const limits = change(parseLimits(entry));
+    const value = isLimited(limits) ? JSON.stringify(limits) : undefined;
+    if (value === entry?.text()) return;
+    const ignoredBy = mustBeFollowed ? await countLegacyWorkers(kv, layout) : 0;
+    if (ignoredBy > 0)
+      throw new KvorumError('CONFLICT', describeIgnoredLimits(layout.prefix, ignoredBy), { details: { ignoredBy } });
+    const transaction = {
+      compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
+      success: value === undefined ? [{ delete: key }, { delete: layout.gate }] : [{ put: key, value }],
+    };
+    if ((await retryUntilKnown(kv, () => kv.txn(transaction))).response.succeeded) return;
+  }
+  const message = `the limits of ${layout.prefix} changed ${conflictRetriesMax} times during the call; retry the call`;
+  throw new KvorumError('CONFLICT', message);
+}
+
+export function describeIgnoredLimits(prefix: string, ignoredBy: number): string {
+  return `workers of kvorum 0.2.0 ignore limits and pauses, and ${prefix} has ${ignoredBy} of them; upgrade or stop them`;
+}
+
+async function countLegacyWorkers(kv: Store, layout: Layout): Promise<number> {
+  return (await readWorkers(kv, layout)).filter(({ registration }) => registration === undefined).length;
+}

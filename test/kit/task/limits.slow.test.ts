@@ -1,0 +1,147 @@
+// The limits that all workers of a queue share: concurrency, rate and pause.
+
+import { expect, test } from 'vitest';
+import { Prng } from '../../../src/base/prng.js';
+import type { Handle, StartOptions } from '../../../src/kit/index.js';
+import { addStarts, countStarts, trimStarts, type StartLog } from '../../../src/kit/task/start-log.js';
+import { deaf, Gate, intercepting, never, setUp, type Fixture } from './fixture.js';
+
+const startMany = (f: Fixture, count: number, options?: StartOptions): Promise<Handle[]> =>
+  Promise.all(Array.from({ length: count }, () => f.jobs.start('x', options)));
+const results = (handles: readonly Handle[], timeoutMs = 10_000): Promise<unknown> =>
+  Promise.all(handles.map((handle) => handle.result({ timeoutMs })));
+
+/** The most times that lie within one window. */
+const densest = (timesMs: readonly number[], windowMs: number): number =>
+  Math.max(...timesMs.map((fromMs) => timesMs.filter((ms) => ms >= fromMs && ms < fromMs + windowMs).length));
+
+test('running limits all workers together, and is used up', async () => {
+  await using f = await setUp();
+  await f.jobs.limit({ running: 3 });
+  let [running, peak] = [0, 0];
+  const handler = async (): Promise<void> => {
+    peak = Math.max(peak, ++running);
+    await f.kv.clock.sleep(100);
+    running--;
+  };
+  for (const name of 'abc') f.open(name).work(handler, { parallel: 4 });
+  await results(await startMany(f, 24), 1_500);
+  expect([peak, f.errors]).toEqual([3, []]);
+});
+
+test('a claim fails if another worker has taken the last place since its count', async () => {
+  await using f = await setUp();
+  await f.jobs.limit({ running: 1 });
+  const gate = new Gate();
+  await f.jobs.start('x');
+  f.open('slow', intercepting(/jobs\/run\//, gate.hold)).work(never);
+  await f.c.waitFor(() => gate.isReached);
+  // The other worker must claim another task, so it is handed one that is older.
+  await f.kv.batch([
+    { put: 'jobs/t/b', value: '{"hash":"h","createdMs":0}\n"x"' },
+    ...[...'0123456789abcdef'].map((lane) => ({ put: `jobs/q/${lane}/${'0'.repeat(20)}`, value: '{"id":"b"}' })),
+  ]);
+  f.open('fast').work(never);
+  await f.reach(f.jobs.handle('b'), 'running');
+  gate.open();
+  await f.c.advance(500);
+  expect((await f.jobs.counts()).running).toBe(1);
+});
+
+test('the place of a dead worker, and that of a suspended task, is free', async () => {
+  await using f = await setUp();
+  await f.jobs.limit({ running: 1 });
+  f.open('dying').work(never);
+  const first = await f.jobs.start('sleep');
+  await f.reach(first, 'running');
+  f.c.pause('dying');
+  f.jobs.work((input, { sleep }) => (input === 'sleep' ? sleep('nap', 86_400_000) : undefined));
+  await f.reach(first, 'delayed');
+  await results(await startMany(f, 2));
+});
+
+test('starts limits every interval, and tasks that only queue for their key do not count', async () => {
+  await using f = await setUp();
+  await f.jobs.limit({ starts: 5, perMs: 1_000 });
+  const timesMs: number[] = [];
+  const handles = [...(await startMany(f, 10, { key: 'k' })), ...(await startMany(f, 10))];
+  for (const name of 'ab') f.open(name).work(() => void timesMs.push(f.c.now), { parallel: 8 });
+  await results(handles, 3_900);
+  // The margin covers the time from a claim to its handler.
+  expect(densest(timesMs, 950)).toBe(5);
+});
+
+test('the log of starts stays short, and never allows too many', () => {
+  const random = new Prng(1);
+  const timesMs: number[] = [];
+  let log: StartLog = [];
+  for (let nowMs = 0; nowMs < 10_000; nowMs += random.integer(0, 8)) {
+    log = trimStarts(log, 1_000, nowMs);
+    if (countStarts(log) >= 100) continue;
+    log = addStarts(log, 1, 1_000, nowMs);
+    timesMs.push(nowMs);
+    expect(log.length).toBeLessThanOrEqual(33);
+  }
+  expect(densest(timesMs, 1_000)).toBe(100);
+  expect(timesMs.length).toBeGreaterThan(950);
+});
+
+test('a pause holds for a worker that has not heard of it, and outlasts new limits', async () => {
+  await using f = await setUp();
+  const gate = new Gate();
+  let isDeaf = false;
+  const slow = intercepting(/jobs\/run\//, gate.hold);
+  const worker = f.open('w', (kv) => slow(deaf(() => isDeaf)(kv))).work(() => 1);
+  const handles = await startMany(f, 2);
+  await f.c.waitFor(() => gate.isReached);
+  isDeaf = true;
+  await f.jobs.pause();
+  gate.open();
+  await f.c.advance(300);
+  isDeaf = false;
+  await f.jobs.limit({ running: 5 });
+  await f.c.advance(300);
+  expect([await f.jobs.counts(), await worker.status()]).toMatchObject([{ ready: 2 }, { isPaused: true }]);
+  await f.jobs.resume();
+  await results(handles);
+  expect(await f.jobs.limits()).toEqual({ running: 5, isPaused: false, ignoredBy: 0 });
+  await f.jobs.limit({});
+  expect([(await f.keys()).filter((key) => !key.includes('/')), f.errors]).toEqual([[], []]);
+});
+
+test('running: 0 pauses until resume', async () => {
+  await using f = await setUp();
+  await f.jobs.limit({ running: 0 });
+  f.jobs.work(() => 1);
+  const handles = await startMany(f, 1);
+  await expect(results(handles, 500)).rejects.toMatchObject({ code: 'TIMEOUT' });
+  await f.jobs.resume();
+  await results(handles);
+});
+
+test('limits are refused beside a worker of 0.2.0, and one that joins is reported', async () => {
+  await using f = await setUp();
+  const worker = f.jobs.work(() => 1);
+  await f.jobs.limit({ running: 1 });
+  await f.kv.put('jobs/w/old', '');
+  expect((await worker.status()).warning).toContain('jobs/ has 1 of them');
+  await f.jobs.limit({ running: 1 });
+  await expect(f.jobs.limit({ running: 2 })).rejects.toMatchObject({ code: 'CONFLICT' });
+  await expect(f.jobs.pause()).rejects.toThrow('workers of kvorum 0.2.0 ignore limits');
+  await f.jobs.limit({});
+  expect(await worker.status()).not.toHaveProperty('warning');
+});
+
+test('invalid limits are refused with the cause', async () => {
+  await using f = await setUp();
+  for (const [limits, cause] of [
+    [{ running: -1 }, 'running must be an integer 0'],
+    [{ starts: 5 }, 'starts and perMs together'],
+    [{ starts: 0, perMs: 1 }, 'starts must be'],
+    [{ starts: 1, perMs: 0.5 }, 'perMs must be'],
+    [{ parallel: 1 }, 'parallel'],
+    [undefined, 'limit'],
+  ] as const) {
+    await expect(f.jobs.limit(limits as never)).rejects.toThrow(cause);
+  }
+});
