@@ -1,33 +1,38 @@
 // npm run bench:run -- kit-waiting: what waiting tasks cost, and how soon a message resumes one.
 //
-//   npm run bench:run -- kit-waiting [--sleeping 100000] [--count 2000] [--rounds 5]
+//   npm run bench:run -- kit-waiting [--sleeping 100000] [--copies 0] [--count 2000] [--rounds 5]
 //
 // It suspends that many tasks in one queue. It then reports the growth of the worker's heap, the writes of the idle
 // queue, and the rate of other tasks in that queue against an empty one, in alternating rounds. Last, it reports the
 // median time from the call of `send` until the handler has the message, against that of a put.
+//
+// --copies adds sleeping tasks by copying the keys of one. That is much faster, but they never pass through the worker.
 
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { z } from 'zod';
 import { integerParser } from '../src/cli/terminal/options.js';
-import type { Kvorum } from '../src/client/index.js';
+import type { Kvorum, PutStep } from '../src/client/index.js';
 import { task, type Task } from '../src/kit/index.js';
+import { Layout, parseTimedKey } from '../src/kit/task/layout.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, repeat, untilCommitted } from './kit-loads.js';
 
 const { values } = parseArgs({
   options: {
     sleeping: { type: 'string', default: '100000' },
+    copies: { type: 'string', default: '0' },
     count: { type: 'string', default: '2000' },
     rounds: { type: 'string', default: '5' },
   },
 });
 const size = integerParser(1, 100_000_000);
 const [sleeping, count, rounds] = [size(values.sleeping), size(values.count), size(values.rounds)];
+const copies = integerParser(0, 100_000_000)(values.copies);
 const dayMs = 86_400_000;
 const idleMs = 12_000;
-const messageCount = 200;
+const messageCount = 100;
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -63,6 +68,25 @@ async function runTasks(kv: Kvorum, jobs: Task<string>, input: string, total: nu
   return (1_000 * total) / (performance.now() - startMs);
 }
 
+async function copySleepingTask(kv: Kvorum, prefix: string): Promise<void> {
+  const layout = new Layout(prefix);
+  const [timer] = await kv.range({ prefix: layout.delayed, limit: 1 }).all();
+  const { id } = parseTimedKey(layout.delayed, timer?.keyText ?? '');
+  const entries = [timer, ...(await kv.getMany([layout.recordPrefix + id, layout.journalEntry(id, 0)]))].flatMap(
+    (entry) => entry ?? [],
+  );
+  const copy = (n: number): PutStep[] =>
+    entries.map((entry) => ({
+      put: entry.keyText.replace(id, `${id}-${n}`),
+      value: entry.text().replace(id, `${id}-${n}`),
+    }));
+  for (let at = 0; at < copies; at += 1_000) {
+    await kv.batch(Array.from({ length: Math.min(1_000, copies - at) }, (_, n) => copy(at + n)).flat(), {
+      timeoutMs: 60_000,
+    });
+  }
+}
+
 async function reportResumption(kv: Kvorum, jobs: Task<string>): Promise<void> {
   const [putsMs, sendsMs]: [number[], number[]] = [[], []];
   for (let n = 0; n < messageCount; n++) {
@@ -92,6 +116,7 @@ try {
   for (const jobs of [full, empty]) await runTasks(kv, jobs, 'plain', count);
   const beforeMiB = liveMiB();
   const rate = await runTasks(kv, full, 'sleep', sleeping);
+  await copySleepingTask(kv, full.prefix);
   const { delayed } = await full.counts();
   console.log(
     `${delayed} tasks sleep, suspended at ${rate.toFixed(0)} per second; the worker grew by ${(liveMiB() - beforeMiB).toFixed(1)} MiB`,

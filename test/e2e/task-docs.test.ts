@@ -33,3 +33,7 @@ test('the example of the guide to sagas confirms one order and undoes the other'
 test('the example of the guide to schedules fires on each of three days', async () => {
   expect(await runExamples('guides/schedules.md', endpoints)).toEqual(['3']);
 });
+
+test('the example of the guide to waiting ships an approved order', async () => {
+  expect(await runExamples('guides/waiting.md', endpoints)).toEqual(['approval', 'book shipped,pen shipped']);
+});

@@ -109,10 +109,11 @@ export class Workload implements AsyncDisposable {
     }
   }
 
+  /** A process that is paused just after an abort reports its handler as overdue when it resumes. */
   #note(error: unknown): void {
     const isBug = KvorumError.is(error)
       ? ['INTERNAL', 'INVALID_VALUE', 'INVALID_ARGUMENT', 'TOO_LARGE'].includes(error.code)
-      : !/^(planned|no attempts are left)/.test((error as Error).message);
+      : !/^(planned|no attempts are left)|the handler still runs/.test((error as Error).message);
     if (isBug) this.surprises.push(String((error as Error).stack));
   }
 

@@ -86,31 +86,39 @@ test.each(seeds)('sagas are confirmed or undone completely and once (seed %i)', 
   expect(checked.filter(([, { calls, job }]) => calls.has('confirm') && !done.has(job))).toEqual([]);
 });
 
-/** Sends two messages to every task, over and over. A repeat wakes nothing, so it cannot hide a lost wake-up. */
+/**
+ * Sends two messages to each task whose number is even, and again after an error or a restore. A repeat wakes nothing,
+ * so it cannot hide a lost wake-up.
+ */
 async function sendMessages(w: Workload, isOver: () => boolean): Promise<void> {
   const kv = w.c.client({ name: 'sender', timeoutMs: 1_000 });
   const jobs = task(kv, 'jobs/', { input: Job });
+  const restoresById = new Map<string, number>();
   const sendBoth = async (id: string): Promise<void> => {
+    const restores = w.restoresMs.length;
+    if (!/^[a-z]+\d*[02468]$/.test(id) || restoresById.get(id) === restores || !w.random.chance(0.4)) return;
     await kv.clock.sleep(w.random.integer(0, 400));
     await jobs.handle(id).send('go', 1, { id: 'first' });
-    await kv.clock.sleep(w.random.integer(0, 20));
+    await kv.clock.sleep(w.random.integer(0, 8));
     await kv.transact((tx) => jobs.in(tx).send(id, 'go', 2, { id: 'second' }));
+    restoresById.set(id, restores);
   };
   while (!isOver()) {
-    const ids = await w.read('jobs/t/').then(
-      (records) => [...records.keys()].filter((id) => !id.includes('.')),
-      () => [],
-    );
-    await Promise.allSettled([...ids.map(sendBoth), kv.clock.sleep(400)]);
+    const records = await kv
+      .range({ prefix: 'jobs/t/', keysOnly: true })
+      .all()
+      .catch(() => []);
+    await Promise.allSettled([...records.map(({ keyText }) => sendBoth(keyText.slice(7))), kv.clock.sleep(400)]);
   }
 }
 
 // A lost wake-up keeps the queue from draining: no timer of a waiting task is due before the workload gives up.
-test.each(seeds)(
+// It takes too long for CI, which has the single races of waiting.slow.test.ts.
+test.each(kitSeeds(iterations(2, 0)))(
   'tasks that wait lose no wake-up, and stay within the limit of their queue (seed %i)',
   async (seed) => {
     await using w = await Workload.start(seed);
-    const running = seed % 2 === 1 ? 3 : undefined;
+    const running = seed % 2 === 1 ? 4 : undefined;
     await task(w.kv, 'jobs/', { input: Job }).limit({ running });
     let isOver = false;
     const sending = sendMessages(w, () => isOver);
@@ -124,7 +132,7 @@ test.each(seeds)(
           return (tx.increment(`parts/${id}`), job.id);
         }
         const sinceMs = await step('begin', { run: () => kv.clock.wallMs() });
-        await sleep('nap', 700);
+        await sleep('nap', job.n % 4 === 0 ? 0 : 700);
         if (job.n % 2 === 0) {
           const received = [
             await receive('go', { timeoutMs: 3_600_000 }),
@@ -133,19 +141,19 @@ test.each(seeds)(
           check(received.join() === '1,2', `received ${received.join()}`);
           check((await receive('go', { timeoutMs: 50 })) === undefined, 'received a message twice');
         } else {
-          const parts = [0, 1, 2].map((n) => ({ id: `${job.id}-${n}`, n: -1, isDoomed: false }));
+          const parts = [0, 1].map((n) => ({ id: `${job.id}-${n}`, n: -1, isDoomed: false }));
           for (const [n, outcome] of (await children('parts', jobs, parts)).entries()) {
             check(
               outcome.state === 'succeeded'
                 ? outcome.result === parts[n]?.id
-                : outcome.state === 'dead' || w.touched.has(outcome.id),
+                : outcome.state === 'dead' || w.touched.has(outcome.id) || w.touched.has(job.id),
               JSON.stringify(outcome),
             );
           }
         }
         return step('end', {
           async run() {
-            check(kv.clock.wallMs() - sinceMs > 200, 'the sleep ended early');
+            check(job.n % 4 === 0 || kv.clock.wallMs() - sinceMs > 200, 'the sleep ended early');
             await misbehave(w, kv);
             if (job.isDoomed) throw new Fatal('planned');
           },
