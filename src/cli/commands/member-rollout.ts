@@ -52,7 +52,7 @@ export function findRolloutProblem(
   const needed = members.filter(({ role }) => role !== 'learner').map(({ id }) => id);
   const dropped = needed.filter((id) => nodes?.some((name) => matchesMemberId(name, id)) === false);
   if (dropped.length > 0) {
-    const message = `the rollout would leave members without a node: ${dropped.join(', ')}; run kvorum member remove for each first`;
+    const message = `the rollout would leave members without a node: ${dropped.sort().join(', ')}; run kvorum member remove for each first`;
     return new ResultError('conflict', message);
   }
   // Release 0.1.0 reports neither the tolerance nor the unavailable members.
