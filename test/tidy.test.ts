@@ -132,6 +132,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: [
       'src/base/assert.ts',
       'src/base/escapes.ts',
+      'src/base/host-lookup.ts',
       'src/base/http.ts',
       'src/base/json.ts',
       'src/base/platform.ts',

@@ -11,7 +11,6 @@ import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
 import { openFilesOfProcess, describeLowFileLimit } from '../../server/resources/open-files.js';
-import { addLookupThreads } from '../../server/resources/thread-pool.js';
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { parseSize } from '../terminal/options.js';
@@ -209,7 +208,6 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   reloadOnHangUp(() => server?.reload(readCluster));
   const cluster = readCluster();
-  addLookupThreads(cluster.members);
   let backup: BackupFile | undefined;
   try {
     const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
