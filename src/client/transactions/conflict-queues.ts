@@ -26,6 +26,8 @@ interface Queue {
   /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
   commitCount: number;
   conflictCount: number;
+  /** The duration of the latest attempt that conflicted. */
+  attemptMs: number;
 }
 
 /** The attempt, if any, within whose function the current code runs while that attempt holds a turn. */
@@ -51,7 +53,14 @@ export class ConflictQueues {
     const key = keys.find((candidate) => this.#queues.has(candidate)) ?? keys[0];
     if (key === undefined || isNested() || this.#waiterCount >= waitersMax) return undefined;
     const existing = this.#queues.get(key);
-    const queue = existing ?? { key, waiters: new Set(), attemptEnd: undefined, commitCount: 0, conflictCount: 0 };
+    const queue = existing ?? {
+      key,
+      waiters: new Set(),
+      attemptEnd: undefined,
+      commitCount: 0,
+      conflictCount: 0,
+      attemptMs: 0,
+    };
     if (existing === undefined) {
       this.#queues.set(key, queue);
       queueCount++;
@@ -121,8 +130,8 @@ export class Turn {
   }
 
   /** The queue's conflicts since its last commit, which determine the backoff. */
-  get queueConflictCount(): number {
-    return this.#queue.conflictCount;
+  get conflicts(): { readonly conflictCount: number; readonly attemptMs: number } {
+    return this.#queue;
   }
 
   /** Runs one attempt. If it takes much longer than `expectedMs`, the turn passes on while the attempt continues. */
@@ -153,10 +162,11 @@ export class Turn {
   }
 
   /** Records a conflict on `keys`, and returns whether the transaction still holds the turn. */
-  keepAfterConflict(keys: readonly ByteString[]): boolean {
+  keepAfterConflict(keys: readonly ByteString[], attemptMs: number): boolean {
     if (!this.#isHeld) return false;
     this.#queue.commitCount = 0;
     this.#queue.conflictCount++;
+    this.#queue.attemptMs = attemptMs;
     if (++this.#conflictCount >= turnConflictsMax || !keys.includes(this.#queue.key)) this.release();
     return this.#isHeld;
   }

@@ -17,7 +17,11 @@ export interface TransactBounds {
   readonly signal: AbortSignal | undefined;
 }
 
-const backoffMsMax = 200;
+/** The longest pause between attempts, in milliseconds and in durations of an attempt. */
+const backoffMsMax = 2_000;
+const backoffAttemptsMax = 64;
+/** A pause takes at most this part of the remaining time, so a call tries more often as its deadline nears. */
+const backoffFractionMax = 1 / 16;
 
 export function transact<T>(
   fn: TransactionFunction<T>,
@@ -136,10 +140,17 @@ class TransactCall<T> implements TransactContext {
 
   async #waitToRetry(attempts: number): Promise<void> {
     const keys = this.#conflict?.contendedKeys ?? [];
-    if (this.#turn?.keepAfterConflict(keys) !== true) this.#turn = await this.#queues.acquire(keys, this.waitScope);
-    const failures = this.#turn?.queueConflictCount ?? attempts;
-    if (failures === 0) return;
-    await this.waitScope.race(randomPause(this.engine, 0, Math.min(2 ** failures, backoffMsMax)));
+    if (this.#turn?.keepAfterConflict(keys, this.#attemptMs) !== true)
+      this.#turn = await this.#queues.acquire(keys, this.waitScope);
+    const { conflictCount, attemptMs } = this.#turn?.conflicts ?? {
+      conflictCount: attempts,
+      attemptMs: this.#attemptMs,
+    };
+    if (conflictCount === 0) return;
+    // Pauses scale with the attempts, so that the share of wasted attempts does not depend on the cluster's speed.
+    const backoffMs = Math.max(1, attemptMs) * Math.min(2 ** conflictCount, backoffAttemptsMax);
+    const limitMs = Math.max(1, (this.deadlineMs - this.engine.nowMs()) * backoffFractionMax);
+    await this.waitScope.race(randomPause(this.engine, 0, Math.min(backoffMs, limitMs, backoffMsMax)));
   }
 
   /** `timeout` is the error with which the deadline ended the call. */
