@@ -1,7 +1,7 @@
 // Runs the shop under `kvorum chaos`: four services, customers who place orders, and an audit of the result.
 // Options after `--` go to `kvorum chaos`.
 
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -52,11 +52,14 @@ const options = parseOptions();
 const { chaos, access, seconds, restarts, chaosOptions } = options;
 const path = (name) => fileURLToPath(new URL(name, import.meta.url));
 const node = (script) => `"${process.execPath}" "${path(script)}"`;
+const python = ['python3', 'python'].find((name) => /^Python 3/.test(spawnSync(name, ['--version']).stdout ?? ''));
+if (python === undefined) console.error('Python 3 was not found, so no large payment will be approved');
 const args = [
   ...['--seconds', String(restarts > 0 ? chaosSecondsMax : Math.max(5, Math.ceil(seconds)))],
   ...(chaos ? [] : ['--faults', restarts > 0 ? 'app-restart' : 'none']),
   ...(access ? ['--tls'] : []),
   ...['user', 'order', 'inventory', 'payment'].flatMap((name) => ['--app', `${node('services/main.js')} ${name}`]),
+  ...(python === undefined ? [] : ['--app', `${python} "${path('services/reviewer.py')}"`]),
   ...['--check', node('test/check.js'), '--command-timeout', '3m', '--clients', '1'],
   ...chaosOptions,
   ...['--', process.execPath, path('test/load.js')],

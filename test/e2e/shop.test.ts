@@ -95,6 +95,7 @@ test(
     }
     const stdout = auditOutput(shop.out);
     expect(stdout).toMatch(/^ok +orders: \d+ placed = [1-9]\d* completed.*\nok +stock.*\nok +money/m);
+    expect(stdout).toMatch(/^ok +approvals: [1-9]\d* approved, [1-9]\d* timed out\nok +reports: [1-9]\d* written$/m);
     expect(stdout).toMatch(/^ok +calls: [1-9]\d+ outside calls, 0 repeated$/m);
     expect(code).toBe(0);
   },

@@ -15,6 +15,9 @@ export const ttlMs = options.chaos ? 2_000 : 30_000;
 /** The credit in every new account. */
 export const welcomeCents = 500;
 
+/** A payment of this size needs an approval. */
+export const approvalCents = 6_000;
+
 export const Id = z.string().regex(/^[\w-]{1,64}$/);
 export const Amount = z.int().min(1).max(1_000_000);
 

@@ -2,11 +2,13 @@
 
 import { Fatal, once, task } from 'kvorum/kit';
 import { z } from 'zod';
-import { Amount, Id, orderEvents, ttlMs } from './contracts.js';
+import { Amount, approvalCents, Id, orderEvents, ttlMs } from './contracts.js';
 import { callOutside } from './outside.js';
 import { createRpcClient } from './rpc.js';
 
 const Order = z.object({ order: Id, user: Id, sku: Id, count: Amount });
+const Approval = z.object({ by: Id });
+const approvalTimeoutMs = 10_000;
 
 /** A step that holds an amount at another service until the saga is decided. */
 const holdAt = (call, item, amount) => ({
@@ -15,20 +17,35 @@ const holdAt = (call, item, amount) => ({
   undo: ({ id }) => call('release', { id }),
 });
 
+/** Lists the order for the reviewer, and waits. Meanwhile the task takes no slot of a worker. */
+async function awaitApproval({ step, receive }, order, cents) {
+  const key = `order/approvals/${order}`;
+  const withdraw = ({ tx }) => tx.delete(key);
+  await step('request approval', { run: ({ tx }) => tx.put(key, String(cents)), undo: withdraw, confirm: withdraw });
+  const approval = await receive('approval', { schema: Approval, timeoutMs: approvalTimeoutMs });
+  if (approval === undefined) throw new Fatal('not approved in time');
+  return approval.by;
+}
+
 export async function start(kv, supervise) {
   const [users, inventory, payment] = await Promise.all(
     ['user', 'inventory', 'payment'].map((name) => createRpcClient(kv, name)),
   );
-  const orders = kv.collection('order/orders/', Order.extend({ paidCents: z.int().optional() }));
+  const orders = kv.collection(
+    'order/orders/',
+    Order.extend({ paidCents: z.int().optional(), approvedBy: Id.optional() }),
+  );
   const events = orderEvents(kv);
   const requests = once(kv, 'order/requests/');
   const checkouts = task(kv, 'order/checkouts/', { input: Order, attempts: 10, backoffMs: 100 });
 
-  async function checkout(data, { step }) {
+  async function checkout(data, context) {
+    const { step } = context;
     const { order, user, sku, count } = data;
     const { country } = await step('address', { run: () => users('get', user) });
     const cents = await step('reserve', holdAt(inventory, sku, count));
     await step('pay', holdAt(payment, user, cents));
+    const approvedBy = cents >= approvalCents ? await awaitApproval(context, order, cents) : undefined;
     await step('ship', {
       async run({ id }) {
         await callOutside('carrier', id);
@@ -36,7 +53,7 @@ export async function start(kv, supervise) {
       },
       // Confirmations run in order, so the stock and the money have moved before this one.
       async confirm({ tx }) {
-        orders.in(tx).put(order, { ...data, paidCents: cents });
+        orders.in(tx).put(order, { ...data, paidCents: cents, ...(approvedBy && { approvedBy }) });
         const completed = { type: 'Completed', data: { order, user, cents } };
         await events.in(tx).append(order, [completed], { expected: 1 });
       },

@@ -1,6 +1,7 @@
-// The payment service opens an account for each new user, takes deposits, and holds money for checkouts.
+// The payment service opens an account for each new user, takes deposits, holds money for checkouts, and reports
+// the revenue on a schedule.
 
-import { Fatal, once } from 'kvorum/kit';
+import { Fatal, once, task } from 'kvorum/kit';
 import { z } from 'zod';
 import { Amount, Id, ttlMs, userEvents, welcomeCents } from './contracts.js';
 import { holdMethods } from './holds.js';
@@ -8,7 +9,7 @@ import { callOutside } from './outside.js';
 
 const Deposit = z.object({ id: Id, user: Id, cents: Amount });
 
-export function start(kv, supervise) {
+export async function start(kv, supervise) {
   const balances = kv.collection('payment/balances/', z.int());
   const requests = once(kv, 'payment/requests/');
 
@@ -19,6 +20,15 @@ export function start(kv, supervise) {
     },
   };
   supervise(userEvents(kv).follow('accounts', accounts, { ttlMs }));
+
+  const reports = task(kv, 'payment/reporting/', { input: z.null() });
+  // A real shop would pass something like `cron: '0 6 * * *', timeZone: 'Europe/Oslo'`.
+  await reports.schedule('revenue', { everyMs: 5_000, input: null });
+  async function report(_input, { tx, id }) {
+    const cents = (await kv.get('payment/revenue'))?.json() ?? 0;
+    tx.putStamped('payment/reports/', JSON.stringify({ id, cents }));
+  }
+  supervise(reports.work(report, { ttlMs }));
 
   async function readBalance(tx, user) {
     const entry = await balances.in(tx).get(user);

@@ -19,6 +19,7 @@ export async function enableAccess(kv) {
     name,
     grants: [readWrite(`${name}/`), readWrite(`services/${name}/`), ...extra],
   }));
+  roles.push({ name: 'reviewer', grants: [read('order/approvals/'), readWrite('order/checkouts/')] });
   const users = [{ name: 'me', roles: ['root'] }, ...roles.map(({ name }) => ({ name, roles: [name] }))];
 
   await kv.access.replace({ users, roles });

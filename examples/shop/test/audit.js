@@ -1,10 +1,10 @@
 // The final check. It compares the keys of all services, at one revision, with the customers' ledger.
 
-import { welcomeCents } from '../services/contracts.js';
+import { approvalCents, welcomeCents } from '../services/contracts.js';
 
 const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
 
-/** Returns one `{ name, summary, errors }` each for the orders, the stock and the money. */
+/** Returns one `{ name, summary, errors }` each for the orders, stock, money, approvals and reports. */
 export async function audit(kv, ledger) {
   const { revision } = await kv.getWithRevision('payment/revenue');
   const read = async (prefix) => {
@@ -16,7 +16,14 @@ export async function audit(kv, ledger) {
     .map((order) => ({ ...order, cents: order.count * ledger.priceCents[order.sku] }));
 
   const results = [];
-  for (const [name, check] of Object.entries({ orders: checkOrders, stock: checkStock, money: checkMoney })) {
+  const checks = {
+    orders: checkOrders,
+    stock: checkStock,
+    money: checkMoney,
+    approvals: checkApprovals,
+    reports: checkReports,
+  };
+  for (const [name, check] of Object.entries(checks)) {
     const errors = [];
     const expect = (what, actual, expected) => {
       if (actual !== expected) errors.push(`${what}: expected ${expected}, found ${actual}`);
@@ -68,6 +75,24 @@ async function checkMoney({ read, expect, ledger, completed }) {
   checkHolds(await read('payment/holds/'), expect, completed);
   const credited = sum(Object.values(ledger.deposited).map((cents) => welcomeCents + cents));
   return `${credited} cents credited = ${revenue} revenue + ${sum([...balances.values()])} in accounts`;
+}
+
+async function checkApprovals({ read, expect, ledger, completed }) {
+  const stored = await read('order/orders/');
+  const large = completed.filter(({ cents }) => cents >= approvalCents);
+  for (const { order } of large) expect(`approver of ${order}`, stored.get(order)?.approvedBy, 'reviewer');
+  expect('open requests for approval', (await read('order/approvals/')).size, 0);
+  const timedOut = [...ledger.orders.values()].filter(({ reason }) => reason === 'not approved in time');
+  return `${large.length} approved, ${timedOut.length} timed out`;
+}
+
+async function checkReports({ read, expect }) {
+  const reports = [...(await read('payment/reports/')).values()];
+  for (const [at, { id, cents }] of reports.slice(1).entries()) {
+    expect(`${id} is later than the previous report`, id > reports[at].id, true);
+    expect(`the revenue of ${id} has fallen`, cents < reports[at].cents, false);
+  }
+  return `${reports.length} written`;
 }
 
 function checkHolds(holds, expect, completed) {

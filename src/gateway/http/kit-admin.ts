@@ -44,7 +44,8 @@ export async function getTasks(
   const afterKey = after === undefined ? undefined : prefix + Buffer.from(after, 'base64url').toString();
   const { tasks, more, lastKey } = await admin.listFirst(state, limit, scannedTasksMax, afterKey);
   const next = lastKey && Buffer.from(lastKey.slice(prefix.length)).toString('base64url');
-  return { counts: await admin.counts(), tasks, more, next };
+  const [counts, { isPaused }] = await Promise.all([admin.counts(), admin.limits()]);
+  return { counts, isPaused, tasks, more, next };
 }
 
 export function getSchedules(kv: KvorumClient, prefix: string, page: SchedulePageOptions): Promise<object> {

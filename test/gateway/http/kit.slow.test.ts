@@ -126,6 +126,8 @@ test('the tasks of a state are listed in pages, and schedules too', async () => 
     after = page['next'];
   }
   expect(ids.sort().join()).toBe('t1,t2,t3,t4,t5');
+  await jobs.limit({ running: 0 });
+  expect(await read('/kit/tasks?prefix=paged/&state=dead')).toMatchObject({ isPaused: true });
   await jobs.schedule('daily', { cron: '0 9 * * *', input: 1 });
   expect(await read('/kit/schedules?prefix=paged/')).toMatchObject({ schedules: [{ name: 'daily', timeZone: 'UTC' }] });
 });

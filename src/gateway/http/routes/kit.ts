@@ -88,6 +88,7 @@ const taskList = component(
   'TaskList',
   z.object({
     counts: z.record(z.string(), countSchema),
+    isPaused: z.boolean(),
     tasks: z.array(taskSchema),
     more: z.boolean(),
     next: nextCursorSchema,
