@@ -75,8 +75,8 @@ export const errorCodes = {
    */
   LOCK_LOST: { retryable: false },
   /**
-   * The session or lease belongs to another user, or the nodes no longer accept this client's certificate.
-   * This attempt changed nothing; check `outcome` for earlier ones.
+   * The user lacks the right, its token or certificate is not accepted, or the session or lease belongs to another
+   * user. `kvorum access explain` says which grants apply. This attempt changed nothing; check `outcome` for earlier ones.
    */
   DENIED: { retryable: false },
   /** The requested revision has been compacted. The message names the oldest revision still available. */

@@ -29,6 +29,11 @@ test('the API pages cover every option that the client accepts, and nested inter
   expect(text).not.toContain('snapshotBytes');
 });
 
+test('the API page starts with put and get, and no page names a source file', () => {
+  expect(pages[0]?.text.match(/^#### .*/gm)?.slice(0, 2)).toEqual(['#### Keys.put', '#### Keys.get']);
+  expect(pages.flatMap(({ text }) => text.match(/[\w/-]+\.ts\b/g) ?? [])).toEqual([]);
+});
+
 test.each(Object.entries(defaultClientLimits))('the client limit %s is documented with its default', (name, value) => {
   const row = pages[0]?.text.split('\n').find((line) => line.startsWith(`| ${code(name)} |`));
   expect(row).toContain(`Default ${value.toLocaleString('en-US')}.`);

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import ts from 'typescript';
+import { groupByTopic } from './api-topics.js';
 import { anchorOf } from './links.js';
 import { code, root, table } from './markdown.js';
 
@@ -55,8 +56,21 @@ const homes = new Map(
   entryPoints.toReversed().flatMap((entry) => exportsOf(entry).map(([, symbol]) => [symbol, entry] as const)),
 );
 
+/** Type aliases that the package does not export, with what they stand for. */
+const internalAliases: Readonly<Record<string, string>> = {
+  Revision: 'number',
+  Millis: 'number',
+  LeaseId: 'number',
+  LogIndex: 'number',
+  NodeId: 'string',
+  PrincipalName: 'string',
+};
+
+const withoutAliases = (type: string): string =>
+  type.replace(/\b[A-Z]\w+/g, (name) => internalAliases[name] ?? name).replace(/= (check\.)?noOptions/g, '= {}');
+
 const paragraphs = (parts: readonly string[]): string => parts.filter((part) => part !== '').join('\n\n');
-const block = (lines: readonly string[]): string => `\`\`\`ts\n${lines.join('\n')}\n\`\`\``;
+const block = (lines: readonly string[]): string => `\`\`\`ts\n${withoutAliases(lines.join('\n'))}\n\`\`\``;
 const summaryOf = (symbol: ts.Symbol): string => ts.displayPartsToString(symbol.getDocumentationComment(checker));
 
 function commentOf(symbol: ts.Symbol): string {
@@ -121,7 +135,7 @@ function propertyRow(property: ts.Symbol): string[] {
   const written = node !== undefined && 'type' in node ? (node.type as ts.TypeNode | undefined)?.getText() : undefined;
   const type = (written ?? checker.typeToString(checker.getTypeOfSymbol(property))).replace(/\/\*\*[^]*?\*\//g, '');
   const mark = property.flags & ts.SymbolFlags.Optional ? '?' : '';
-  return [code(nameOf(property) + mark), code(type), summaryOf(property)];
+  return [code(nameOf(property) + mark), code(withoutAliases(type)), summaryOf(property)];
 }
 
 function sectionOf(name: string, symbol: ts.Symbol, entry: EntryPoint): string {
@@ -139,29 +153,18 @@ function sectionOf(name: string, symbol: ts.Symbol, entry: EntryPoint): string {
   ]);
 }
 
-const groups = [
-  ['Functions', ts.SymbolFlags.Function],
-  ['Classes', ts.SymbolFlags.Class],
-  ['Constants', ts.SymbolFlags.Variable],
-  ['Interfaces', ts.SymbolFlags.Interface],
-  ['Types', ts.SymbolFlags.TypeAlias],
-] as const;
-
 export function apiPageOf(entry: EntryPoint): string {
-  const exported = exportsOf(entry);
-  const groupOf = (symbol: ts.Symbol): string => groups.find(([, flag]) => symbol.flags & flag)?.[0] ?? 'Types';
-  const filled = groups
-    .map(([title]) => ({ title, items: exported.filter(([, symbol]) => groupOf(symbol) === title) }))
-    .filter(({ items }) => items.length > 0);
+  const exported = new Map(exportsOf(entry));
+  const topics = groupByTopic(entry.name, [...exported.keys()]);
   return `${paragraphs([
     `# API of ${code(entry.name)}`,
     '<!-- Generated from the doc comments by npm run docs. -->',
-    ...filled.map(
-      ({ title, items }) => `**${title}:** ${items.map(([name]) => `[${name}](#${anchorOf(name)})`).join(', ')}`,
+    ...topics.map(
+      ({ title, names }) => `**${title}:** ${names.map((name) => `[${name}](#${anchorOf(name)})`).join(', ')}`,
     ),
-    ...filled.flatMap(({ title, items }) => [
+    ...topics.flatMap(({ title, names }) => [
       `## ${title}`,
-      ...items.map(([name, symbol]) => sectionOf(name, symbol, entry)),
+      ...names.map((name) => sectionOf(name, exported.get(name)!, entry)),
     ]),
   ])}\n`;
 }
