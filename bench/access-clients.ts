@@ -1,9 +1,12 @@
-// The child process of access.ts: many HTTP clients log in at once, each on its own connection.
+// The child process of access.ts: many HTTP or etcd clients log in at once, each on its own connection.
 
 import { Agent, request, type IncomingMessage } from 'node:http';
+import { connect } from 'node:http2';
+import { encodeFrame } from '../src/gateway/etcd/grpc/framing.js';
 import { aWhile } from '../test/waiting.js';
 
 export interface LoginOptions {
+  readonly protocol: 'http' | 'etcd';
   readonly address: string;
   readonly user: string;
   readonly password: string;
@@ -17,7 +20,7 @@ export interface LoginStats {
   readonly failed: number;
 }
 
-const { address, user, password, count } = JSON.parse(process.argv[2] ?? '') as LoginOptions;
+const { protocol, address, user, password, count } = JSON.parse(process.argv[2] ?? '') as LoginOptions;
 const attemptsMax = 150;
 let retries = 0;
 
@@ -31,7 +34,25 @@ function attempt(agent: Agent): Promise<IncomingMessage | undefined> {
   });
 }
 
-async function logIn(): Promise<boolean> {
+/** Like etcd's clients, it does not retry. */
+function logInOverGrpc(): Promise<boolean> {
+  return new Promise((resolve) => {
+    const session = connect(`http://${address}`).on('error', () => resolve(false));
+    const path = '/etcdserverpb.Auth/Authenticate';
+    session
+      .request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' })
+      .on('trailers', (trailers: Record<string, unknown>) => resolve(trailers['grpc-status'] === '0'))
+      .on('error', () => undefined)
+      .on('close', () => {
+        session.destroy();
+        resolve(false);
+      })
+      .resume()
+      .end(encodeFrame('AuthenticateRequest', { name: user, password }));
+  });
+}
+
+async function logInOverHttp(): Promise<boolean> {
   const agent = new Agent({ keepAlive: true });
   try {
     for (let attempts = 0; attempts < attemptsMax; attempts++, retries++) {
@@ -47,7 +68,7 @@ async function logIn(): Promise<boolean> {
 
 async function logInAll(): Promise<void> {
   const startedMs = performance.now();
-  const results = await Promise.all(Array.from({ length: count }, logIn));
+  const results = await Promise.all(Array.from({ length: count }, protocol === 'etcd' ? logInOverGrpc : logInOverHttp));
   const seconds = (performance.now() - startedMs) / 1_000;
   process.send?.({
     seconds,

@@ -1,6 +1,6 @@
 // npm run bench:run -- access: measures the cost of access control, on this machine.
 //
-//   npm run bench:run -- access [cost] [cpu] [logins] [--roles 1000] [--ops put,get] [--seconds 15]
+//   npm run bench:run -- access [cost] [cpu] [logins] [etcd-logins] [--roles 1000] [--ops put,get] [--seconds 15]
 //                               [--slice 4096] [--control] [--logins 1000]
 //
 // cost: one cluster has `--roles` roles of 100 grants. Access control is enabled and disabled in alternating slices
@@ -14,8 +14,10 @@
 // for both kinds of client), `total` with it enabled, and `checks` for the step between them.
 // An interval narrows with the square root of `--seconds`. On a busy machine, ±1.5% takes many minutes.
 // With `--control`, cost and cpu never enable access control and cpu creates no roles, so each ratio should be 1.
-// logins: `--logins` HTTP clients log in at the leader at once, and retry as Retry-After says. Reports the p99 of
-// another client's sequential puts before and meanwhile. Target: at most twice its value.
+// logins: `--logins` HTTP clients log in at the leader at once, and retry as Retry-After says. The leader has not
+// seen their password before. Target: 1,000 in 5 s without a retry. Also reports the p99 of another client's
+// sequential puts before and meanwhile.
+// etcd-logins: the same with gRPC clients, which do not retry.
 
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -193,7 +195,7 @@ async function p99MsUntil(client: KvorumClient, end: Promise<unknown>): Promise<
   return times.sort((a, b) => a - b)[Math.floor(times.length * 0.99)] ?? NaN;
 }
 
-async function logins(): Promise<void> {
+async function logins(protocol: LoginOptions['protocol']): Promise<void> {
   const { admin, service } = await createUsers(await startCluster());
   await admin.access.enable();
   const client = defined(service[0], 'a client');
@@ -201,7 +203,7 @@ async function logins(): Promise<void> {
     (await client.members.list()).find(({ isLeader }) => isLeader),
     'a leader',
   );
-  const options: LoginOptions = { address, user: 'service', password, count: Number(values.logins) };
+  const options: LoginOptions = { protocol, address, user: 'service', password, count: Number(values.logins) };
   const child = fork(fileURLToPath(new URL('access-clients.ts', import.meta.url)), [JSON.stringify(options)]);
   closers.push(() => child.kill());
   const next = (): Promise<unknown> =>
@@ -216,15 +218,15 @@ async function logins(): Promise<void> {
   const duringMs = await p99MsUntil(client, done);
   const { seconds, retries, failed } = await done;
   console.log(
-    `${options.count} logins in ${seconds.toFixed(1)} s, ${retries} retries, ${failed} failed; put p99 ` +
+    `${options.count} ${protocol} logins in ${seconds.toFixed(1)} s, ${retries} retries, ${failed} failed; put p99 ` +
       `${beforeMs.toFixed(2)} ms before, ${duringMs.toFixed(2)} ms meanwhile, ${(duringMs / beforeMs).toFixed(2)}×`,
   );
 }
 
-const parts = new Map(Object.entries({ cost, cpu, logins }));
-for (const name of positionals.length > 0 ? positionals : ['cost', 'logins']) {
+const parts = new Map(Object.entries({ cost, cpu, logins: () => logins('http'), 'etcd-logins': () => logins('etcd') }));
+for (const name of positionals.length > 0 ? positionals : ['cost', 'logins', 'etcd-logins']) {
   const part = parts.get(name);
-  if (part === undefined) throw new Error(`there is no part ${name}, only cost, cpu and logins`);
+  if (part === undefined) throw new Error(`there is no part ${name}, only cost, cpu, logins and etcd-logins`);
   try {
     await part();
   } finally {

@@ -119,6 +119,19 @@ export interface Origin {
   readonly isLocal: boolean;
 }
 
+/**
+ * Who uses a client connection. `none`: access control is on, and the connection has no valid credentials of a user.
+ * `anonymous`: it has no credentials either, but the user `anonymous` exists.
+ */
+export type ClientKind = 'user' | 'anonymous' | 'none';
+
+/** How a client uses its connection slot now. It decides which connection gives way when the slots run out. */
+export interface SlotUsage {
+  readonly client: ClientKind;
+  /** `busy`: a request or stream is open. `idle`: none has been for a while. `quiet`: in between. */
+  readonly activity: 'busy' | 'quiet' | 'idle';
+}
+
 /** The node or user that a certificate of the cluster identifies. */
 export interface Identity {
   /** The name of the cluster. */
@@ -174,9 +187,9 @@ export interface Network {
   /**
    * Gives an inbound link one of the connection slots for clients or members, after its handshake (`hello`)
    * was accepted. Until then the link counts as unauthenticated and may be evicted by newer connections.
-   * Returns an error if no slot is free.
+   * Returns an error if no slot is free. Without `usage`, the link is never evicted from its slot.
    */
-  admit(link: LinkId): KvorumError | undefined;
+  admit(link: LinkId, usage?: () => SlotUsage): KvorumError | undefined;
   /** The link's remote origin; `undefined` if it is closed. */
   originOf(link: LinkId): Origin | undefined;
   /**

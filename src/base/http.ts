@@ -1,7 +1,7 @@
 // The interface between the node's HTTP listener and the APIs that are mounted on it. It has no sockets and no
 // timers, so the simulator can call an API directly. The listener's side is `transport/api-exchange.ts`.
 
-import type { Identity, Origin } from './env.js';
+import type { ClientKind, Identity, Origin } from './env.js';
 
 export interface ApiRequest {
   /** As sent. A response to HEAD is sent without its body. */
@@ -24,9 +24,10 @@ export interface ApiRequest {
   readonly signal: AbortSignal;
   /**
    * Counts the connection as a client, so that it is not evicted like an unauthenticated one. Call it once the
-   * caller is authenticated. Throws `OVERLOADED` at the node's or the address's limit of clients.
+   * caller is authenticated. Throws `OVERLOADED` at the node's or the address's limit of clients. At such a
+   * limit, `client` is asked who the caller is, to choose a connection to evict. Default: a user.
    */
-  admit(): void;
+  admit(client?: () => ClientKind): void;
   /**
    * Reads the whole body, at most once. Rejects with `TOO_LARGE`, with `TIMEOUT` if it arrives too slowly, and
    * with `ABORTED` if the caller disconnects. A body that is not read is discarded.
@@ -58,12 +59,18 @@ export interface ApiResponse {
 /** A rejection is logged as a bug, and the connection is closed without a response. */
 export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;
 
+/** Stands for a kvorum token that was sent without the scheme `Bearer`. It is always refused. */
+export const tokenWithoutBearer = 'no-bearer';
+
 /**
  * Returns the unverified bearer token of a request. An `Authorization` header with another scheme, such as
- * basic authentication for a proxy, is ignored because it is not meant for the node.
+ * basic authentication for a proxy, is ignored because it is not meant for the node. One that holds a kvorum token
+ * is meant for it, and ignoring it would serve the request as another identity.
  */
 export function parseBearerToken(headers: ApiRequest['headers']): string | undefined {
-  return /^bearer\b(.*)$/is.exec(headers['authorization']?.toString() ?? '')?.[1]?.trim();
+  const header = headers['authorization']?.toString() ?? '';
+  const token = /^bearer\b(.*)$/is.exec(header)?.[1]?.trim();
+  return token ?? (/kvt_[0-9a-f]{16}_/.test(header) ? tokenWithoutBearer : undefined);
 }
 
 /** The address for per-address limits and the audit log. Empty for a loopback connection. */

@@ -2,7 +2,7 @@
 // translates its protocol into commands, queries and watches. It does not deal with leaders, sessions,
 // retries or the wire encoding.
 
-import type { Clock, Entropy, Timers } from '../base/env.js';
+import type { ClientKind, Clock, Entropy, Timers } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { KvorumClient } from '../client/index.js';
 import type { EngineRequest, EngineResponses } from '../client/internal.js';
@@ -148,7 +148,7 @@ export interface Backend {
   /**
    * Applies a command at most once, whichever node leads, and retries it across a failover until its timeout.
    * After the outcome `unknown` the adapter must not submit it again. The result may arrive before this node
-   * has applied it: see `waitForRevision`. Rejects with `OVERLOADED` while the principal has 64 MiB of
+   * has applied it: see `waitForRevision`. Rejects with `OVERLOADED` while the user has 64 MiB of
    * pending writes.
    */
   execute<Request extends Command>(command: Request, call: Call): Promise<ResultOf<Request>>;
@@ -174,7 +174,7 @@ export interface Backend {
   /**
    * Lends the principal's client, for what the client library builds on commands: TTL keys, transaction
    * documents, locks and cluster status. It shares its session and limits with `execute`. `use` must not close
-   * the client, and must leave nothing running on it when its promise settles.
+   * the client or open streams on it, and must leave nothing running on it when its promise settles.
    */
   withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T>;
 
@@ -212,6 +212,9 @@ export interface Backend {
 
   /** Like `admit`, but checks only the limit on connections. */
   countConnection(principal: Principal): () => void;
+
+  /** Whether the principal is a user with valid credentials, as this node knows it now. */
+  classify(principal: Principal): ClientKind;
 
   /** Whether access control is on, as this node knows it. It may be `undefined` while the node is not a running member. */
   isAccessEnabled(): boolean | undefined;

@@ -24,7 +24,7 @@ export interface GatewayContext {
 }
 
 /**
- * Callers with the same key share a client engine for writes (`engine-pool.ts`) and a local caller for reads
+ * Callers with the same key are one caller to the node, for writes (`engine-pool.ts`) and for reads
  * (`local-callers.ts`). Calls with different tokens never do.
  */
 export function principalKey({ name, tokenId, address }: Principal): string {
@@ -32,8 +32,8 @@ export function principalKey({ name, tokenId, address }: Principal): string {
 }
 
 /**
- * Adds the client's address to a principal, but only while access control is on. The address has a cost: each
- * one needs its own client session.
+ * Adds the client's address to a principal, but only while access control is on, because each address is a
+ * separate caller to the node.
  */
 export function withAddress(
   backend: Pick<Backend, 'isAccessEnabled'>,

@@ -1,22 +1,22 @@
-// The HTTP and etcd APIs send their writes through in-process clients (engines). This pool keeps one engine
-// for each principal (authenticated caller) and address that has written recently. An engine holds a session,
-// and the cluster's session table is bounded, so the pool bounds both the number of engines and the rate at
-// which they are made.
+// The HTTP and etcd APIs send their writes through in-process clients (engines). This pool keeps one engine for
+// each user that has written recently. An engine holds a session, and the cluster's session table is bounded, so
+// the pool bounds both the number of engines and the rate at which they are made. All tokens and addresses of a
+// user share its engine, so no user can fill the pool.
 
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { KvorumClient } from '../client/index.js';
-import { defaultCallTimeoutMs } from '../client/internal.js';
+import { defaultCallTimeoutMs, type ClientEngine } from '../client/internal.js';
 import { kvLimits } from '../kv/commands.js';
 import type { Principal } from './backend.js';
-import { principalKey, stoppedError, withoutAddress, type GatewayContext } from './context.js';
+import { gatewayPrincipal, principalKey, stoppedError, withoutAddress, type GatewayContext } from './context.js';
 import { GatewayEngine } from './engine.js';
 
 /** The most engines on one node. Seven nodes at this limit use about a third of the cluster's sessions. */
 export const enginesMax = 512;
 
-/** From this many engines on, further addresses share their principal's engine, and their writes carry no address. */
-export const addressEnginesMax = enginesMax / 2;
+/** The tokens and addresses that an engine remembers. Forgetting one costs only its cached TTL leases. */
+const viewsMax = 4_096;
 
 /**
  * An unused engine is closed after one to two such periods, and no engine is evicted before it is this old. A
@@ -25,22 +25,56 @@ export const addressEnginesMax = enginesMax / 2;
  */
 export const engineIdleMs: number = kvLimits.sessionTtlMs;
 
+/** An engine as one principal uses it. */
+export class EngineView {
+  readonly engine: ClientEngine;
+  wasUsed = true;
+  private cachedClient: KvorumClient | undefined;
+
+  constructor(engine: ClientEngine) {
+    this.engine = engine;
+  }
+
+  get client(): KvorumClient {
+    return (this.cachedClient ??= new KvorumClient(this.engine, defaultCallTimeoutMs, (done) => done()));
+  }
+}
+
 export class PooledEngine {
   readonly engine: GatewayEngine;
   readonly createdMs: number;
   /** The calls that are using the engine. */
   refCount = 0;
   wasUsed = true;
-  private cachedClient: KvorumClient | undefined;
+  /** By `principalKey`, oldest first. */
+  private readonly views = new Map<string, EngineView>();
 
-  constructor(context: GatewayContext, principal: Principal) {
-    this.engine = new GatewayEngine(context, principal);
+  constructor(context: GatewayContext, name: Principal['name']) {
+    this.engine = new GatewayEngine(context, { name });
     this.createdMs = context.env.clock.nowMs();
     this.engine.start();
   }
 
-  get client(): KvorumClient {
-    return (this.cachedClient ??= new KvorumClient(this.engine, defaultCallTimeoutMs, (done) => done()));
+  viewFor(principal: Principal): EngineView {
+    const key = principalKey(principal);
+    let view = this.views.get(key);
+    if (view === undefined) {
+      const requester = { principal: withoutAddress(principal), address: principal.address ?? '' };
+      view = new EngineView(key === principal.name ? this.engine : this.engine.viewFor(requester));
+      const [oldest = key] = this.views.keys();
+      if (this.views.size >= viewsMax) this.views.delete(oldest);
+      this.views.set(key, view);
+    }
+    view.wasUsed = true;
+    return view;
+  }
+
+  /** Forgets the views that were not used since the last call. */
+  sweepViews(): void {
+    for (const [key, view] of this.views) {
+      if (!view.wasUsed) this.views.delete(key);
+      view.wasUsed = false;
+    }
   }
 
   release(): void {
@@ -65,12 +99,8 @@ export class EnginePool {
   }
 
   /** The caller must `release` the engine. Throws `OVERLOADED` at the limit, and `UNAVAILABLE` after `close`. */
-  acquire(principal: Principal): PooledEngine {
-    const key = principalKey(principal);
-    const known = this.engines.get(key);
-    if (known === undefined && principal.address !== undefined && this.engines.size >= addressEnginesMax)
-      return this.acquire(withoutAddress(principal));
-    const pooled = known ?? this.create(key, principal);
+  acquire({ name }: Principal): PooledEngine {
+    const pooled = this.engines.get(name) ?? this.create(name);
     pooled.refCount++;
     return pooled;
   }
@@ -82,14 +112,14 @@ export class EnginePool {
     this.engines.clear();
   }
 
-  private create(key: string, principal: Principal): PooledEngine {
+  private create(name: Principal['name']): PooledEngine {
     if (this.isClosed) throw stoppedError();
-    if (this.engines.size >= enginesMax && !this.evict()) {
-      const message = `this node is forwarding writes for ${enginesMax} users or tokens, which is its limit; retry later or use another node`;
+    if (this.engines.size >= enginesMax && name !== gatewayPrincipal.name && !this.evict()) {
+      const message = `this node is forwarding writes for ${enginesMax} users, which is its limit; retry later or use another node`;
       throw new KvorumError('OVERLOADED', message, { details: { enginesMax } });
     }
-    const pooled = new PooledEngine(this.context, principal);
-    this.engines.set(key, pooled);
+    const pooled = new PooledEngine(this.context, name);
+    this.engines.set(name, pooled);
     this.scheduleSweep();
     return pooled;
   }
@@ -117,6 +147,7 @@ export class EnginePool {
       for (const [key, pooled] of this.engines) {
         if (pooled.refCount === 0 && !pooled.wasUsed) this.remove(key, pooled);
         pooled.wasUsed = false;
+        pooled.sweepViews();
       }
       this.scheduleSweep();
     });

@@ -1,10 +1,11 @@
-// The in-process client (engine) through which the HTTP and etcd APIs write on behalf of one authenticated
-// caller (principal). It is connected to its own node, which relays its writes to the leader. Sessions,
+// The in-process client (engine) through which the HTTP and etcd APIs write on behalf of one user,
+// whatever its tokens and addresses. It is connected to its own node, which relays its writes to the leader. Sessions,
 // retries and outcomes are therefore exactly those of a native client.
 
 import { KvorumError } from '../base/errors.js';
 import {
   ClientEngine,
+  rejectedStream,
   requestRule,
   type ClientNetwork,
   type ClientNetworkHandler,
@@ -15,17 +16,21 @@ import {
   type PendingRequest,
   type SentRequest,
 } from '../client/internal.js';
+import type { LinkRequester } from '../server/api/delegated-caller.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { Principal } from './backend.js';
 import { withoutAddress, type GatewayContext } from './context.js';
+import { RequesterQueue } from './requester-queue.js';
 
-/** The limit on the bytes of keys and values in one principal's pending requests. */
+/** The limit on the bytes of keys and values in one user's pending requests. */
 export const engineBytesMax = 64 * 1_048_576;
 
 class InProcessNetwork implements ClientNetwork {
   readonly principal: string | undefined;
-  private readonly links = new Map<LinkId, InProcessLink>();
+  /** By pending request. The others are made by the engine's user, without a token or an address. */
+  readonly requesters = new WeakMap<object, LinkRequester>();
+  private readonly links = new Map<LinkId, InProcessLink & { readonly queue: RequesterQueue }>();
   private lastId = 0;
   private readonly context: GatewayContext;
   private readonly caller: Principal;
@@ -40,17 +45,22 @@ class InProcessNetwork implements ClientNetwork {
 
   open(): LinkId {
     const id = ++this.lastId;
+    const queue = new RequesterQueue();
     const link = this.context.node.connect(withoutAddress(this.caller), {
-      address: this.caller.address,
+      takeRequester: (requestId) => queue.take(requestId),
       onMessage: (message) => this.handler().onMessage(id, message),
       onClosed: (reason) => {
         this.links.delete(id);
         this.handler().onClosed(id, reason);
       },
     });
-    this.links.set(id, link);
+    this.links.set(id, { ...link, queue });
     this.context.env.timers.defer(() => this.handler().onOpen(id));
     return id;
+  }
+
+  onRequest(id: LinkId, requestId: number, request: object): void {
+    this.links.get(id)?.queue.add(requestId, this.requesters.get(request));
   }
 
   send(id: LinkId, message: Uint8Array): boolean {
@@ -89,6 +99,34 @@ export class GatewayEngine extends ClientEngine {
     this.gateway = gateway;
     this.network = network;
     this.firstDial = new Promise((resolve) => (this.onDialed = resolve));
+  }
+
+  /**
+   * The engine as one of the user's tokens or addresses sees it: its requests are made by `requester`. Streams
+   * cannot be attributed like that, and would outlive the token, so it opens none.
+   */
+  viewFor(requester: LinkRequester): ClientEngine {
+    const submitCancellable: ClientEngine['submitCancellable'] = (request, timeoutMs, done) => {
+      // The engine sends nothing before the end of the tick.
+      const pending = this.submitCancellable(request, timeoutMs, done);
+      this.network.requesters.set(pending, requester);
+      return pending;
+    };
+    const openStream: ClientEngine['openStream'] = (_request, reader) => {
+      const error = new KvorumError('UNSUPPORTED', 'a client of the gateway cannot open streams; use Backend.watch');
+      return rejectedStream(error, reader, (callback) => this.defer(callback));
+    };
+    const overrides: Partial<Record<PropertyKey, unknown>> = {
+      submit: submitCancellable,
+      submitCancellable,
+      openStream,
+    };
+    return new Proxy(this, {
+      get: (engine, name) => {
+        const member: unknown = Object.hasOwn(overrides, name) ? overrides[name] : Reflect.get(engine, name);
+        return typeof member === 'function' ? (member.bind(engine) as unknown) : member;
+      },
+    });
   }
 
   /** Fails all pending requests without closing the session, which needs a running node. */

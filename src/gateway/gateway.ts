@@ -1,5 +1,5 @@
 // Implements `Backend`, on which the HTTP and etcd APIs run, for one node. Writes go through an in-process
-// client (engine) for each caller, which retries them so that each is applied exactly once. Reads and watches
+// client (engine) for each user, which retries them so that each is applied exactly once. Reads and watches
 // go directly to the node.
 
 import { KvorumError } from '../base/errors.js';
@@ -57,7 +57,7 @@ export class Gateway implements Backend {
     context.node.access.extendLogins = (extensions) => extender.extend(extensions);
   }
 
-  /** The number of principals that have an engine. */
+  /** The number of users that have an engine. */
   get engineCount(): number {
     return this.engines.size;
   }
@@ -72,8 +72,9 @@ export class Gateway implements Backend {
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as ResultOf<Request>);
       };
-      if (call.signal === undefined) pooled.engine.submit(command, timeoutMs, done);
-      else submitAbortable(pooled.engine, command, timeoutMs, call.signal, done);
+      const { engine } = pooled.viewFor(call.principal);
+      if (call.signal === undefined) engine.submit(command, timeoutMs, done);
+      else submitAbortable(engine, command, timeoutMs, call.signal, done);
     });
   }
 
@@ -106,7 +107,7 @@ export class Gateway implements Backend {
     const pooled = this.engines.acquire(principal);
     try {
       await this.waitFor(pooled.engine.firstDial);
-      return await use(pooled.client);
+      return await use(pooled.viewFor(principal).client);
     } catch (error) {
       throw KvorumError.is(error) ? closedToUnavailable(error) : error;
     } finally {
@@ -146,6 +147,10 @@ export class Gateway implements Backend {
     const result = this.context.node.access.connections.take(principal);
     if (result instanceof KvorumError) throw result;
     return result;
+  }
+
+  classify(principal: Principal): ReturnType<Backend['classify']> {
+    return this.context.node.access.classify(principal);
   }
 
   isAccessEnabled(): boolean | undefined {

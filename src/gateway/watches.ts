@@ -15,6 +15,10 @@ import { runValidation } from './validation.js';
 /** A frame costs its reader about one write to a socket, so thousands of them are spread over several ticks. */
 const tickFramesMax = 256;
 
+/** A watch of a user at its rate limit waits, as a query does. After this long it is refused. */
+const rateWaitMsMax = 7_000;
+const rateRetryMs = 100;
+
 /** Watches of the same keys get the same payload, which is decoded once for all of them. */
 const decodedPayloads = new WeakMap<Uint8Array, readonly WatchEvent[]>();
 
@@ -25,39 +29,39 @@ function decodeEvents(payload: Uint8Array): readonly WatchEvent[] {
 }
 
 class LocalWatch implements WatchHandle {
-  readonly requestId: number;
+  /** Set once the watch has been opened on the node. */
+  stream: { readonly caller: PrincipalCaller; readonly requestId: number } | undefined;
+  isEnded = false;
   private readonly context: GatewayContext;
-  private readonly caller: PrincipalCaller;
   private readonly reader: WatchReader;
   /** Bytes that the reader has received and not consumed. */
   private heldBytes = 0;
-  private isEnded = false;
   /** Frames that the node has sent and the reader has not received. */
   queuedFrames = 0;
 
-  constructor(context: GatewayContext, caller: PrincipalCaller, reader: WatchReader) {
-    this.requestId = ++caller.lastId;
+  constructor(context: GatewayContext, reader: WatchReader) {
     this.context = context;
-    this.caller = caller;
     this.reader = reader;
   }
 
   consumed(consumedBytes: number): void {
     const bytes = Math.min(consumedBytes, this.heldBytes);
-    if (this.isEnded || !(bytes > 0)) return;
+    if (this.isEnded || this.stream === undefined || !(bytes > 0)) return;
+    const { caller, requestId } = this.stream;
     this.heldBytes -= bytes;
-    this.context.node.local.credit(this.caller, { kind: 'streamCredit', requestId: this.requestId, bytes });
+    this.context.node.local.credit(caller, { kind: 'streamCredit', requestId, bytes });
   }
 
   syncedRevision(): Revision | undefined {
-    if (this.isEnded || this.queuedFrames > 0) return undefined;
-    return this.context.node.local.syncedRevision(this.caller, this.requestId);
+    if (this.isEnded || this.stream === undefined || this.queuedFrames > 0) return undefined;
+    return this.context.node.local.syncedRevision(this.stream.caller, this.stream.requestId);
   }
 
   close(): void {
     if (this.isEnded) return;
-    const { caller, requestId } = this;
     this.isEnded = true;
+    if (this.stream === undefined) return;
+    const { caller, requestId } = this.stream;
     caller.streamHandlers.delete(requestId);
     this.context.node.local.closeStream(caller, { kind: 'closeStream', requestId });
   }
@@ -82,6 +86,13 @@ class LocalWatch implements WatchHandle {
   }
 }
 
+interface WatchOpening {
+  readonly principal: Principal;
+  readonly outlet: WatchReader['outlet'];
+  readonly argument: Uint8Array;
+  readonly creditBytes: number;
+}
+
 export class Watches {
   isClosed = false;
   private readonly context: GatewayContext;
@@ -95,24 +106,34 @@ export class Watches {
   }
 
   open(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchReader): WatchHandle {
-    const { node } = this.context;
     const argument = this.isClosed ? stoppedError() : encodeArgument(request, creditBytes);
     if (argument instanceof KvorumError) return this.createRejectedWatch(argument, reader);
-    const caller = this.callers.of(principal, reader.outlet);
-    const watch = new LocalWatch(this.context, caller, reader);
-    const { requestId } = watch;
-    caller.streamHandlers.set(requestId, (frame) => {
+    const watch = new LocalWatch(this.context, reader);
+    this.openWithinRate(watch, { principal, outlet: reader.outlet, argument, creditBytes }, rateWaitMsMax);
+    return watch;
+  }
+
+  private openWithinRate(watch: LocalWatch, opening: WatchOpening, waitMs: number): void {
+    const { node, env } = this.context;
+    const { principal, outlet, argument, creditBytes } = opening;
+    if (watch.isEnded) return;
+    if (waitMs > 0 && node.access.rates.peek(principal, false) !== undefined) {
+      env.timers.set(rateRetryMs, () => this.openWithinRate(watch, opening, waitMs - rateRetryMs));
+      return;
+    }
+    const caller = this.callers.of(principal, outlet);
+    const requestId = ++caller.lastId;
+    watch.stream = { caller, requestId };
+    caller.streamHandlers.set(requestId, this.createHandler(watch));
+    node.local.openStream(caller, { kind: 'openStream', requestId, topic: watchTopic, argument, creditBytes });
+  }
+
+  /** Not inlined, for the reason given at `createRejectedWatch`. */
+  private createHandler(watch: LocalWatch): (frame: StreamData | StreamEnd) => void {
+    return (frame) => {
       watch.queuedFrames++;
       if (this.queue.push({ watch, frame }) === 1) this.deliverLater();
-    });
-    node.local.openStream(caller, {
-      kind: 'openStream',
-      requestId,
-      topic: watchTopic,
-      argument,
-      creditBytes,
-    });
-    return watch;
+    };
   }
 
   /** Not inlined in `open`, whose closures would then keep the pooled argument alive as long as the watch. */

@@ -34,9 +34,19 @@ export type LevelGatedKind = ClientOperation['kind'] | CommandFeature | Exclude<
  * `deadlinePages`: the deadlines of renewed leases are stored in pages.
  * `distinctKeys`: a key counts once towards a transaction's limit, however often it is used.
  * `largeBulkDelete`: the bulk deletes of a command may remove `kvLimits.bulkDeleteKeysMax` keys.
+ * `renewalRights`: renewing a lease needs write access to its keys.
  */
 export type CommandLevels = Readonly<
-  Record<LevelGatedKind | 'principal' | 'sessionSlot' | 'deadlinePages' | 'distinctKeys' | 'largeBulkDelete', number>
+  Record<
+    | LevelGatedKind
+    | 'principal'
+    | 'sessionSlot'
+    | 'deadlinePages'
+    | 'distinctKeys'
+    | 'largeBulkDelete'
+    | 'renewalRights',
+    number
+  >
 >;
 
 /** The levels that this software reads and writes. */
@@ -81,6 +91,7 @@ export const commandLevels: CommandLevels = {
   etcdOption: etcdLevel,
   slidingLogin: 10,
   largeBulkDelete: 10,
+  renewalRights: 10,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

@@ -13,6 +13,7 @@ import type {
   CommandResult,
   KeyRecord,
   LeaseId,
+  PrincipalName,
   Revision,
   SessionHeader,
   SessionId,
@@ -24,6 +25,7 @@ import { checkKnownLevel, formatLevels, type FormatSupport } from './format-leve
 import { Memtables } from './memtables.js';
 import { initializeAccess } from './operations/access/initialize.js';
 import { liveHead } from './operations/keys/condition.js';
+import { mayRenew } from './operations/lease-access.js';
 import { countKeys, type CountResult, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
@@ -260,6 +262,11 @@ export class StateMachine {
    */
   leasesAfter(id: LeaseId, limit: number): readonly Lease[] | undefined {
     return this.context === undefined ? this.tables.leases.leasesAfter(id, limit) : undefined;
+  }
+
+  /** Whether a renewal by the principal would be applied now. */
+  mayRenew(lease: Lease, principal: PrincipalName | undefined): boolean {
+    return mayRenew(this.tables, lease, principal, this.software.commandLevels.renewalRights <= this.formatLevel);
   }
 
   /**

@@ -145,6 +145,7 @@ export class ServerNode {
     this.dispatcher = new RequestDispatcher({
       topics: options.topics ?? {},
       services: () => this.services,
+      chargeStream: (principal) => this.access.rates.charge(principal, { kind: 'openStream' }),
       clock: env.clock,
       report,
       streamsMax: config.limits.streamsMax,
@@ -511,6 +512,7 @@ export class ServerNode {
       limits: { requestsMax: limits.connectionRequestsMax, streamsMax: limits.connectionStreamsMax },
       hello: () => this.serverHello(),
       tokens: this.access,
+      classify: (principal) => this.access.classify(principal),
       rates: this.access.rates,
       connections,
       request: (caller, frame) => dispatcher.request(caller, frame),

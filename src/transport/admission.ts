@@ -4,7 +4,7 @@
 // longest-idle connection of the address with the most connections is evicted. This class only decides; the
 // listener closes the sockets.
 
-import type { Origin } from '../base/env.js';
+import type { Origin, SlotUsage } from '../base/env.js';
 import type { TransportLimits } from './limits.js';
 
 export type SlotKind = 'client' | 'member';
@@ -21,6 +21,8 @@ export type NoSlotReason = 'full' | 'address';
 interface Slot {
   readonly origin: Origin;
   kind: 'unauthenticated' | SlotKind;
+  /** Set for a client that may be evicted. */
+  usage?: (() => SlotUsage) | undefined;
 }
 
 export class Admission<Connection> {
@@ -69,7 +71,7 @@ export class Admission<Connection> {
    * Gives an identified connection a slot. If none is free, returns the reason, and the connection stays
    * unauthenticated.
    */
-  admit(connection: Connection, kind: SlotKind): NoSlotReason | undefined {
+  admit(connection: Connection, kind: SlotKind, usage?: () => SlotUsage): NoSlotReason | undefined {
     const slot = this.unauthenticatedSlots.get(connection);
     if (slot === undefined) return undefined;
     const { address, isLocal } = slot.origin;
@@ -81,9 +83,27 @@ export class Admission<Connection> {
     } else if (this.counts.member >= this.limits.membersMax) return undefined;
     this.removeUnauthenticated(connection, slot);
     slot.kind = kind;
+    slot.usage = usage;
     this.counts[kind]++;
     add(kind === 'client' ? this.clientsByAddress : this.membersByAddress, address, 1);
     return undefined;
+  }
+
+  /**
+   * Evicts the client that has the weakest claim to its slot, oldest first, and returns it. It must free a slot
+   * that `origin` may take, so at the limit of an address it is one of that address.
+   */
+  evictClient({ address, isLocal }: Origin): Connection | undefined {
+    const isAtAddressLimit = !isLocal && (this.clientsByAddress.get(address) ?? 0) >= this.limits.addressClientsMax;
+    let weakest: { readonly connection: Connection; readonly rank: number } | undefined;
+    for (const [connection, { kind, origin, usage }] of this.slots) {
+      if (kind !== 'client' || usage === undefined || (isAtAddressLimit && origin.address !== address)) continue;
+      const rank = evictionRank(usage());
+      if (rank > (weakest?.rank ?? 0)) weakest = { connection, rank };
+      if (rank === evictionRankMax) break;
+    }
+    if (weakest !== undefined) this.remove(weakest.connection);
+    return weakest?.connection;
   }
 
   /**
@@ -135,6 +155,18 @@ export class Admission<Connection> {
     this.counts[slot.kind]--;
     add(slot.kind === 'client' ? this.clientsByAddress : this.membersByAddress, slot.origin.address, -1);
   }
+}
+
+const evictionRankMax = 3;
+
+/**
+ * Higher ranks are evicted first, and rank 0 never. A busy connection without a user may be logging in, so it goes
+ * after those that only hold their slot.
+ */
+function evictionRank({ client, activity }: SlotUsage): number {
+  if (client === 'none') return activity === 'busy' ? 1 : evictionRankMax;
+  if (activity !== 'idle') return 0;
+  return client === 'anonymous' ? evictionRankMax : 2;
 }
 
 function add(counts: Map<string, number>, name: string, change: number): void {

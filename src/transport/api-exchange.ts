@@ -3,7 +3,7 @@
 // disconnects a caller that does not read the response.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Identity, Origin } from '../base/env.js';
+import type { ClientKind, Identity, Origin } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { ApiContent, ApiRequest, ApiResponse } from '../base/http.js';
 import type { TransportLimits } from './limits.js';
@@ -78,8 +78,8 @@ export class ApiExchange implements ApiRequest {
     return this.controller.signal;
   }
 
-  admit(): void {
-    this.caller.admit();
+  admit(client?: () => ClientKind): void {
+    this.caller.admit(client);
   }
 
   body(bytesMax: number): Promise<Uint8Array> {

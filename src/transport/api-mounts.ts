@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Identity, Origin, Report } from '../base/env.js';
+import type { ClientKind, Identity, Origin, Report, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
 import { toOrigin } from './admission.js';
@@ -21,7 +21,7 @@ export interface ApiMountsOptions {
    * Counts the connection towards the client limit (gives it a client slot). Returns the error if the limit
    * is reached.
    */
-  readonly admit: (socket: Socket) => KvorumError | undefined;
+  readonly admit: (socket: Socket, usage: () => SlotUsage) => KvorumError | undefined;
 }
 
 /** A connection that has sent a request to an API. */
@@ -36,6 +36,8 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   private readonly socket: Socket;
   private readonly options: ApiMountsOptions;
   private isAdmitted = false;
+  /** The caller of the last request that was admitted. */
+  private client: (() => ClientKind) | undefined;
 
   constructor(socket: Socket, options: ApiMountsOptions) {
     this.isSecure = options.isSecure;
@@ -55,15 +57,16 @@ export class ApiConnection implements ApiCaller, BufferHolder {
     return this.socket.destroyed ? undefined : this.exchange?.queue?.sharedParts;
   }
 
-  /** Whether it has a client slot, and has not used it since `sinceMs`. */
-  isIdleClient(sinceMs: number): boolean {
+  private get usage(): SlotUsage {
     const isBusy = this.exchange !== undefined || this.socket.writableLength > 0;
-    return this.isAdmitted && !isBusy && !this.socket.destroyed && this.idleSinceMs <= sinceMs;
+    const isIdle = performance.now() - this.idleSinceMs >= this.options.limits.apiEvictableAfterMs;
+    return { client: this.client?.() ?? 'user', activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet' };
   }
 
-  admit(): void {
+  admit(client?: () => ClientKind): void {
+    this.client = client;
     if (this.isAdmitted) return;
-    const error = this.options.admit(this.socket);
+    const error = this.options.admit(this.socket, () => this.usage);
     if (error !== undefined) throw error;
     this.isAdmitted = true;
   }
@@ -119,14 +122,6 @@ export class ApiMounts {
     }
     if (connection.exchange === exchange) connection.exchange = undefined;
     connection.idleSinceMs = performance.now();
-  }
-
-  /** Closes one connection that keeps a client slot without using it, and returns its socket. */
-  evictIdle(): Socket | undefined {
-    const sinceMs = performance.now() - this.options.limits.apiEvictableAfterMs;
-    for (const [socket, connection] of this.openConnections)
-      if (connection.isIdleClient(sinceMs)) return socket.destroy();
-    return undefined;
   }
 
   /** Asks all running requests to end, because the listener is closing. */

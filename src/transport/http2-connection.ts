@@ -4,7 +4,7 @@
 
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Identity, Origin } from '../base/env.js';
+import type { Identity, Origin, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedPart } from './buffer-budget.js';
@@ -16,7 +16,8 @@ export interface Http2ConnectionOptions {
   readonly identity: Identity | undefined;
   readonly inputScheduler: InputScheduler;
   readonly outputScheduler: OutputScheduler;
-  readonly admit: () => KvorumError | undefined;
+  readonly idleAfterMs: number;
+  readonly admit: (usage: () => SlotUsage) => KvorumError | undefined;
 }
 
 /** The size of one piece of input, which holds at most a few hundred requests. */
@@ -32,7 +33,9 @@ export class Http2Connection implements BufferHolder {
   readonly identity: Identity | undefined;
   readonly remote: Origin;
   /** Counts the connection towards the client limit. Returns the error if the limit is reached. */
-  readonly admit: () => KvorumError | undefined;
+  readonly admit: Http2ConnectionOptions['admit'];
+  /** How long it must be without calls to count as idle. */
+  readonly idleAfterMs: number;
   /** Set by the server: the bytes that it holds for this connection's calls. */
   countHeldBytes: () => number = () => 0;
   /** Set by the server: the shared buffers that this connection's calls have yet to send. */
@@ -45,12 +48,13 @@ export class Http2Connection implements BufferHolder {
   private activityCount = 0;
   private abandonedTimer: NodeJS.Timeout | undefined;
 
-  constructor({ socket, identity, inputScheduler, outputScheduler, admit }: Http2ConnectionOptions) {
+  constructor({ socket, identity, inputScheduler, outputScheduler, idleAfterMs, admit }: Http2ConnectionOptions) {
     this.socket = socket;
     this.output = new Http2Output(socket, outputScheduler);
     this.identity = identity;
     this.remote = toOrigin(socket.remoteAddress);
     this.admit = admit;
+    this.idleAfterMs = idleAfterMs;
     const drop = (): void => this.drop();
     const wake = (): void => inputScheduler.wake(this);
     socket.setKeepAlive(true, keepAliveMs);

@@ -51,7 +51,7 @@ export interface TransportLimits {
   /** How long an HTTP connection may be idle between requests. Longer than the 60 s of common proxies. */
   readonly httpIdleTimeoutMs: number;
   /**
-   * An API connection that has been idle for this long may be closed for a new client when the node is at its
+   * An HTTP or gRPC connection that has been idle for this long may be closed for a new client when the node is at its
    * client limit.
    */
   readonly apiEvictableAfterMs: number;

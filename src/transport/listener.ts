@@ -7,7 +7,7 @@ import { createServer, IncomingMessage, type Server, type ServerOptions, type Se
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'ws';
-import type { Identity } from '../base/env.js';
+import type { Identity, SlotUsage } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { parseBearerToken } from '../base/http.js';
 import { wireLimits } from '../wire/limits.js';
@@ -76,8 +76,14 @@ export class Listener {
       connectionsCheckingInterval: limits.httpTimeoutMs / 2,
     };
     const identityOf = (socket: Socket): Identity | undefined => this.secureServer?.verifiedPeerOf(socket)?.identity;
-    const admit = (socket: Socket): KvorumError | undefined => this.admit(socket, 'client');
-    this.protocolSwitch = new ProtocolSwitch({ timeoutMs: limits.httpTimeoutMs, identityOf, admit });
+    const admit = (socket: Socket, usage: () => SlotUsage): KvorumError | undefined =>
+      this.admit(socket, 'client', usage);
+    this.protocolSwitch = new ProtocolSwitch({
+      timeoutMs: limits.httpTimeoutMs,
+      idleAfterMs: limits.apiEvictableAfterMs,
+      identityOf,
+      admit,
+    });
     if (authenticator !== undefined) {
       this.secureServer = new SecureServer({
         http,
@@ -138,12 +144,12 @@ export class Listener {
    * Counts an identified connection towards the limit for its kind (gives it a slot, see admission.ts).
    * Returns the error if no slot is free.
    */
-  admit(socket: Socket, kind: SlotKind): KvorumError | undefined {
-    let reason = this.admission.admit(this.tcpSocketOf(socket), kind);
-    const idle = reason === 'full' ? this.apis.evictIdle() : undefined;
-    if (idle !== undefined) {
-      this.admission.remove(this.tcpSocketOf(idle));
-      reason = this.admission.admit(this.tcpSocketOf(socket), kind);
+  admit(socket: Socket, kind: SlotKind, usage?: () => SlotUsage): KvorumError | undefined {
+    let reason = this.admission.admit(this.tcpSocketOf(socket), kind, usage);
+    const evicted = reason === undefined ? undefined : this.admission.evictClient(toOrigin(socket.remoteAddress));
+    if (evicted !== undefined) {
+      evicted.destroy();
+      reason = this.admission.admit(this.tcpSocketOf(socket), kind, usage);
     }
     return reason === undefined ? undefined : clientLimitError(reason, this.options.limits, socket);
   }

@@ -1,7 +1,7 @@
 // Distinguishes HTTP/2 from HTTP/1.1 on one port by a connection's first bytes, with or without TLS.
 
 import type { Socket } from 'node:net';
-import type { Identity } from '../base/env.js';
+import type { Identity, SlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { rejectConnection } from './http.js';
 import { Http2Connection, InputScheduler } from './http2-connection.js';
@@ -10,8 +10,10 @@ import { OutputScheduler } from './http2-output.js';
 export interface ProtocolSwitchOptions {
   /** How long a connection may take to show its protocol. */
   readonly timeoutMs: number;
+  /** How long a connection must be without calls to count as idle. */
+  readonly idleAfterMs: number;
   readonly identityOf: (socket: Socket) => Identity | undefined;
-  readonly admit: (socket: Socket) => KvorumError | undefined;
+  readonly admit: (socket: Socket, usage: () => SlotUsage) => KvorumError | undefined;
 }
 
 const preface = Buffer.from('PRI * HTTP/2.0');
@@ -65,13 +67,14 @@ export class ProtocolSwitch {
   }
 
   private serveHttp2(socket: Socket): void {
-    const { identityOf, admit } = this.options;
+    const { identityOf, idleAfterMs, admit } = this.options;
     const connection = new Http2Connection({
       socket,
       identity: identityOf(socket),
       inputScheduler: this.inputScheduler,
       outputScheduler: this.outputScheduler,
-      admit: () => admit(socket),
+      idleAfterMs,
+      admit: (usage) => admit(socket, usage),
     });
     this.connections.add(connection);
     connection.stream.once('close', () => this.connections.delete(connection));

@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
 import type { Binding } from './bind.js';
 import { assert, defined } from '../base/assert.js';
-import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report } from '../base/env.js';
+import type { Identity, LinkId, Network, NetworkHandler, NodeId, Origin, Report, SlotUsage } from '../base/env.js';
 import { Dialer, type DialerEvents } from './dialer.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
@@ -188,10 +188,10 @@ export class WebSocketNetwork implements Network {
     dialer?.onLinkClosed();
   }
 
-  admit(link: LinkId): KvorumError | undefined {
+  admit(link: LinkId, usage?: () => SlotUsage): KvorumError | undefined {
     const open = this.links.get(link);
     if (open?.inboundKind === undefined) return undefined;
-    const error = this.listener.admit(open.socket, open.inboundKind);
+    const error = this.listener.admit(open.socket, open.inboundKind, usage);
     open.isMember = open.inboundKind === 'member';
     return error;
   }

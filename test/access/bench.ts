@@ -3,7 +3,7 @@
 import type { AccessChange, Token } from '../../src/kv/access/model.js';
 import type { ClientOperation, Command, CommandResult } from '../../src/kv/commands.js';
 import { formatLevels } from '../../src/kv/format-level.js';
-import { Bench, command } from '../kv/helpers.js';
+import { Bench, command, machineOf } from '../kv/helpers.js';
 
 export const principalNamed = (user: string): string => `kvorum://c/user/${user}`;
 
@@ -38,9 +38,15 @@ export function tokenOf(user: string, number: number, fields: Partial<Token> = {
 export class AccessBench extends Bench {
   private readonly sequences = new Map<string, number>();
 
-  constructor() {
+  constructor(level: number = formatLevels.max) {
     super();
-    this.one({ kind: 'raiseFormat', level: formatLevels.max });
+    // The software of `Bench` has every command at level 1.
+    if (level < formatLevels.max) {
+      this.machine = machineOf(this.store);
+      this.machine.load(() => undefined);
+      this.store.drain();
+    }
+    this.one({ kind: 'raiseFormat', level });
     this.change(userWith('admin', 'root'));
   }
 

@@ -2,7 +2,6 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Rights } from '../../src/gateway/backend.js';
-import { addressEnginesMax } from '../../src/gateway/engine-pool.js';
 import { PrincipalCaller } from '../../src/gateway/local-callers.js';
 import type { ClientOperation, TransactionStep } from '../../src/kv/commands.js';
 import { Authorizer } from '../../src/server/access/authorizer.js';
@@ -56,16 +55,6 @@ test('decisions about HTTP and etcd requests name the address of their client', 
   );
   const requests = ['write a/http', 'read a/http', 'write a/etcd', 'read a/etcd'];
   expect([...new Set(seen)]).toEqual(addresses.flatMap((address) => requests.map((one) => `${address} ${one}`)));
-});
-
-test('writes from many addresses share an engine instead of filling the pool', async () => {
-  const { cluster, user } = await accessWorld({ nodes: 1 });
-  const backend = backendOf(cluster, 'n1');
-  const principal = await backend.authenticate((await user('ada', readWrite('a/'))).token, '');
-  const writes = Array.from({ length: addressEnginesMax + 10 }, (_, at) =>
-    codeOf(backend.execute(put('a/1'), { principal: { ...principal, address: `2001:db8:0:${at}::/64` } })),
-  );
-  expect([new Set(await Promise.all(writes)), backend.engineCount]).toEqual([new Set(['OK']), addressEnginesMax + 1]);
 });
 
 test('a write-only user counts no keys by reusing a sequence number', async () => {

@@ -95,7 +95,9 @@ test('a range is allowed exactly if every key in it has a grant', () => {
       const grants = (assigned ?? []).flatMap((name) => roles.get(name) ?? []);
       for (const right of ['read', 'write'] as const) {
         const closed = keys.filter(
-          (key) => !key.startsWith('kvorum/requests/ada/') && !grants.some((each) => each[right] && covers(each, key)),
+          (key) =>
+            !(right === 'read' && key.startsWith('kvorum/requests/ada/')) &&
+            !grants.some((each) => each[right] && covers(each, key)),
         );
         for (const start of bounds) {
           for (const stop of [...bounds, `${start}\0`, undefined]) {

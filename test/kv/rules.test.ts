@@ -85,6 +85,7 @@ describe('operations', () => {
       'largeBulkDelete',
       'etcdOption',
       'slidingLogin',
+      'renewalRights',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());

@@ -104,9 +104,9 @@ export const leaseMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: table,
-        find: 'if (lease === undefined) return false;',
-        replace: 'if (lease === undefined) return true;',
+        file: 'kv/operations/leases/renew-leases.ts',
+        find: 'const lease = tables.leases.get(id);',
+        replace: 'const lease = tables.leases.get(id); if (lease === undefined) renewed++;',
       },
     ],
   },

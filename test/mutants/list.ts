@@ -34,6 +34,7 @@ import { leaseMutants } from './leases.js';
 import { levelSnapshotMutants } from './level-snapshots.js';
 import { memberCommandMutants } from './member-commands.js';
 import { lockMutants } from './locks.js';
+import { loginMutants } from './logins.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
 import type { Mutant } from './mutant.js';
@@ -108,6 +109,7 @@ export const mutants: readonly Mutant[] = [
   ...etcdStateMutants,
   ...etcdMigrationMutants,
   ...accessMutants,
+  ...loginMutants,
   ...accessOperationMutants,
   ...chaosProgramMutants,
   ...accessFileMutants,

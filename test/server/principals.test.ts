@@ -7,7 +7,7 @@ import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
 import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { anonymous, toPrincipal, type Principal } from '../../src/server/api/caller.js';
-import { leaseKeysResponse, leasesResponse } from '../../src/server/api/lease-responses.js';
+import { leaseKeysResponse, leasesResponse, type LeaseSource } from '../../src/server/api/lease-responses.js';
 import { checkPrincipalLevel } from '../../src/server/api/level-check.js';
 import { Proposals, type Batch, type PendingWrite } from '../../src/server/api/proposals.js';
 import { Requests, type RequestsOptions } from '../../src/server/api/requests.js';
@@ -133,7 +133,11 @@ describe('leases', () => {
   }
   table.attach(1_000, 'k');
   table.attach(1_500, 'k');
-  const state = { clusterTimeMs: 0, leasesAfter: (id: number, limit: number) => table.leasesAfter(id, limit) };
+  const state: LeaseSource = {
+    clusterTimeMs: 0,
+    leasesAfter: (id, limit) => table.leasesAfter(id, limit),
+    mayRenew: () => false,
+  };
   const listed = (principal: Principal, limit: number): number[] => {
     const ids: number[] = [];
     for (;;) {

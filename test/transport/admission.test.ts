@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Origin } from '../../src/base/env.js';
+import type { Origin, SlotUsage } from '../../src/base/env.js';
 import { Admission, toOrigin, type AdmissionLimits } from '../../src/transport/admission.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { openClient, openSocket, startNode, stopAll, type RawSocket } from './harness.js';
@@ -12,6 +12,34 @@ afterEach(stopAll);
 const limits: AdmissionLimits = { unauthenticatedMax: 3, clientsMax: 4, addressClientsMax: 2, membersMax: 2 };
 const from = (address: string, isLocal = false): Origin => ({ address, isLocal });
 const here = from('127.0.0.1', true);
+
+describe('a client at the limit', () => {
+  const usages: readonly SlotUsage[] = [
+    { client: 'user', activity: 'quiet' },
+    { client: 'anonymous', activity: 'busy' },
+    { client: 'none', activity: 'busy' },
+    { client: 'user', activity: 'idle' },
+    { client: 'none', activity: 'quiet' },
+    { client: 'anonymous', activity: 'idle' },
+  ];
+  const fill = (addressOf: (at: number) => Origin): Admission<number> => {
+    const admission = new Admission<number>({ ...limits, clientsMax: 6, addressClientsMax: 3 });
+    for (const [at, usage] of usages.entries()) {
+      admission.accept(at, addressOf(at));
+      admission.admit(at, 'client', () => usage);
+    }
+    return admission;
+  };
+
+  it('evicts those without credentials or idle, and never an active user', () => {
+    const admission = fill(() => here);
+    expect(usages.map(() => admission.evictClient(here))).toEqual([4, 5, 3, 2, undefined, undefined]);
+  });
+
+  it('of its address evicts one of that address', () => {
+    expect(fill((at) => from(at < 3 ? 'a' : 'b')).evictClient(from('a'))).toBe(2);
+  });
+});
 
 describe('an unauthenticated connection', () => {
   it('is evicted for a new one if it has been idle longest', () => {

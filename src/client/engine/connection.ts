@@ -229,6 +229,7 @@ export class Connection implements LinkOwner, RequestConnection {
   add(request: PendingRequest, nowMs: number): void {
     const requestId = this.context.nextRequestId();
     request.send(this, requestId);
+    if (this.link !== undefined) this.context.env.network.onRequest?.(this.link, requestId, request);
     if (!request.isWrite) this.readsOutstanding++;
     this.outbox.add(request.frame(requestId, nowMs), request, request.bytes);
   }

@@ -19,6 +19,8 @@ export interface ClientNetwork {
    * Sends one message; false when the link is gone, not open, or its buffer is full, and nothing was sent.
    */
   send(link: LinkId, message: Uint8Array): boolean;
+  /** Receives each attempt of a request before its frame is sent, or dropped. The ids of a link ascend. */
+  onRequest?(link: LinkId, requestId: number, request: object): void;
   /** Closes after flushing, without calling `onClosed`. Ignores a link that is already gone. */
   close(link: LinkId, reason: string): void;
   /** Bytes accepted by `send` and not yet transmitted; 0 for a link that is gone. */

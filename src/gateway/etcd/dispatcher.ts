@@ -113,6 +113,7 @@ export class EtcdDispatcher implements EtcdServer {
     if (authenticate !== undefined) call.principal = await authenticate(name, call);
     // A client that is logging in has no user yet, and so no limits and no right to write.
     if (name === 'Auth.Authenticate') return;
+    slots.lastPrincipal = call.principal;
     // Keep-alives are exempt from the connection limit, so that a user at that limit does not lose its
     // leases.
     if (name !== 'Lease.LeaseKeepAlive') slots.take(context.backend, call.principal);

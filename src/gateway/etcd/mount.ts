@@ -55,7 +55,11 @@ async function load(backend: Backend, { options, report }: NodeParts): Promise<E
   const server = createEtcdServer(backend, settings, (path, error) =>
     report({ kind: 'httpRequestFailed', path, error: String(error) }),
   );
-  const grpc = new GrpcServer({ server, clock: backend.env.clock });
+  const grpc = new GrpcServer({
+    server,
+    clock: backend.env.clock,
+    classify: (principal) => backend.classify(principal),
+  });
   const stop = async (): Promise<void> => {
     server.close();
     // The streams write their status before the connections begin to close.

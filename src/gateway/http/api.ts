@@ -95,14 +95,27 @@ function failureReply(request: ApiRequest, error: KvorumError | HttpError): Repl
 async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {
   const match = router.match(request.method, request.path);
   const { isLogin, operationId, method } = match.endpoint.route;
-  // A login does not count against the node's limit on client connections, because anyone can send one.
-  if (isLogin === true) return run(backend, parses, request, match, anonymous);
+  if (isLogin === true) {
+    admitLogin(request);
+    return run(backend, parses, request, match, anonymous);
+  }
   const principal = await authenticate(backend, request, operationId);
-  request.admit();
-  const isLimited = backend.isAccessEnabled() === true && operationId !== 'keepLease';
-  const release = isLimited ? backend.admit(principal, method !== 'GET') : undefined;
+  request.admit(() => backend.classify(principal));
+  // A watch counts also while access control is off, because it outlasts `enable`.
+  const isLimited = operationId === 'watch' || (backend.isAccessEnabled() === true && operationId !== 'keepLease');
+  let release = isLimited ? backend.admit(principal, method !== 'GET') : undefined;
   try {
-    return await run(backend, parses, request, match, withAddress(backend, principal, clientAddress(request.remote)));
+    const reply = await run(
+      backend,
+      parses,
+      request,
+      match,
+      withAddress(backend, principal, clientAddress(request.remote)),
+    );
+    if (reply.stream === undefined || release === undefined) return reply;
+    const stream = releaseAtEnd(reply.stream, request.signal, release);
+    release = undefined;
+    return { ...reply, stream };
   } catch (error) {
     // If this node has only now learned that the credentials are not valid, the status is 401.
     if (KvorumError.is(error, 'DENIED') && error.outcome === 'none' && !hasCertificateOnly(principal))
@@ -111,6 +124,32 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   } finally {
     release?.();
   }
+}
+
+/**
+ * A fleet that logs in would not fit into the pool of unauthenticated connections, so a login takes a client slot if
+ * it can. Anyone can send one, so it gives that slot up to any newcomer.
+ */
+function admitLogin(request: ApiRequest): void {
+  try {
+    request.admit(() => 'none');
+  } catch (error) {
+    if (!KvorumError.is(error, 'OVERLOADED')) throw error;
+  }
+}
+
+/** A streamed response, such as a watch, counts as a connection of its user until it ends. */
+function releaseAtEnd<T>(stream: AsyncIterable<T>, signal: AbortSignal, release: () => void): AsyncIterable<T> {
+  // A stream that is never read ends only with the signal.
+  if (signal.aborted) release();
+  else signal.addEventListener('abort', release);
+  return (async function* () {
+    try {
+      yield* stream;
+    } finally {
+      release();
+    }
+  })();
 }
 
 async function run(

@@ -11,10 +11,10 @@ const reservedSpan = { start: 'kvorum/', end: 'kvorum0' } as const;
 const firstKey = '\0';
 
 /**
- * The keys under which a user's retried HTTP requests are recorded. Every user may read and write its own
- * records.
+ * The keys under which a user's retried HTTP requests are recorded. Every user may read its own
+ * records; server/access/request-records.ts has the rules for writing them.
  */
-export function idempotencyRecordSpan(user: string): KeySpan {
+export function idempotencyRecordSpan(user: string): { readonly start: ByteString; readonly end: ByteString } {
   return { start: `${reservedSpan.start}requests/${user}/`, end: `${reservedSpan.start}requests/${user}0` };
 }
 

@@ -93,9 +93,8 @@ export class Permissions {
     const isRoot = user.roles.includes(rootRole);
     const intervalsOf = (right: 'read' | 'write'): Intervals => {
       const granted = (role: Role): KeySpan[] => role.grants.filter((grant) => grant[right]).flatMap(coveredSpans);
-      return new Intervals(
-        isRoot ? [{ start: '', end: undefined }] : [idempotencyRecordSpan(user.name), ...roles.flatMap(granted)],
-      );
+      const implicit = right === 'read' ? [idempotencyRecordSpan(user.name)] : [];
+      return new Intervals(isRoot ? [{ start: '', end: undefined }] : [...implicit, ...roles.flatMap(granted)]);
     };
     const verbs = new Set(roles.flatMap((role) => role.verbs));
     const { version } = this.table.state;

@@ -1,9 +1,9 @@
-// Decides who may attach keys to a lease or revoke it while access control is on. A lease without an owner
+// Decides who may attach keys to a lease, renew it or revoke it while access control is on. A lease without an owner
 // belongs to the user `anonymous`. A shared lease may be used by any user with write access to all its keys,
 // because revoking it deletes them.
 
 import type { ByteString } from '../../base/bytes.js';
-import type { Intervals } from '../access/intervals.js';
+import { idempotencyRecordSpan, type Intervals } from '../access/intervals.js';
 import type { ApplyContext } from '../apply-context.js';
 import type { LeaseId, PrincipalName } from '../commands.js';
 import type { Tables } from '../tables/index.js';
@@ -14,14 +14,15 @@ import { isOwner, isSharedOwner, mayUse } from '../tables/owner.js';
  * Returns the lease check that one command uses to attach keys. While access control is on, it also checks
  * the sender's rights, once per lease.
  */
-export function createAttachCheck({ access, leases }: Tables): Pick<LeaseTable, 'checkAttach'> {
+export function createAttachCheck(tables: Tables): Pick<LeaseTable, 'checkAttach'> {
+  const { access, leases } = tables;
   if (!access.state.isEnabled) return leases;
   const allowed = new Set<LeaseId>();
   return {
     checkAttach: (id, key, principal, others) => {
       const lease = leases.get(id);
       if (lease !== undefined && !allowed.has(id)) {
-        if (!mayControlLease(access, lease, principal)) return 'DENIED';
+        if (!mayControlLease(tables, lease, principal)) return 'DENIED';
         allowed.add(id);
       }
       return leases.checkAttach(id, key, principal, others);
@@ -29,19 +30,44 @@ export function createAttachCheck({ access, leases }: Tables): Pick<LeaseTable, 
   };
 }
 
-export function mayRevoke({ access }: Tables, lease: Lease, { principal, isRoot }: ApplyContext): boolean {
-  if (!access.state.isEnabled) return mayUse(lease.owner, principal);
-  return isRoot || mayControlLease(access, lease, principal);
+export function mayRevoke(tables: Tables, lease: Lease, { principal, isRoot }: ApplyContext): boolean {
+  if (!tables.access.state.isEnabled) return mayUse(lease.owner, principal);
+  return isRoot || mayControlLease(tables, lease, principal);
+}
+
+/**
+ * A renewal keeps the lease's keys alive, so it needs write access to all of them, even from the owner.
+ * `checksKeys` is true if the format level has this rule.
+ */
+export function mayRenew(
+  tables: Tables,
+  lease: Lease,
+  principal: PrincipalName | undefined,
+  checksKeys: boolean,
+): boolean {
+  if (!mayUse(lease.owner, principal)) return false;
+  return !checksKeys || !tables.access.state.isEnabled || mayWriteKeys(tables, lease, principal);
 }
 
 export function coversKeys(granted: Intervals | undefined, keys: Iterable<ByteString>): boolean {
   if (granted === undefined) return false;
   if (granted.covers({ start: '', end: undefined })) return true;
-  for (const key of keys) if (!granted.covers({ start: key, end: `${key}\0` })) return false;
+  for (const key of keys) if (!granted.has(key)) return false;
   return true;
 }
 
-function mayControlLease(access: Tables['access'], lease: Lease, principal: PrincipalName | undefined): boolean {
+function mayControlLease(tables: Tables, lease: Lease, principal: PrincipalName | undefined): boolean {
   if (!isSharedOwner(lease.owner)) return isOwner(lease.owner, principal);
-  return coversKeys(access.permissions.of(principal)?.write, lease.keys);
+  return mayWriteKeys(tables, lease, principal);
+}
+
+/** A user may delete its own request records without a grant. */
+function mayWriteKeys({ access, leases }: Tables, lease: Lease, principal: PrincipalName | undefined): boolean {
+  const permissions = access.permissions.of(principal);
+  if (permissions === undefined) return false;
+  return leases.checkKeys(lease, permissions, () => {
+    const records = idempotencyRecordSpan(permissions.user.name).start;
+    for (const key of lease.keys) if (!permissions.write.has(key) && !key.startsWith(records)) return false;
+    return true;
+  });
 }

@@ -58,6 +58,8 @@ export type LeaseRejection = Extract<CachedCode, 'LEASE_NOT_FOUND' | 'LEASE_LIMI
 const leaseOverheadBytes = 256;
 const keyOverheadBytes = 96;
 
+const uncachedKeysMax = 8;
+
 const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
 const ownerOffset = 16;
@@ -80,6 +82,8 @@ export class LeaseTable implements ReplicatedTable {
    * that flush.
    */
   private readonly dirtyKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasStored: boolean }>();
+  /** The last result of `checkKeys` for each lease, until its keys change. It is not replicated. */
+  private readonly keyChecks = new WeakMap<Lease, { readonly subject: object; readonly result: boolean }>();
   private dirtyBytes = 0;
   /** The estimated size of all leases and their keys. */
   private bytes = 0;
@@ -130,18 +134,25 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /**
-   * Renews a lease. Returns false if it does not exist or belongs to another principal. `hasPages` is true if
-   * the format level has deadline pages.
+   * Caches `check`, which must depend only on the lease's keys and on the immutable `subject`. A lease with
+   * thousands of keys is renewed much more often than it changes.
    */
-  renew(id: LeaseId, nowMs: number, principal: PrincipalName | undefined, hasPages: boolean): boolean {
-    const lease = this.leases.get(id);
-    if (lease === undefined) return false;
-    if (!mayUse(lease.owner, principal)) return false;
+  checkKeys(lease: Lease, subject: object, check: () => boolean): boolean {
+    if (lease.keys.size <= uncachedKeysMax) return check();
+    const cached = this.keyChecks.get(lease);
+    if (cached?.subject === subject) return cached.result;
+    const result = check();
+    this.keyChecks.set(lease, { subject, result });
+    return result;
+  }
+
+  /** Renews a lease that exists. `hasPages` is true if the format level has deadline pages. */
+  renew(id: LeaseId, nowMs: number, hasPages: boolean): void {
+    const lease = this.mustGet(id);
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
-    if (hasPages && this.pages.update(lease)) return true;
+    if (hasPages && this.pages.update(lease)) return;
     lease.recordDeadlineMs = lease.deadlineMs;
     this.markDirty(lease);
-    return true;
   }
 
   /**
@@ -169,6 +180,7 @@ export class LeaseTable implements ReplicatedTable {
   attach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
     lease.keys.add(key);
+    this.keyChecks.delete(lease);
     this.accountForKey(lease, key, 1);
     this.markKeyDirty(lease, key, false);
   }
@@ -177,6 +189,7 @@ export class LeaseTable implements ReplicatedTable {
   detach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
     lease.keys.delete(key);
+    this.keyChecks.delete(lease);
     this.accountForKey(lease, key, -1);
     this.markKeyDirty(lease, key, true);
   }

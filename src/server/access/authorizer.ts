@@ -2,7 +2,7 @@
 // applied it, and reports decisions to the `AccessObserver`. The authorizer is synchronous and does not know
 // whether that table is current (see freshness-guard.ts).
 
-import type { Clock } from '../../base/env.js';
+import type { ClientKind, Clock } from '../../base/env.js';
 import { userNameOf, type AccessView } from '../../kv/access/model.js';
 import type { Permissions } from '../../kv/access/permissions.js';
 import type { Authorization, ClientCommand, CommandResult } from '../../kv/commands.js';
@@ -77,11 +77,19 @@ export class Authorizer {
     return hasValidToken(this.table, principal, this.wallMs);
   }
 
+  /** While access control is off, every caller counts as a user. */
+  classify(principal: Principal): ClientKind {
+    const { state, permissions } = this.table;
+    if (!state.isEnabled) return 'user';
+    if (!this.hasValidToken(principal) || permissions.of(principal.name) === undefined) return 'none';
+    return principal.name === anonymous.name ? 'anonymous' : 'user';
+  }
+
   findDenial(principal: Principal, rights: Rights): Denial | undefined {
     if (!this.hasValidToken(principal)) return badTokenDenial;
     if (!this.table.state.isEnabled || rights.privilege === 'anyone') return undefined;
     const permissions = this.table.permissions.of(principal.name);
-    return permissions === undefined ? unknownUserDenial(principal) : missingRight(permissions, rights);
+    return permissions === undefined ? unknownUserDenial(principal) : missingRight(permissions, rights, this.wallMs);
   }
 
   /**
@@ -108,7 +116,8 @@ export class Authorizer {
     const name = principal === anonymous ? undefined : principal.name;
     if (!this.table.state.isEnabled) return mayUse(owner, name);
     const permissions = this.table.permissions.of(name);
-    if (isSharedOwner(owner)) return what === 'lease' || coversKeys(permissions?.read, keys);
+    if (isSharedOwner(owner))
+      return coversKeys(permissions?.read, keys) || (what === 'lease' && coversKeys(permissions?.write, keys));
     return isOwner(owner, name) || permissions?.isRoot === true;
   }
 

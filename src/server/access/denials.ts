@@ -7,6 +7,7 @@ import { anonymousUser, isExpired, userNameOf, type AccessView, type Token } fro
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { KeySpan, PrincipalName } from '../../kv/commands.js';
 import { hasJwtEnded, type Principal } from '../api/caller.js';
+import { isOwnRecordWrite } from './request-records.js';
 import type { Rights } from './rights.js';
 
 export interface Denial {
@@ -19,6 +20,11 @@ export interface Denial {
 export const badTokenDenial: Denial = {
   reason: 'token',
   message: 'the token is not valid (unknown, revoked or expired); log in again or create a new token',
+};
+
+export const missingBearerDenial: Denial = {
+  reason: 'token',
+  message: 'the Authorization header has a token without the scheme Bearer; send "Authorization: Bearer <token>"',
 };
 
 const shownKeyBytesMax = 100;
@@ -54,8 +60,12 @@ export function unknownUserDenial({ name }: Pick<Principal, 'name'>): Denial {
   return { reason: 'user', message };
 }
 
-/** The first right that the user lacks, or `undefined` if it has them all. */
-export function missingRight(permissions: UserPermissions, rights: Rights): Denial | undefined {
+/** The first right that the user lacks, or `undefined` if it has them all. Only request records need the time. */
+export function missingRight(
+  permissions: UserPermissions,
+  rights: Rights,
+  wallMs = (): number => 0,
+): Denial | undefined {
   if (permissions.isRoot) return undefined;
   const { privilege, operation } = rights;
   if (privilege === 'root') return permissionDenial(permissions, `the role "root", which ${operation} needs`);
@@ -64,7 +74,8 @@ export function missingRight(permissions: UserPermissions, rights: Rights): Deni
   }
   for (const needed of rights.keys) {
     const granted = needed.right === 'read' ? permissions.read : permissions.write;
-    if (!(needed.isKey === true ? granted.has(needed.start) : granted.covers(needed)))
+    if (needed.isKey === true ? granted.has(needed.start) : granted.covers(needed)) continue;
+    if (!isOwnRecordWrite(permissions, rights, needed, wallMs))
       return permissionDenial(permissions, `${needed.right} access to ${describeSpan(needed)}`);
   }
   return undefined;

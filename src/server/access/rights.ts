@@ -13,9 +13,10 @@ import { decodeWatchRequest, watchTopic } from '../../wire/clients/watches.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import { decodeTransaction } from '../../wire/commands/transactions.js';
 import type { RequestFrame } from '../api/dispatcher.js';
+import { isRecordPut, requestRecordsPrefix, type WrittenSpan } from './request-records.js';
 
 /** A right on a range. A single key is the range that ends just after it. */
-export interface KeyRight extends KeySpan {
+export interface KeyRight extends WrittenSpan {
   readonly right: 'read' | 'write';
   /** The range is a single key, so a check need not read `end`. */
   readonly isKey?: boolean;
@@ -129,7 +130,7 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
   switch (step.kind) {
     case 'put':
     case 'delete':
-      keys.push(keyRight('write', step.key));
+      keys.push(markRecordWrite(keyRight('write', step.key), step));
       // A failed condition returns the entry.
       if (step.condition !== undefined) keys.push(keyRight('read', step.key));
       break;
@@ -141,7 +142,7 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
       keys.push({ right: 'write', start: step.prefix, end: prefixEnd(step.prefix) });
       break;
     case 'deleteRange':
-      keys.push(spanRight('write', step));
+      keys.push(markRecordWrite(spanRight('write', step), step));
       break;
     case 'get':
       keys.push(keyRight('read', step.key));
@@ -161,6 +162,12 @@ function addStep(keys: KeyRight[], step: TransactionStep): KeyRight[] {
       assertNever(step);
   }
   return keys;
+}
+
+function markRecordWrite(right: KeyRight, step: TransactionStep): KeyRight {
+  if (!right.start.startsWith(requestRecordsPrefix)) return right;
+  if (step.kind !== 'put') return { ...right, recordWrite: 'delete' };
+  return isRecordPut(step) ? { ...right, recordWrite: 'put' } : right;
 }
 
 function keyRight(right: KeyRight['right'], key: ByteString): KeyRight {

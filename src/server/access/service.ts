@@ -2,7 +2,7 @@
 // replica, and responds with `UNAVAILABLE` while there is none. A login is an ordinary request (`login`),
 // because it needs the leader.
 
-import type { Clock } from '../../base/env.js';
+import type { ClientKind, Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { userNameOf, type LoginExtension } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
@@ -43,6 +43,11 @@ export class AccessService {
   /** As this node knows them; `undefined` without a replica, and for a principal that is not a user. */
   permissionsOf({ name }: Principal): UserPermissions | undefined {
     return this.gate()?.authorizer.table.permissions.of(name);
+  }
+
+  /** Without a replica, every caller counts as a user. */
+  classify(principal: Principal): ClientKind {
+    return this.gate()?.authorizer.classify(principal) ?? 'user';
   }
 
   /** `address` is the client's, and empty for this machine. */

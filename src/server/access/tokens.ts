@@ -2,13 +2,14 @@
 
 import type { Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { tokenWithoutBearer } from '../../base/http.js';
 import { tokenUri } from '../../certificates/identity.js';
 import { isJwt, parseTokenId, tokenMatches } from '../../certificates/tokens.js';
 import { userNameOf, type Token } from '../../kv/access/model.js';
 import { anonymous, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { unconfirmedMessage, type FreshnessGuard } from './freshness-guard.js';
-import { badTokenDenial } from './denials.js';
+import { badTokenDenial, missingBearerDenial } from './denials.js';
 
 /** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
 export type AuthenticateCallback = (result: Principal | KvorumError) => void;
@@ -57,8 +58,9 @@ export class Tokens {
     const { authorizer, freshness, jwts } = this.options;
     if (jwts !== undefined && isJwt(text)) return this.authenticateJwt(jwts, text, address, done);
     const deny = (): void => {
-      authorizer.reportDecision({ principal: anonymous, address }, authenticateRights, badTokenDenial);
-      done(new KvorumError('DENIED', badTokenDenial.message, { details: { reason: badTokenDenial.reason } }));
+      const denial = text === tokenWithoutBearer ? missingBearerDenial : badTokenDenial;
+      authorizer.reportDecision({ principal: anonymous, address }, authenticateRights, denial);
+      done(new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };
     const id = parseTokenId(text);
     if (id === undefined) return deny();

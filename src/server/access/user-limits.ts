@@ -9,6 +9,8 @@ import type { Principal } from '../api/caller.js';
 import type { RequestFrame } from '../api/dispatcher.js';
 import type { AuthorizerOptions } from './authorizer.js';
 
+type ChargedFrame = RequestFrame | { readonly kind: 'openStream' };
+
 /** The node's access table; `undefined` without a replica. */
 type TableSource = () => AuthorizerOptions['table'] | undefined;
 
@@ -66,8 +68,8 @@ export class UserRates {
     this.clock = clock;
   }
 
-  /** Charges the request to its user. At a limit, it charges nothing and returns `OVERLOADED`. */
-  charge(principal: Principal, frame: RequestFrame): KvorumError | undefined {
+  /** Charges a request or a new stream to its user. At a limit, it charges nothing and returns `OVERLOADED`. */
+  charge(principal: Principal, frame: ChargedFrame): KvorumError | undefined {
     const user = findLimitedUser(this.table, principal);
     const buckets = user && this.bucketsFor(user);
     if (user === undefined || buckets === undefined || isExempt(frame)) return undefined;
@@ -120,7 +122,7 @@ function rateLimitError(
  * Whether the request is exempt from rate limits. A user at its limit must still be able to renew its leases
  * and close its sessions.
  */
-function isExempt(frame: RequestFrame): boolean {
+function isExempt(frame: ChargedFrame): boolean {
   // Logins and joins have their own limits, and must not depend on what `anonymous` has used.
   if (frame.kind === 'login' || frame.kind === 'join') return true;
   // A keep-alive over HTTP also reads the TTL of its lease.

@@ -3,7 +3,15 @@
 // connection.
 
 import { assertNever } from '../../base/assert.js';
-import { linkBacklogBytes, type LinkId, type Network, type Report, type Timers } from '../../base/env.js';
+import {
+  linkBacklogBytes,
+  type ClientKind,
+  type LinkId,
+  type Network,
+  type Report,
+  type SlotUsage,
+  type Timers,
+} from '../../base/env.js';
 import { KvorumError, type Outcome } from '../../base/errors.js';
 import { sharedBytesMin } from '../../base/sharing.js';
 import { commandLevels } from '../../kv/format-level.js';
@@ -25,12 +33,16 @@ import {
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
 import { isRequestFrame, type OpenStreams, type RequestFrame } from './dispatcher.js';
+import { delegatedCaller, type LinkRequester } from './delegated-caller.js';
 import { forProtocol3 } from './protocol-3.js';
 import { RequestScheduler } from './request-scheduler.js';
 import type { StreamCaller } from './streams.js';
 
 /** The part of `Network` that client connections use. */
-export type ClientLinks = Omit<Network, 'dial' | 'stopDialing'>;
+export interface ClientLinks extends Omit<Network, 'dial' | 'stopDialing'> {
+  /** See `InProcessClient.takeRequester`. Only links inside the process have it. */
+  takeRequester?(link: LinkId, requestId: number): LinkRequester | undefined;
+}
 
 export interface ClientConnectionsOptions {
   readonly network: ClientLinks;
@@ -48,6 +60,8 @@ export interface ClientConnectionsOptions {
     /** Calls `ended` when the principal's token is revoked or expires. Returns a function that cancels this. */
     watchToken(principal: Principal, ended: () => void): () => void;
   };
+  /** Default: every principal is a user. */
+  readonly classify?: (principal: Principal) => ClientKind;
   /** `charge` returns an error if the principal is over its rate limits. */
   readonly rates?: { charge(principal: Principal, frame: RequestFrame): KvorumError | undefined };
   /**
@@ -299,11 +313,13 @@ export class ClientConnections {
 
   private request(client: Client, frame: RequestFrame): void {
     client.isIdleCandidate = false;
+    const requester = this.options.network.takeRequester?.(client.link, frame.requestId);
     const excess = this.options.rates?.charge(client.principal, frame);
     if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
     if (client.requests.begin()) {
       const mayLeave = client.wantsForwarding || frame.kind === 'status';
-      if (!mayLeave || !this.options.forward(client, frame)) this.options.request(client, frame);
+      const caller = requester === undefined ? client : delegatedCaller(client, requester);
+      if (!mayLeave || !this.options.forward(caller, frame)) this.options.request(caller, frame);
       return;
     }
     const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;
@@ -356,13 +372,24 @@ export class ClientConnections {
     const slot = this.options.connections?.take(client.principal);
     if (slot instanceof KvorumError) this.rejectHandshake(client, slot);
     client.freeSlot = slot;
-    let rejection = this.options.network.admit(client.link);
-    if (rejection?.details['isFull'] === true && this.evictIdle()) rejection = this.options.network.admit(client.link);
+    const admit = (): KvorumError | undefined => this.options.network.admit(client.link, () => this.findUsage(client));
+    let rejection = admit();
+    if (rejection?.details['isFull'] === true && this.evictIdle()) rejection = admit();
     if (rejection !== undefined) throw rejection;
     client.isHandshakeDone = true;
     client.supportsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
     client.supportsHealth = hello.formatLevelMax >= healthLevel;
     this.enqueue(client, own);
+  }
+
+  /**
+   * A client without credentials counts as idle at once, which costs it only a reconnect. Idle users are left to
+   * `evictIdle`.
+   */
+  private findUsage(client: Client): SlotUsage {
+    const kind = this.options.classify?.(client.principal) ?? 'user';
+    if (client.requests.count > 0 || this.options.streams.has(client)) return { client: kind, activity: 'busy' };
+    return { client: kind, activity: kind === 'user' ? 'quiet' : 'idle' };
   }
 
   /**

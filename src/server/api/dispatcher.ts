@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import { backupTopic } from '../../wire/clients/backups.js';
 import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
 import { watchTopic } from '../../wire/clients/watches.js';
-import { errorResponse, type Caller } from './caller.js';
+import { errorResponse, type Caller, type Principal } from './caller.js';
 import {
   Streams,
   type StreamCaller,
@@ -57,6 +57,8 @@ export interface DispatchTargets {
 export interface RequestDispatcherOptions extends StreamsOptions {
   /** The services of the current replica; `undefined` until the node has one. */
   services(): DispatchTargets | undefined;
+  /** Charges a new stream to its user's rate of requests. Returns an error if the user is at that limit. */
+  readonly chargeStream?: (principal: Principal) => KvorumError | undefined;
 }
 
 export const notRunningMessage = 'this node is not a running member now; try another node';
@@ -99,6 +101,8 @@ export class RequestDispatcher {
       open: (received, out, caller) => {
         const services = this.options.services();
         if (services === undefined) throw new KvorumError('UNAVAILABLE', notRunningMessage);
+        const excess = this.options.chargeStream?.(caller.principal);
+        if (excess !== undefined) throw excess;
         // The stream keeps its argument for later access checks, and a view would keep the whole message alive.
         const argument = copyBytes(received);
         const open = (): StreamSource => requireTopic(services).open(argument, out, caller);

@@ -1,15 +1,19 @@
 // Client connections that start inside the node's process. They carry the ordinary client protocol, so that the
 // gateway can run the client engine against its own node without a socket.
 
-import { linkBacklogBytes, type LinkId, type Origin, type Timers } from '../../base/env.js';
+import { linkBacklogBytes, type LinkId, type Timers } from '../../base/env.js';
 import type { ErrorBoundary } from '../error-boundary.js';
 import type { Principal } from './caller.js';
 import type { ClientLinks, ClientConnections } from './client-connections.js';
+import type { LinkRequester } from './delegated-caller.js';
 
 /** The client's end of a link. It is called outside the node, in a later tick. */
 export interface InProcessClient {
-  /** The remote address, if the link carries the requests of a single remote client. */
-  readonly address?: string | undefined;
+  /**
+   * Who made a request, if not the link's principal. Unlike the other methods, it is called inside the node, once
+   * for each request that it receives, in the order of the ids. Throwing a `KvorumError` closes the link.
+   */
+  takeRequester(requestId: number): LinkRequester | undefined;
   onMessage(message: Uint8Array): void;
   /** Not called for a link that the client closed. */
   onClosed(reason: string): void;
@@ -91,9 +95,12 @@ export class InProcessLinks implements ClientLinks {
     return undefined;
   }
 
-  originOf(link: LinkId): Origin | undefined {
-    const address = this.links.get(link)?.client.address;
-    return address === undefined ? undefined : { address, isLocal: false };
+  takeRequester(link: LinkId, requestId: number): LinkRequester | undefined {
+    return this.links.get(link)?.client.takeRequester(requestId);
+  }
+
+  originOf(): undefined {
+    return undefined;
   }
 
   identityOf(): undefined {

@@ -7,10 +7,10 @@ import { isSharedOwner, mayUse } from '../../kv/tables/owner.js';
 import type { LeaseSummary, LeaseKeysResponse, LeasesResponse, Renewal } from '../../wire/clients/responses.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
-import { anonymous, type Principal } from './caller.js';
+import { loggedName, type Principal } from './caller.js';
 
 /** On the leader, `clusterTimeMs` is its running clock, which is ahead of the applied time. */
-export type LeaseSource = Pick<StateMachine, 'leasesAfter' | 'clusterTimeMs'>;
+export type LeaseSource = Pick<StateMachine, 'leasesAfter' | 'mayRenew' | 'clusterTimeMs'>;
 type Lease = NonNullable<ReturnType<StateMachine['leasesAfter']>>[number];
 
 /** Whether the caller may see the lease. */
@@ -82,13 +82,13 @@ export function buildRenewals(state: LeaseSource, leaseIds: readonly LeaseId[], 
   return leaseIds.map((id) => {
     const lease = state.leasesAfter(id - 1, 1)?.[0];
     if (lease?.id !== id) return { state: 'missing', remainingMs: 0 };
-    if (!isAccessibleTo(lease, principal)) return { state: 'denied', remainingMs: 0 };
+    if (!state.mayRenew(lease, loggedName(principal))) return { state: 'denied', remainingMs: 0 };
     return { state: 'alive', remainingMs: toLeaseSummary(state, lease).remainingMs };
   });
 }
 
 function isAccessibleTo({ owner }: Lease, principal: Principal): boolean {
-  return mayUse(owner, principal === anonymous ? undefined : principal.name);
+  return mayUse(owner, loggedName(principal));
 }
 
 function toLeaseSummary({ clusterTimeMs }: LeaseSource, { id, ttlMs, deadlineMs, keys }: Lease): LeaseSummary {

@@ -157,6 +157,7 @@ export class Reads {
     const { stateMachine } = this.options;
     return {
       leasesAfter: (id, limit) => stateMachine.leasesAfter(id, limit),
+      mayRenew: (lease, principal) => stateMachine.mayRenew(lease, principal),
       clusterTimeMs: Math.max(stateMachine.clusterTimeMs, this.options.leaderTimeMs?.() ?? 0),
     };
   }

@@ -53,7 +53,7 @@ function gatewayOf(respond: (call: EtcdCall) => object): JsonGateway {
     unary: (_name: string, _request: unknown, call: EtcdCall) => Promise.resolve(respond(call)),
   };
   const env = { clock: systemClock, timers: systemTimers, entropy: systemEntropy };
-  return new JsonGateway(server as EtcdServer, { env });
+  return new JsonGateway(server as EtcdServer, { env, classify: () => 'user' });
 }
 
 function requestOf(path: string, json: object): ApiRequest {

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { addClientFlags, timeOption, type ClientFlags } from '../../terminal/options.js';
 import type { ApplyFlags } from './apply.js';
 import { runCheck } from './check.js';
+import { runEnable } from './enable.js';
 import { addExplainCommands } from './explain.js';
 import { addRoleCommands } from './roles.js';
 import { applyChange, changeCommand, type ChangeFlags } from './shared.js';
@@ -15,10 +16,8 @@ const hourMs = 3_600_000;
 export function addAccessCommands(program: Command): void {
   const access = program.command('access').description('access control: users, roles and tokens');
   changeCommand(access, 'enable')
-    .description('turn access control on; run it as a user with the role root')
-    .action((flags: ChangeFlags) =>
-      applyChange(flags, 'access control is on', (client, options) => client.enable(options)),
-    );
+    .description('turn access control on, and name the members that have not received it; run it as a root user')
+    .action(runEnable);
   changeCommand(access, 'disable')
     .description('turn access control off; users, roles and tokens stay')
     .action((flags: ChangeFlags) =>

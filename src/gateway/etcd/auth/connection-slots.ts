@@ -4,6 +4,8 @@
 import type { Backend, Principal } from '../../backend.js';
 
 export class ConnectionSlots {
+  /** The caller of the last call that was authenticated. */
+  lastPrincipal: Principal | undefined;
   /** The function that frees each slot, by principal name. */
   private readonly releaseByPrincipal = new Map<string, () => void>();
   private isClosed = false;

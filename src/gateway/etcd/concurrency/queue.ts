@@ -4,6 +4,7 @@
 
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeyRecord, type KeySpan, type LeaseId, type Revision } from '../../../kv/commands.js';
+import { cleanUp } from '../../clean-up.js';
 import { checkMayRead } from '../auth/caller.js';
 import { stepTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
@@ -39,17 +40,36 @@ export function singleKeySpan(key: ByteString): KeySpan {
   return { start: key, end: `${key}\0` };
 }
 
-/** Joins the queue and resolves once the contender is its holder. If that fails, it leaves the queue. */
+/**
+ * Joins the queue and resolves once the contender is its holder. If that fails, it leaves the queue, and revokes
+ * the lease if it has granted one.
+ */
 export async function acquire(
   context: EtcdContext,
   leases: LeaseService,
-  { name, lease, value }: Contender,
+  contender: Contender,
   call: EtcdCall,
 ): Promise<Holder> {
-  const span = queueSpan(name);
-  // A caller that cannot read the queue could not leave it either, and its key would block the others.
+  const span = queueSpan(contender.name);
+  // A caller that cannot read the queue would only block the others.
   await checkMayRead(context, call, [span]);
-  const leaseId = lease === 0 ? Number((await leases.grant({ ID: 0n, TTL: defaultTtlSeconds }, call)).ID) : lease;
+  if (contender.lease !== 0) return enqueue(context, call, span, contender);
+  const leaseId = Number((await leases.grant({ ID: 0n, TTL: defaultTtlSeconds }, call)).ID);
+  try {
+    return await enqueue(context, call, span, { ...contender, lease: leaseId });
+  } catch (error) {
+    const operation = { kind: 'revokeLease', leaseId } as const;
+    await cleanUp(call.principal, (principal) => context.backend.execute({ kind: 'write', operation }, { principal }));
+    throw error;
+  }
+}
+
+async function enqueue(
+  context: EtcdContext,
+  call: EtcdCall,
+  span: KeySpan,
+  { lease: leaseId, value }: Contender,
+): Promise<Holder> {
   if (!isLeaseId(leaseId)) throw etcdErrors.leaseNotFound;
   const key = `${span.start}${leaseId.toString(16)}`;
   if (key.length > kvLimits.keyBytesMax) throw etcdErrors.requestTooLarge;
@@ -64,8 +84,7 @@ export async function acquire(
     return await waitUntilFirst(context, call, span, key, revision);
   } catch (error) {
     const operation = { kind: 'delete', key, condition: { kind: 'modRevision', revision } } as const;
-    // If this fails too, the key ends with its lease.
-    await context.backend.execute({ kind: 'write', operation }, detached).catch(() => undefined);
+    await cleanUp(call.principal, (principal) => context.backend.execute({ kind: 'write', operation }, { principal }));
     throw error;
   }
 }

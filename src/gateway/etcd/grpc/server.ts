@@ -10,7 +10,7 @@ import {
   type ServerHttp2Stream,
   type ServerOptions,
 } from 'node:http2';
-import type { Clock } from '../../../base/env.js';
+import type { ClientKind, Clock, SlotUsage } from '../../../base/env.js';
 import { clientAddress } from '../../../base/http.js';
 import { mebibyte } from '../../../base/settings.js';
 import { toPrincipal, type Principal } from '../../../server/api/caller.js';
@@ -26,6 +26,8 @@ import { compressionUnsupported, parseTimeout } from './framing.js';
 export interface GrpcServerOptions {
   readonly server: EtcdServer;
   readonly clock: Clock;
+  /** Default: every caller is a user. */
+  readonly classify?: (principal: Principal) => ClientKind;
   /** Overrides for tests. */
   readonly limits?: Partial<typeof grpcLimits>;
 }
@@ -57,6 +59,8 @@ interface Client {
   readonly principal: Principal;
   readonly exchanges: Set<GrpcExchange>;
   readonly slots: ConnectionSlots;
+  /** When its last call ended, or else when it connected. */
+  quietSinceMs: number;
   /** Set if the node's limit on client connections rejected this connection. */
   rejection: EtcdError | undefined;
 }
@@ -108,7 +112,8 @@ export class GrpcServer {
   private serve(session: ServerHttp2Session, connection: Http2Connection): void {
     const principal = toPrincipal(connection.identity);
     const slots = new ConnectionSlots();
-    const client: Client = { connection, principal, slots, exchanges: new Set(), rejection: undefined };
+    const quietSinceMs = this.options.clock.nowMs();
+    const client: Client = { connection, principal, slots, exchanges: new Set(), quietSinceMs, rejection: undefined };
     connection.countHeldBytes = () => {
       let bytes = 0;
       for (const exchange of client.exchanges) bytes += exchange.heldBytes;
@@ -119,7 +124,7 @@ export class GrpcServer {
     session.once('remoteSettings', () => {
       if (session.destroyed) return;
       session.setLocalWindowSize(this.limits.connectionWindowBytes);
-      const error = connection.admit();
+      const error = connection.admit(() => this.findUsage(client));
       // A rejected connection stays open until `prefaceTimer` fires, which is long enough to report why.
       if (error === undefined) clearTimeout(prefaceTimer);
       else client.rejection = etcdErrors.tooManyRequests;
@@ -133,6 +138,18 @@ export class GrpcServer {
       slots.close();
       session.destroy();
     });
+  }
+
+  /** Each call has its own credentials, so the connection belongs to a user if its last call or any open one does. */
+  private findUsage({ connection, principal, exchanges, slots, quietSinceMs }: Client): SlotUsage {
+    const { clock, classify = (): ClientKind => 'user' } = this.options;
+    let client = classify(slots.lastPrincipal ?? principal);
+    for (const { call } of exchanges) {
+      if (client === 'user') break;
+      if (classify(call.principal) === 'user') client = 'user';
+    }
+    const isIdle = clock.nowMs() - quietSinceMs >= connection.idleAfterMs;
+    return { client, activity: exchanges.size > 0 ? 'busy' : isIdle ? 'idle' : 'quiet' };
   }
 
   private open(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
@@ -152,11 +169,8 @@ export class GrpcServer {
     }
   }
 
-  private begin(
-    { connection, principal, exchanges, slots }: Client,
-    stream: ServerHttp2Stream,
-    headers: IncomingHttpHeaders,
-  ): void {
+  private begin(client: Client, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    const { connection, principal, exchanges, slots } = client;
     const path = headers[':path'] ?? '';
     const name = methodsByPath.get(path);
     if (name === undefined) throw new EtcdError(grpcCodes.UNIMPLEMENTED, `unknown method ${path.slice(0, 100)}`);
@@ -176,6 +190,7 @@ export class GrpcServer {
       onDone: (done) => {
         if (exchanges.delete(done)) this.callCount--;
         this.exchangesWithDeadline.delete(done);
+        client.quietSinceMs = this.options.clock.nowMs();
       },
     });
     this.callCount++;

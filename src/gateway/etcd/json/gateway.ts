@@ -43,10 +43,10 @@ const severalRequests = new EtcdError(grpcCodes.INVALID_ARGUMENT, 'invalid JSON 
 
 export class JsonGateway {
   private readonly server: EtcdServer;
-  private readonly backend: Pick<Backend, 'env'>;
+  private readonly backend: Pick<Backend, 'env' | 'classify'>;
   private readonly parseQueue: ParseQueue;
 
-  constructor(server: EtcdServer, backend: Pick<Backend, 'env'>) {
+  constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'classify'>) {
     this.server = server;
     this.backend = backend;
     this.parseQueue = new ParseQueue(backend.env);
@@ -60,11 +60,14 @@ export class JsonGateway {
       const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
       if (name === undefined) throw notFound;
       if (request.method !== 'POST') throw wrongMethod;
-      request.admit();
+      // The caller is known once the call has been authenticated.
+      const caller: { call?: EtcdCall } = {};
+      const certified = toPrincipal(request.identity);
+      request.admit(() => this.backend.classify(caller.call?.principal ?? certified));
       const body = await request.body(bodyBytesMax);
       const parse = (): Request[] => parseRequests(name, body);
       const messages = body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);
-      const call = this.createCall(request);
+      const call = (caller.call = this.createCall(request));
       return await (methods[name].kind === 'unary'
         ? this.serveUnary(name, messages, call)
         : this.serveStream(name, messages, call));

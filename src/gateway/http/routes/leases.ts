@@ -137,7 +137,7 @@ export const leaseRoutes: readonly Route[] = [
       const command = buildCommand({ kind: 'keepLeases', leaseIds: [id] }, parseGuard(request.headers));
       const { count: renewed, revision } = await backend.execute(command, call);
       if (renewed > 0) return jsonReply({ id, ttlMs: await readTtl(context, id) }, revision);
-      const message = `lease ${id} not found (expired, revoked, never granted, or owned by another user)`;
+      const message = `lease ${id} not found (expired, revoked, never granted, owned by another user, or with keys that this user may not write)`;
       throw new KvorumError('LEASE_NOT_FOUND', message);
     },
   }),

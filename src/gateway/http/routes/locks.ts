@@ -14,7 +14,9 @@ import {
   type WaitQueueState,
 } from '../../../client/internal.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
+import { cleanUp } from '../../clean-up.js';
 import { allowAnyNotation } from '../json-body.js';
+import { leaveQueue } from '../lock-cleanup.js';
 import { callParameters, integerSchema, keySchema as keyParameter, leaseIdSchema, waitMsMax } from '../parameters.js';
 import { HttpError, invalid, toProblem } from '../problem.js';
 import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
@@ -109,7 +111,7 @@ async function acquire(context: LockContext): Promise<Reply> {
     const mustBeFirst = isFree && (waitMs === 0 || attempt === 0);
     const token = await enqueueContender(context, key, mustBeFirst ? queue.revision : undefined);
     if (token === undefined) continue;
-    return mustBeFirst ? jsonReply({ key, token }, token) : awaitLock(context, key, untilMs, undefined);
+    return mustBeFirst ? jsonReply({ key, token }, token) : awaitOrLeave(context, key, token, untilMs);
   }
   throw new HttpError(409, 'CONFLICT', `the lock ${JSON.stringify(name)} is not free; retry, or give waitMs to queue`);
 }
@@ -142,6 +144,20 @@ async function enqueueContender(
   } catch (error) {
     // There are more keys under the name than a transaction may compare. The next attempt queues instead.
     if (KvorumError.is(error, 'TOO_LARGE') && emptyAt !== undefined && json.waitMs !== 0) return undefined;
+    throw error;
+  }
+}
+
+/** Waits with a key that this request has written. */
+async function awaitOrLeave(context: LockContext, key: string, token: Revision, untilMs: number): Promise<Reply> {
+  const { backend, call, json } = context;
+  try {
+    return await awaitLock(context, key, untilMs, undefined);
+  } catch (error) {
+    if (!KvorumError.is(error, 'DENIED')) throw error;
+    await cleanUp(call.principal, (principal) =>
+      backend.withClient(principal, (client) => leaveQueue(client, json.name, key, token)),
+    );
     throw error;
   }
 }

@@ -14,7 +14,7 @@ import { countSchema, component } from '../schemas.js';
 
 /** Enough for the longest password with every byte escaped. */
 const bytesMax = 8_192;
-/** About twice the time in which an idle leader checks the logins that one address can queue. */
+/** An idle leader checks about a hundred different passwords in this time. */
 const retryAfterSecondsMax = 8;
 
 const credentialsSchema = component('Credentials', z.strictObject({ user: z.string(), password: z.string() }));

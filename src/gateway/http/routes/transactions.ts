@@ -67,7 +67,9 @@ async function run(context: Context<unknown, Transaction>): Promise<Reply> {
   if (bytes.length === 0) throw invalid('the body is empty; send a transaction with compare, success and failure');
   const guard = parseGuard(request.headers);
   const idempotencyKey = parseIdempotencyKey(request.headers);
-  if (idempotencyKey !== undefined) {
+  // A user that may write no key can only read, which is safe to repeat, and it may not store a record.
+  const mayWrite = backend.isAccessEnabled() !== true || backend.permissionsOf(call.principal)?.write.size !== 0;
+  if (idempotencyKey !== undefined && mayWrite) {
     // Validate it alone first, so that errors name the caller's steps and not those of the wrapper.
     toTransactionOperation(transaction);
     const done = await writeOnce(context, { idempotencyKey, fingerprintParts: ['txn'], transaction, guard });

@@ -1,0 +1,40 @@
+// `kvorum access enable`: turns access control on, and names the members that have not applied that. Such a member
+// serves stale reads without credentials for as long as it is cut off.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { KvorumClient } from '../../../client/index.js';
+import { withClient } from '../../terminal/options.js';
+import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
+import type { ChangeFlags } from './shared.js';
+
+/** How long members get to apply the change. */
+const waitMs = 3_000;
+const pollMs = 50;
+
+export async function runEnable(flags: ChangeFlags): Promise<void> {
+  const { version, pendingMembers } = await withClient(flags, async (client) => {
+    const enabled = await client.access.enable({ ifVersion: flags.ifVersion });
+    return { ...enabled, pendingMembers: await findPendingMembers(client) };
+  });
+  await (flags.json ? writeJson({ version, pendingMembers }) : writeLine(`access control is on (version ${version})`));
+  if (pendingMembers.length === 0) return;
+  printMessage(
+    `warning: not confirmed by ${pendingMembers.join(', ')}. Until it catches up, such a member serves serializable reads of its old data without credentials. Reconnect or remove it, and run this command again`,
+  );
+}
+
+/** The members that do not report, within `waitMs`, that they have applied every write completed so far. */
+async function findPendingMembers(client: KvorumClient): Promise<string[]> {
+  const endMs = performance.now() + waitMs;
+  const confirmed = new Set<string>();
+  let targetIndex: number | undefined;
+  for (;;) {
+    const { nodes, leader } = await client.status({ timeoutMs: waitMs });
+    // The node that responded to the change has applied it, so the highest index of all includes the change.
+    if (leader !== undefined) targetIndex ??= Math.max(...nodes.map(({ commitIndex = 0 }) => commitIndex));
+    for (const { id, appliedIndex = -1 } of nodes) if (appliedIndex >= (targetIndex ?? Infinity)) confirmed.add(id);
+    const pending = nodes.map(({ id }) => id).filter((id) => !confirmed.has(id));
+    if (pending.length === 0 || performance.now() >= endMs) return pending;
+    await sleep(pollMs);
+  }
+}

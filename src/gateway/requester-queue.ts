@@ -1,0 +1,30 @@
+// Tells the node who made each request on the link of an engine (engine.ts), since frames do not carry that.
+
+import { KvorumError } from '../base/errors.js';
+import type { LinkRequester } from '../server/api/delegated-caller.js';
+
+/** The engine's limit on pending requests bounds the queue. */
+export class RequesterQueue {
+  private items: { readonly requestId: number; readonly requester: LinkRequester | undefined }[] = [];
+  private head = 0;
+
+  /** The ids must ascend. */
+  add(requestId: number, requester: LinkRequester | undefined): void {
+    this.items.push({ requestId, requester });
+  }
+
+  /**
+   * Also drops all earlier requests, which were never sent. Throws for an unknown request, which
+   * must not be served without its token.
+   */
+  take(requestId: number): LinkRequester | undefined {
+    while ((this.items[this.head]?.requestId ?? Infinity) < requestId) this.head++;
+    const item = this.items[this.head];
+    if (item?.requestId !== requestId) throw new KvorumError('INTERNAL', `request ${requestId} has no requester`);
+    if (2 * ++this.head >= this.items.length) {
+      this.items = this.items.slice(this.head);
+      this.head = 0;
+    }
+    return item.requester;
+  }
+}

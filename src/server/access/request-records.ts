@@ -1,0 +1,46 @@
+// What a user may write without a grant: the records of its idempotent HTTP requests (gateway/http/idempotency.ts).
+// The leader cannot tell which protocol a forwarded write came from, so it recognizes a record by its form. A record
+// is small, and is deleted after a few hours, so it cannot be used to store data.
+
+import type { ByteString } from '../../base/bytes.js';
+import { idempotencyRecordSpan } from '../../kv/access/intervals.js';
+import type { UserPermissions } from '../../kv/access/permissions.js';
+import type { KeySpan, PutOperation } from '../../kv/commands.js';
+
+export interface WrittenSpan extends KeySpan {
+  /** Set if the write deletes request records or puts one, which may need no grant. */
+  readonly recordWrite?: 'put' | 'delete';
+}
+
+export const requestRecordsPrefix = 'kvorum/requests/';
+
+const recordKeyPattern = /^kvorum\/requests\/[^/]+\/(\d{1,7})\/[0-9a-f]{64}$/;
+const recordBytesMax = 128;
+/** A record is kept until its hour has passed. This allows for a node whose clock runs ahead. */
+const hoursAheadMax = 24;
+
+export function isRecordPut({ key, value, leaseId, keepValue }: PutOperation): boolean {
+  return recordKeyPattern.test(key) && value.length <= recordBytesMax && leaseId === undefined && keepValue !== true;
+}
+
+/**
+ * Whether a write needs no grant: it deletes the user's own records, or adds one to a transaction. A user that may
+ * write no key has no write to record.
+ */
+export function isOwnRecordWrite(
+  { user, write }: UserPermissions,
+  { operation, keys }: { readonly operation: string; readonly keys: readonly WrittenSpan[] },
+  { start, end, recordWrite }: WrittenSpan,
+  wallMs: () => number,
+): boolean {
+  if (recordWrite === undefined) return false;
+  const own = idempotencyRecordSpan(user.name);
+  if (start < own.start || end === undefined || end > own.end) return false;
+  if (recordWrite === 'delete') return true;
+  const isOnlyRecord = keys.find((other) => other.recordWrite === 'put')?.start === start;
+  return operation === 'transaction' && write.size > 0 && isOnlyRecord && isRecent(start, wallMs());
+}
+
+function isRecent(key: ByteString, wallMs: number): boolean {
+  return Number(recordKeyPattern.exec(key)?.[1]) <= wallMs / 3_600_000 + hoursAheadMax;
+}

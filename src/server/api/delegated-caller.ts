@@ -1,0 +1,53 @@
+// One link inside the process carries the requests of all tokens and addresses of a user, so that they share a
+// session. Each request is still authorized, audited and forwarded with its own token and address.
+
+import type { Caller, Principal } from './caller.js';
+
+/** Who made one request of a link. The principal's name is that of the link. */
+export interface LinkRequester {
+  readonly principal: Principal;
+  readonly address: string;
+}
+
+/** The node schedules and relays by caller, so all requests of one requester on one link have the same. */
+const callersByRequester = new WeakMap<LinkRequester, DelegatedCaller>();
+
+export function delegatedCaller(link: Caller, requester: LinkRequester): Caller {
+  let caller = callersByRequester.get(requester);
+  if (caller?.link !== link) callersByRequester.set(requester, (caller = new DelegatedCaller(link, requester)));
+  return caller;
+}
+
+class DelegatedCaller implements Caller {
+  readonly link: Caller;
+  readonly principal: Principal;
+  readonly address: string;
+  readonly limits: Caller['limits'];
+  readonly supportsSlots: boolean;
+  readonly supportsHealth: boolean;
+
+  constructor(link: Caller, { principal, address }: LinkRequester) {
+    this.link = link;
+    this.principal = principal;
+    this.address = address;
+    this.limits = link.limits;
+    this.supportsSlots = link.supportsSlots;
+    this.supportsHealth = link.supportsHealth ?? false;
+  }
+
+  get isGone(): boolean {
+    return this.link.isGone;
+  }
+
+  get writableBytes(): number {
+    return this.link.writableBytes;
+  }
+
+  isCancelled(requestId: number): boolean {
+    return this.link.isCancelled(requestId);
+  }
+
+  respond(frame: Parameters<Caller['respond']>[0]): void {
+    this.link.respond(frame);
+  }
+}
