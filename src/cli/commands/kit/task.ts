@@ -1,8 +1,8 @@
 // `kvorum task`: lists, shows, retries, cancels and discards the tasks of a queue.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { KvorumError } from '../../../base/errors.js';
 import { escapeControls } from '../../../base/escapes.js';
+import { KvorumError } from '../../../client/index.js';
 import { TaskAdmin } from '../../../kit/task/admin.js';
 import { matchingFailure, type FailureFilter } from '../../../kit/task/failure-filter.js';
 import { taskStates } from '../../../kit/task/layout.js';
