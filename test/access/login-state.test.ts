@@ -89,6 +89,10 @@ test('from format level 10, a renewal needs write access to all keys that the le
   expect(renews('ada')).toEqual([0, 1]);
   bench.as('admin', { kind: 'delete', key: 'b' });
   expect(renews('ada')).toEqual([1, 1]);
+  bench.change({ kind: 'disable' });
+  attach('ada', 'b', 2);
+  bench.change({ kind: 'enable' });
+  expect(renews('ada')).toEqual([1, 0]);
   bench.change(readRole('r', 'a'));
   expect(renews('ada')).toEqual([0, 0]);
   bench.change({ kind: 'disable' });
