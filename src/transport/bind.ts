@@ -5,6 +5,9 @@ import type { Report } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { TransportEvent } from './events.js';
 
+/** With Node's default of 511, part of a fleet that connects at once would wait for TCP to retry. */
+const backlog = 4_096;
+
 export interface Binding {
   readonly host: string;
   /** The port to bind. 0 means any free port. */
@@ -17,7 +20,7 @@ export function listenOn(server: Server, { host, port, report }: Binding): Promi
   return new Promise((resolve, reject) => {
     const onError = (error: NodeJS.ErrnoException): void => reject(cannotListen(host, port, error));
     server.once('error', onError);
-    server.listen({ host, port }, () => {
+    server.listen({ host, port, backlog }, () => {
       server.off('error', onError);
       server.on('error', ({ message }) => report({ kind: 'httpServerFailed', error: message }));
       resolve({ port: (server.address() as AddressInfo).port });

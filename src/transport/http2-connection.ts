@@ -83,6 +83,11 @@ export class Http2Connection implements BufferHolder {
     return this.stream.destroyed ? 0 : this.output.unsentBytes + this.countHeldBytes();
   }
 
+  /** Whether input has arrived that waits for its time slice. */
+  get hasWaitingInput(): boolean {
+    return this.socket.readableLength > 0;
+  }
+
   get sharedParts(): readonly SharedPart[] {
     return this.stream.destroyed ? [] : this.listSharedParts();
   }

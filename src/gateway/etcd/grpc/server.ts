@@ -120,7 +120,11 @@ export class GrpcServer {
       return bytes;
     };
     connection.listSharedParts = () => [...client.exchanges].flatMap(({ sharedParts }) => sharedParts);
-    const prefaceTimer = setTimeout(() => connection.drop(), this.limits.prefaceTimeoutMs);
+    const prefaceTimer = setTimeout(() => {
+      // When a fleet connects at once, a preface that came in time may still wait behind the input of others.
+      if (client.rejection === undefined && connection.hasWaitingInput) prefaceTimer.refresh();
+      else connection.drop();
+    }, this.limits.prefaceTimeoutMs);
     session.once('remoteSettings', () => {
       if (session.destroyed) return;
       session.setLocalWindowSize(this.limits.connectionWindowBytes);
