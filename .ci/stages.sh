@@ -74,6 +74,10 @@ install_programs() {
     age:age; do
     command -v "${entry%%:*}" >/dev/null || missing+=("${entry#*:}")
   done
+  # etcd's client libraries have no program of their own.
+  for entry in golang-go golang-etcd-server-dev python3-etcd3; do
+    dpkg-query -W -f '${Status}' "$entry" 2>/dev/null | grep -q 'ok installed' || missing+=("$entry")
+  done
   if [ "${#missing[@]}" -gt 0 ]; then
     # RUNLEVEL=1 keeps the packages from starting their services: the tests start their own.
     apt-get update -qq &&

@@ -15,6 +15,7 @@ import { AbortWait, aWhile, testTimeoutMs, until } from '../../waiting.js';
 import { describeChartOnServer } from '../deploy/chart-on-server.js';
 import { KubeApiserver } from '../kube-apiserver.js';
 import { describeWithProgram } from '../programs.js';
+import { expectServiceAccountLogin } from './service-account.js';
 
 interface KubeObject {
   readonly metadata: { readonly name: string; readonly resourceVersion: string };
@@ -176,6 +177,8 @@ describeWithProgram('kube-apiserver', 'kube-apiserver', (program) => {
       console.info(`${collections[index]}: ${events.length} events, ${retries} retried requests`);
     }
   });
+
+  test('issues service-account tokens with which clients log in', () => expectServiceAccountLogin(kube));
 
   describeChartOnServer(() => kube);
 });
