@@ -13,8 +13,8 @@ import { Gateway } from '../gateway/gateway.js';
 export interface InitialAccessOptions {
   /**
    * Enables access control with exactly these users and roles before the first request, if this start founds or
-   * restores the cluster. It has no effect on an existing member. Give every node the same. The limit is 56 KiB when
-   * encoded, about 300 users with a role and a token each.
+   * restores the cluster. It has no effect on an existing member. Give every node the same. Founding takes at most 56 KiB
+   * when encoded, about 250 users with a role and a token each.
    */
   readonly initialAccess?: InitialAccess | undefined;
 }

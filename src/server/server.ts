@@ -20,7 +20,7 @@ import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRule } from '../wire/node-id.js';
 import { encodeInitialAccess } from '../wire/commands/access.js';
-import { checkInitialAccess, closeUntilMember } from './access/initial-access.js';
+import { checkFitsBootstrap, checkInitialAccess, closeUntilMember } from './access/initial-access.js';
 import { createJwtVerifier, type JwtVerifier } from './access/jwt-verifier.js';
 import { createBurstHasher } from './access/low-priority-hasher.js';
 import { addressProblem } from './config/address.js';
@@ -194,6 +194,8 @@ export async function startNode(
   // Reject invalid settings before anything is opened.
   await checkBackupSchedule(options.backup, cluster.backup);
   if (accessChanges !== undefined) checkInitialAccess(accessChanges, cluster);
+  if (accessChanges !== undefined && (options.restore ?? options.join) === undefined)
+    checkFitsBootstrap(accessChanges, nodeId, cluster);
   const listen = resolveListenAddress(options, address);
   const health = options.health ?? cluster.healthOf?.get(nodeId);
   const extraListenAddress = etcdListenAddress(cluster.etcd, listen);

@@ -98,7 +98,7 @@ test('initial access that cannot work is rejected before the node starts', async
     [[{ ...root, tokenHashes: [adminToken] }], 'never tokens'],
     [[{ ...root, tokenHashes: [adminTokenHash, adminTokenHash] }], 'lists a token twice'],
     [[{ ...root, name: 'anonymous', tokenHashes: [adminTokenHash] }], 'has no password or token'],
-    [[root, ...many], 'exceeds the limit of 57344 encoded bytes'],
+    [[...initialAccess.users.slice(0, 1), ...many], 'the limit is 57344'],
   ];
   for (const [users, message] of cases)
     await expect(nodes.start(0, { initialAccess: { roles: [], users } })).rejects.toThrow(message);

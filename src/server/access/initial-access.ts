@@ -13,19 +13,13 @@ import { entryLimits } from '../../wire/limits.js';
 import { readClusterRecord } from '../cluster/cluster-record.js';
 import type { ClusterConfig } from '../config/cluster-file.js';
 
-/** Throws `CONFIG` if the changes are rejected, too large, or leave no root user a way to authenticate. */
+/** Throws `CONFIG` if the changes are rejected, or leave no root user a way to authenticate. */
 export function checkInitialAccess(
   changes: readonly AccessChange[],
   { tls, jwt }: Pick<ClusterConfig, 'tls' | 'jwt'>,
 ): void {
-  const { initialAccessBytesMax } = entryLimits;
-  const bytes =
-    changes.length > accessLimits.changesMax ? Infinity : Buffer.byteLength(encodeInitialAccess(changes), 'base64');
-  if (bytes > initialAccessBytesMax) {
-    reject(
-      `exceeds the limit of ${initialAccessBytesMax} encoded bytes: list fewer users, and add the others with kvorum access apply`,
-    );
-  }
+  if (changes.length > accessLimits.changesMax)
+    reject(`has more than ${accessLimits.changesMax} users, roles and tokens`);
   const table = new AccessTable();
   const rejection = initializeAccess(table, changes, new Hash64(0, 0));
   if (rejection === 'senderNotRoot') reject(`has no user with the role "${rootRole}"`);
@@ -36,6 +30,20 @@ export function checkInitialAccess(
     tls !== undefined || jwtUsers.has(name) || table.tokensOf(name).length > 0;
   if ([...table.users.values()].some(({ name, roles }) => roles.includes(rootRole) && hasCredentials(name))) return;
   reject('gives no root user a way to authenticate: add a hash from kvorum access token generate to its tokenHashes');
+}
+
+/** Throws `CONFIG` if `nodeId` founds the cluster and the changes do not fit its bootstrap entry. */
+export function checkFitsBootstrap(
+  changes: readonly AccessChange[],
+  nodeId: string,
+  { members }: Pick<ClusterConfig, 'members'>,
+): void {
+  const { initialAccessBytesMax } = entryLimits;
+  const bytes = Buffer.byteLength(encodeInitialAccess(changes), 'base64');
+  if (bytes <= initialAccessBytesMax || members.some((member) => member.nodeId < nodeId)) return;
+  reject(
+    `takes ${bytes} bytes when encoded, and the limit is ${initialAccessBytesMax}: list fewer users, and add the others with kvorum access apply`,
+  );
 }
 
 /** Keeps a node that is not a member yet from serving anything until it has the cluster's access table. */
