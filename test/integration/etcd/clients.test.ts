@@ -76,7 +76,7 @@ describeWithProgram('go', 'the Go, Python and npm clients of etcd', (go) => {
     await startNpmClient(address, caFile, (error) => failures.push(error));
     await Promise.all(programs.map((program) => untilPrints(program, /^ready$/m)));
 
-    const read = async (prefix: string) => (await admin.range({ prefix })).entries;
+    const read = (prefix: string) => admin.range({ prefix }).all();
     const logins = () => admin.access.tokens({ user: 'orders' });
     const [locks, firstLogins] = [await read('orders/locks/'), await logins()];
     expect(locks).toHaveLength(3);
