@@ -89,7 +89,10 @@ export const credentialMutants: readonly Mutant[] = [
   {
     id: 'CR8',
     name: 'a follower forwards the requests of an expired JWT',
-    test: { file: 'test/e2e/jwt.test.ts', name: 'the streams of a JWT end when it expires, also on a follower' },
+    test: {
+      file: 'test/access/jwt-forwarding.test.ts',
+      name: 'a follower forwards the requests of a JWT only while it is valid',
+    },
     edits: [
       {
         file: 'server/relay/relay.ts',

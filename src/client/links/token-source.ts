@@ -17,7 +17,8 @@ export type TokenSource = () => Promise<string>;
 export function checkTokenOption(given: unknown, file?: unknown): TokenSource | undefined {
   if (file !== undefined) {
     if (given !== undefined) throw check.invalid('give either token or tokenFile, not both');
-    if (typeof file !== 'string' || file === '') throw check.invalid('tokenFile must be the path of a file');
+    if (typeof file !== 'string' || !/^[^\0\p{Surrogate}]+$/u.test(file))
+      throw check.invalid('tokenFile must be the path of a file');
     readTokenFile(file);
     return () => Promise.resolve(file).then(readTokenFile);
   }
