@@ -53,6 +53,7 @@ import { slotMutants } from './slots.js';
 import { snapshotMutants } from './snapshots.js';
 import { peerAuthenticationMutants } from './peer-authentication.js';
 import { taskDeploymentMutants } from './task-deployments.js';
+import { taskChildMutants } from './task-children.js';
 import { taskWaitMutants } from './task-waits.js';
 import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
@@ -105,6 +106,7 @@ export const mutants: readonly Mutant[] = [
   ...scheduleMutants,
   ...taskDeploymentMutants,
   ...taskWaitMutants,
+  ...taskChildMutants,
   ...httpMutants,
   ...etcdStateMutants,
   ...etcdMigrationMutants,

@@ -67,7 +67,7 @@ export const taskMutants: readonly Mutant[] = [
     'KT9',
     'a cancelled task can become a dead letter',
     ['races', 'that the worker has not heard of prevents the dead letter'],
-    ['claim', '...report.success], unlessCancelled: true', '...report.success], unlessCancelled: false'],
+    ['claim', 'success, unlessCancelled: true }, report', 'success, unlessCancelled: false }, report'],
   ),
   mutant(
     'KT10',

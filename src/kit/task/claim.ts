@@ -12,6 +12,7 @@ import { wasGeneratedAt } from '../common/ids.js';
 import { buildOutcome, noReport, planReport } from './child-report.js';
 import { taskFormat, unwrap, wrap, type Envelope, type ParentLink } from './envelope.js';
 import { interruptedError } from './errors.js';
+import { needsOtherCodeVersion } from './first-run.js';
 import { currentHistory, historyWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import { Mailbox } from './mailbox.js';
@@ -251,7 +252,9 @@ export class Claim {
   async suspend({ step, wait, dueMs, compare = [], success = [], error }: Suspension): Promise<boolean> {
     const { layout } = this.#queue;
     const isUndoing = this.record.decision !== undefined;
-    const header = { ...this.record, waitingFor: wait, error: isUndoing ? this.record.error : error };
+    // An error that asks for other code would make `DeferredTasks` claim the task again at once.
+    const keepsError = isUndoing && !needsOtherCodeVersion(this.record);
+    const header = { ...this.record, waitingFor: wait, error: keepsError ? this.record.error : error };
     const delayed = toDelayed(layout, this.suspendedTicket, { header, payload: this.#payload }, dueMs);
     const move = { compare, success: [{ delete: layout.running + this.ticket.id }, ...delayed, ...success] };
     const committed =
@@ -313,7 +316,7 @@ export class Claim {
     success.push({ delete: layout.running + id }, ...toEnd(layout, ticket, record, 'dead', clusterClock.wallMs()));
     for (let isDone = false; !isDone;) {
       const report = await this.#planReport('dead', error, noPayload);
-      isDone = await this.#commit({ ...report, success: [...success, ...report.success], unlessCancelled: true });
+      isDone = await this.#commitEnd({ compare: [], success, unlessCancelled: true }, report);
     }
   }
 
@@ -411,14 +414,26 @@ export class Claim {
     // A task without a parent sends its commit in this tick, ahead of the next claim.
     let report = this.#parent === undefined ? noReport : await this.#planReport(outcome, header.error, payload);
     for (;;) {
-      const compare = [...release.compare, ...report.compare];
-      const success = [...release.success, ...report.success];
+      const { compare, success } = release;
       const expectedState = `${release.expectedState} ${report.expectedState}`;
       const unlessCancelled = outcome === 'succeeded';
-      if (await this.#commit({ compare, success: [...steps, ...success], draft, unlessCancelled })) return true;
+      const write = { compare, success: [...steps, ...success], draft, unlessCancelled };
+      if (await this.#commitEnd(write, report)) return true;
       [release, report] = await Promise.all([plan(), this.#planReport(outcome, header.error, payload)]);
       if (draft !== undefined && `${release.expectedState} ${report.expectedState}` === expectedState) return false;
     }
+  }
+
+  /** A child whose worker may not write its parent's keys ends without the report. The parent's next check finds it. */
+  #commitEnd(write: ClaimWrite, report: TaskTransition): Promise<boolean> {
+    if (report === noReport) return this.#commit(write);
+    const compare = [...write.compare, ...report.compare];
+    return this.#commit({ ...write, compare, success: [...write.success, ...report.success] }).catch(
+      (error: unknown) => {
+        if (KvorumError.is(error, 'DENIED')) return this.#commit(write);
+        throw error;
+      },
+    );
   }
 
   async #commit({ compare, success, draft, unlessCancelled, marker }: ClaimWrite): Promise<boolean> {

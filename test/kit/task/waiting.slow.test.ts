@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, task, type Handle, type Task, type TaskHandler } from '../../../src/kit/index.js';
+import { newerInputMessage } from '../../../src/kit/task/first-run.js';
 import { iterations } from '../../iterations.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
@@ -421,6 +422,47 @@ describe('children', () => {
     await wakeParent(f);
     await child.cancel();
     expect(await f.kv.count({ prefix: 'jobs/q/' })).toBe(1);
+  });
+
+  test('are awaited quietly by a cancelled parent that a worker of 0.2.0 has put back', async () => {
+    await using f = await setUp();
+    const workers = [f.jobs.work(fanOut(f)), parts(f.kv).work((_, { sleep }) => sleep('nap', dayMs).then(() => ''))];
+    const handle = await startSuspended(f, 'a');
+    await f.reach(await childOf(f, 0), 'delayed');
+    for (const worker of workers) await worker.close();
+    await handle.cancel();
+    const error = JSON.stringify({ name: 'KvorumError', message: newerInputMessage });
+    const { value } = (await f.kv.get('jobs/t/a'))!;
+    await f.kv.put('jobs/t/a', Buffer.concat([Buffer.from(`{"error":${error},`), value.subarray(1)]));
+    await f.kv.put('jobs/w/old', '');
+    f.jobs.work(fanOut(f));
+    await f.c.advance(500);
+    const before = await f.kv.getWithRevision('jobs/t/a');
+    await f.c.advance(500);
+    expect((await f.kv.getWithRevision('jobs/t/a')).revision).toBe(before.revision);
+    workParts(f.kv, (_, { sleep }) => sleep('nap', dayMs).then(() => ''));
+    await expect(handle.result(soon)).rejects.toMatchObject({ state: 'cancelled' });
+  });
+
+  test.each([
+    ['cannot read', []],
+    ['can only read', [{ prefix: 'jobs/', read: true }]],
+  ])('end although their worker %s the keys of the parent', async (_, grants) => {
+    await using f = await setUp();
+    const { access } = f.kv;
+    await access.putRole({ name: 'parts', grants: [{ prefix: 'parts/', read: true, write: true }, ...grants] });
+    await access.putUser({ name: 'parts', roles: ['parts'] });
+    await access.putUser({ name: 'admin', roles: ['root'] });
+    const connect = async (user: string): Promise<Kvorum> =>
+      f.c.client({ token: (await access.createToken(user)).token });
+    const [limited, kv] = [await connect('parts'), await connect('admin')];
+    await kv.access.enable();
+    workParts(limited, (input) => (input === 'b' ? boom() : input));
+    const jobs = task(kv, 'jobs/', { input: z.string() });
+    jobs.work(fanOut({ ...f, kv }));
+    const handle = await jobs.start('ab');
+    await f.c.skip(300_000);
+    expect(await handle.result(soon)).toEqual(['a', 'dead boom']);
   });
 
   test('whose results are too large together fail the parent', async () => {
