@@ -126,7 +126,9 @@ describe('old members', () => {
     cluster.moveAside('n1');
     await cluster.start('n1', '--restore', 'n1.backup');
     for (const name of ['n2', 'n3']) await cluster.untilLogs(name, 'otherClusterFound');
-    await cluster.must('put', 'still', 'serving', '--endpoints', cluster.endpoints[1] ?? '', '--timeout', '20s');
+    // The client library would switch to the restored cluster.
+    const put = () => fetch(`http://${cluster.listed.get('n2')}/v1/kv/still`, { method: 'PUT', body: 'serving' });
+    await until(async () => (await put()).ok, 'the old majority to accept a write');
     expect([...cluster.running.values()].map(({ child }) => child.exitCode)).toEqual([null, null, null]);
   });
 
@@ -164,7 +166,7 @@ describe('a scrub that finds corruption on the leader while a member is down', (
     await cluster.running.get('n2')?.result;
     await cluster.start('n2');
     await cluster.untilVoters();
-    await cluster.withClient((client) => client.members.transfer('n2'));
+    await cluster.withClient((client) => until(() => client.members.transfer('n2').then(() => true), 'n2 to lead'));
     await cluster.stop('n3');
     expect(corrupt(cluster.path('n2', path), pattern)).toBe(true);
     await cluster.untilLogs('n2', 'repairPostponed');
