@@ -24,7 +24,6 @@ import { deleteInParts } from './delete-in-parts.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClientEvents } from './engine/env.js';
 import type { EngineResponses, EngineCallback, EngineRequest, RequestKind } from './engine/requests.js';
-import { findTransactionLimitError } from './engine/transaction-limits.js';
 import { Entry } from './entry.js';
 import { remainingRange } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
@@ -81,7 +80,7 @@ import type { TransactCalls } from './transactions/attempt.js';
 import { ConflictQueues } from './transactions/conflict-queues.js';
 import { buildIncrement } from './transactions/increment.js';
 import { transact } from './transactions/transact.js';
-import { collectTtls, withLeases } from './transactions/ttl-steps.js';
+import { collectTtls, findLeasedLimitError, withLeases } from './transactions/ttl-steps.js';
 import type {
   BatchResult,
   IncrementResult,
@@ -603,12 +602,13 @@ export class KvorumClient implements Kvorum {
     const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
     const signal = check.checkSignal(given.signal);
     const attemptsMax = check.checkAttempts(given.attemptsMax);
-    check.checkGuard(given.guard);
+    const guard = check.checkGuard(given.guard);
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
       get: (key, revision, timeLeftMs) => this.#callOrThrow<'get'>(getAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
         this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readAtRevision(revision) }, within(timeLeftMs)),
+      isWithinLimits: (operation) => findLeasedLimitError(operation, guard) === undefined,
       commit: (operation, timeLeftMs) => this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
       commitDetached: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
     };
@@ -632,12 +632,8 @@ export class KvorumClient implements Kvorum {
     const ttlsMs = collectTtls(operation);
     if (ttlsMs.length === 0) return this.#sendTransaction(operation, options);
     const timed = this.#prepareTtlWrite({ kind: 'transaction', operation }, ttlsMs, options);
-    // Check the size first, so that no lease is granted for a transaction that is too large to send. A
-    // placeholder id works because all lease ids have the same encoded size.
-    const tooLarge = findTransactionLimitError(
-      withLeases(operation, () => 1),
-      check.checkGuard(options.guard),
-    );
+    // Check the size first, so that no lease is granted for a transaction that is too large to send.
+    const tooLarge = findLeasedLimitError(operation, check.checkGuard(options.guard));
     if (tooLarge !== undefined) return Promise.reject(timed.describe(tooLarge));
     return this.#ttlKeys.write(timed, (leaseOf, timeoutMs) =>
       this.#sendTransaction(withLeases(operation, leaseOf), { ...options, timeoutMs }),

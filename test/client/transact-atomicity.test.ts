@@ -164,7 +164,13 @@ test('a function that blocks the event loop beyond the deadline commits nothing'
   const { engine, world } = new Harness();
   let commits = 0;
   const unused = (): Promise<never> => Promise.reject(new Error('nothing is read'));
-  const calls = { get: unused, range: unused, commitDetached: unused, commit: () => (commits++, unused()) };
+  const calls = {
+    get: unused,
+    range: unused,
+    isWithinLimits: () => true,
+    commitDetached: unused,
+    commit: () => (commits++, unused()),
+  };
   // The clock moves, and no timer gets to fire.
   engine.defer = (callback) => void setImmediate(callback);
   const block = (scope: TransactionScope): void => {
@@ -186,7 +192,7 @@ test('a commit whose outcome is unknown is not retried', async () => {
     commits++;
     return Promise.reject(new KvorumError('TIMEOUT', 'no response', { outcome: 'unknown' }));
   };
-  const calls = { get: unused, range: unused, commit, commitDetached: unused };
+  const calls = { get: unused, range: unused, isWithinLimits: () => true, commit, commitDetached: unused };
   const bounds = { timeoutMs: 1_000, attemptsMax: 16, signal: undefined };
   const error = await errorOf(
     transact((scope) => scope.put('a', '1'), engine, new ConflictQueues(engine), calls, bounds),

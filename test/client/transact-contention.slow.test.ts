@@ -144,3 +144,29 @@ test('increment with ttlMs starts the TTL when it creates the counter, and never
   expect([await read(kv, 'hits'), await read(kv, 'kept')]).toEqual([0, 3]);
   expect((await errorOf(kv.increment('hits', 1, { ttlMs: 5 }))).message).toMatch(/^ttlMs must be/);
 });
+
+test('a quick transaction does not time out behind slow ones that cannot commit', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const [kv, other] = [cluster.client(), cluster.client()];
+  const write = async (): Promise<void> => {
+    for (; cluster.now < 12_000; await other.clock.sleep(300)) await other.increment('n');
+  };
+  const addQuickly = async (): Promise<void> => {
+    for (; cluster.now < 12_000; await kv.clock.sleep(500)) await add(kv, 'n');
+  };
+  await Promise.all([write(), addQuickly(), ...times(4, () => add(kv, 'n', () => kv.clock.sleep(1_000), 60_000))]);
+});
+
+test('the reads that name changed keys do not push a guarded commit over the size limit', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const guard = await kv.lock('l'.repeat(200));
+  const write = async (tx: TransactionScope): Promise<void> => {
+    await tx.get('k'.repeat(100));
+    for (const key of ['a', 'b']) tx.put(key, new Uint8Array(1_048_576));
+    // The reads fit beside this value, but not beside the guard as well.
+    tx.put('c', new Uint8Array(500));
+  };
+  await kv.transact(write, { guard });
+  expect((await kv.get('c'))?.value).toHaveLength(500);
+});

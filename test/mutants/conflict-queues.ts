@@ -24,4 +24,10 @@ export const conflictQueueMutants: readonly Mutant[] = [
     test: { file, name: 'a new transaction does not overtake the queue' },
     edits: [{ file: queues, find: 'this.#queues.size === 0 || isNested()', replace: 'this.#queues.size >= 0' }],
   },
+  {
+    id: 'RU1',
+    name: 'quick transactions wait behind a slow one that cannot commit',
+    test: { file, name: 'a quick transaction does not time out behind slow ones that cannot commit' },
+    edits: [{ file: queues, find: 'if (attemptMs <= attemptSlackMs) return', replace: 'if (attemptMs >= 0) return' }],
+  },
 ];

@@ -17,7 +17,6 @@ import * as check from '../arguments.js';
 import { formatKey } from '../call-errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
-import { findTransactionLimitError } from '../engine/transaction-limits.js';
 import { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
@@ -40,6 +39,8 @@ export interface TransactCalls {
   /** `revision` 0 reads the newest revision. */
   get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetResponse>;
   range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeResponse>;
+  /** Whether `commit` would accept the size of `operation`, once it has added the guard and the leases. */
+  isWithinLimits(operation: TransactionOperation): boolean;
   commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionResponse>;
   /** Like `commit`, but independent of the signal of the call. */
   commitDetached(operation: TransactionOperation, timeoutMs?: number): Promise<TransactionResponse>;
@@ -273,7 +274,7 @@ export class Attempt implements TransactionScope {
     const candidates = [...this.keysRead].slice(0, namedKeysMax);
     const withKeyReads = { ...plain, failure: revisionReadSteps(candidates.map(([key]) => key)) };
     // Omit the reads that identify changed keys if they would push the transaction over a limit.
-    const named = candidates.length > 0 && findTransactionLimitError(withKeyReads) === undefined ? candidates : [];
+    const named = candidates.length > 0 && this.call.calls.isWithinLimits(withKeyReads) ? candidates : [];
     const response = await this.call.calls.commit(named.length > 0 ? withKeyReads : plain, timeLeftMs);
     const failedExpectation = this.failedExpectation(response);
     if (response.path.charCodeAt(0) === 1 && !failedExpectation) return { revision: response.revision };

@@ -19,8 +19,8 @@ const pauseMsMax = 200;
 
 interface Queue {
   readonly key: ByteString;
-  /** In arrival order. */
-  readonly waiters: Set<() => void>;
+  /** In arrival order, each with the duration of its latest attempt. */
+  readonly waiters: Map<() => void, number>;
   /** Resolves when the running attempt of the turn's holder ends. */
   attemptEnd: Promise<void> | undefined;
   /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
@@ -47,15 +47,15 @@ export class ConflictQueues {
 
   /**
    * Waits for the turn of one of `keys`, preferring a key that has a queue. Rejects if `scope` ends first. Returns
-   * `undefined` if the caller must retry without a turn.
+   * `undefined` if the caller must retry without a turn. `attemptMs` is the duration of the caller's latest attempt.
    */
-  async acquire(keys: readonly ByteString[], scope: WaitScope): Promise<Turn | undefined> {
+  async acquire(keys: readonly ByteString[], attemptMs: number, scope: WaitScope): Promise<Turn | undefined> {
     const key = keys.find((candidate) => this.#queues.has(candidate)) ?? keys[0];
     if (key === undefined || isNested() || this.#waiterCount >= waitersMax) return undefined;
     const existing = this.#queues.get(key);
     const queue = existing ?? {
       key,
-      waiters: new Set(),
+      waiters: new Map(),
       attemptEnd: undefined,
       commitCount: 0,
       conflictCount: 0,
@@ -65,7 +65,7 @@ export class ConflictQueues {
       this.#queues.set(key, queue);
       queueCount++;
     } else {
-      await this.#wait(queue, scope);
+      await this.#wait(queue, attemptMs, scope);
     }
     return new Turn(this.#engine, queue, () => this.#handOver(queue));
   }
@@ -81,7 +81,7 @@ export class ConflictQueues {
       .find((end) => end !== undefined);
   }
 
-  #wait({ waiters }: Queue, scope: WaitScope): Promise<void> {
+  #wait({ waiters }: Queue, attemptMs: number, scope: WaitScope): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): boolean => {
         if (!waiters.delete(start)) return false;
@@ -93,7 +93,7 @@ export class ConflictQueues {
         leave();
         resolve();
       };
-      waiters.add(start);
+      waiters.set(start, attemptMs);
       this.#waiterCount++;
       this.#engine.beginWait();
       scope.onEnd((error) => {
@@ -103,7 +103,7 @@ export class ConflictQueues {
   }
 
   #handOver(queue: Queue): void {
-    const [next] = queue.waiters;
+    const [next] = queue.waiters.keys();
     if (next !== undefined) return next();
     this.#queues.delete(queue.key);
     if (--queueCount === 0) enclosingAttempt.disable();
@@ -113,6 +113,21 @@ export class ConflictQueues {
 /** A transaction inside one that holds a turn never waits for a turn: the two could wait for each other. */
 function isNested(): boolean {
   return enclosingAttempt.getStore()?.isRunning === true;
+}
+
+/**
+ * Moves the waiters that are much quicker than an attempt of `attemptMs` to the front, and returns whether there are
+ * any. They can commit between the writes of other clients, which may defeat the slow transaction indefinitely.
+ */
+function promoteQuickerWaiters({ waiters }: Queue, attemptMs: number): boolean {
+  if (attemptMs <= attemptSlackMs) return false;
+  const others = [...waiters].filter(([, waiterMs]) => 2 * waiterMs + attemptSlackMs >= attemptMs);
+  if (others.length === waiters.size) return false;
+  for (const [start, waiterMs] of others) {
+    waiters.delete(start);
+    waiters.set(start, waiterMs);
+  }
+  return true;
 }
 
 /** The right to be this client's only retrying transaction on a key. */
@@ -167,7 +182,9 @@ export class Turn {
     this.#queue.commitCount = 0;
     this.#queue.conflictCount++;
     this.#queue.attemptMs = attemptMs;
-    if (++this.#conflictCount >= turnConflictsMax || !keys.includes(this.#queue.key)) this.release();
+    const hasQuickerWaiters = promoteQuickerWaiters(this.#queue, attemptMs);
+    if (hasQuickerWaiters || ++this.#conflictCount >= turnConflictsMax || !keys.includes(this.#queue.key))
+      this.release();
     return this.#isHeld;
   }
 

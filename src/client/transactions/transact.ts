@@ -45,7 +45,7 @@ class TransactCall<T> implements TransactContext {
   #turn: Turn | undefined;
   #conflict: Conflict | undefined;
   #conflictCount = 0;
-  /** The durations of the latest attempt and of the latest commit. */
+  /** The durations of the latest attempt, without its wait for another transaction, and of the latest commit. */
   #attemptMs = 0;
   #commitMs = 0;
 
@@ -94,9 +94,7 @@ class TransactCall<T> implements TransactContext {
   async #retry(): Promise<TransactResult<T>> {
     for (let attempts = 1; ; attempts++) {
       const isLast = attempts >= this.#bounds.attemptsMax;
-      const startMs = this.engine.nowMs();
       const done = await (this.#turn?.run(this.#attemptMs, () => this.#runAttempt(isLast)) ?? this.#runAttempt(isLast));
-      this.#attemptMs = this.engine.nowMs() - startMs;
       if (done !== undefined) {
         this.#turn?.releaseAfterCommit(this.#attemptMs);
         return done;
@@ -109,7 +107,9 @@ class TransactCall<T> implements TransactContext {
   /** Returns `undefined` after a conflict, or if the revision that the attempt read was compacted. */
   async #runAttempt(isLast: boolean): Promise<TransactResult<T> | undefined> {
     const attempt = (this.#attempt = new Attempt(this));
+    const startMs = this.engine.nowMs();
     const done = await attempt.run(this.#fn, isLast);
+    this.#attemptMs = this.engine.nowMs() - startMs;
     if (done === undefined) return undefined;
     const delay = attempt.hasCommit ? this.#findCommitDelay(attempt, isLast) : undefined;
     if (delay !== undefined) await this.waitScope.race(delay);
@@ -117,8 +117,9 @@ class TransactCall<T> implements TransactContext {
     // The commit is not raced against the deadline, because only the request's own error shows whether the
     // commit may have taken effect.
     const outcome = await attempt.commit();
-    if ('revision' in outcome) return { result: done.result, revision: outcome.revision };
     this.#commitMs = this.engine.nowMs() - sentMs;
+    this.#attemptMs += this.#commitMs;
+    if ('revision' in outcome) return { result: done.result, revision: outcome.revision };
     this.#conflict = outcome;
     this.#conflictCount++;
     return undefined;
@@ -141,7 +142,7 @@ class TransactCall<T> implements TransactContext {
   async #waitToRetry(attempts: number): Promise<void> {
     const keys = this.#conflict?.contendedKeys ?? [];
     if (this.#turn?.keepAfterConflict(keys, this.#attemptMs) !== true)
-      this.#turn = await this.#queues.acquire(keys, this.waitScope);
+      this.#turn = await this.#queues.acquire(keys, this.#attemptMs, this.waitScope);
     const { conflictCount, attemptMs } = this.#turn?.conflicts ?? {
       conflictCount: attempts,
       attemptMs: this.#attemptMs,

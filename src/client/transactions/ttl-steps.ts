@@ -1,8 +1,10 @@
 // Handles transaction steps that have a `ttlMs`. The protocol supports only leases, so just before the
 // transaction is sent, each TTL is replaced by the id of a shared lease.
 
-import type { LeaseId, TransactionOperation, TransactionStep } from '../../kv/commands.js';
+import type { KvorumError } from '../../base/errors.js';
+import type { Guard, LeaseId, TransactionOperation, TransactionStep } from '../../kv/commands.js';
 import * as check from '../arguments.js';
+import { findTransactionLimitError } from '../engine/transaction-limits.js';
 import type { LeasedStep } from './types.js';
 
 /** The lease or TTL of a key. */
@@ -38,6 +40,15 @@ export function withLeases(operation: TransactionOperation, leaseOf: (ttlMs: num
     return { ...rest, leaseId: leaseOf(ttlMs) };
   };
   return { ...operation, success: operation.success.map(leased), failure: operation.failure.map(leased) };
+}
+
+/** The limit that the transaction will exceed once it has its leases. All lease ids have the same encoded size. */
+export function findLeasedLimitError(
+  operation: TransactionOperation,
+  guard: Guard | undefined,
+): KvorumError | undefined {
+  const leased = withLeases(operation, () => 1);
+  return findTransactionLimitError(leased, guard);
 }
 
 type TtlStep = Extract<TransactionStep, { kind: 'put' | 'putStamped' }> & { readonly ttlMs: number };
