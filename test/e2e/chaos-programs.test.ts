@@ -24,9 +24,10 @@ afterEach(cleanUpAll);
 /** Starts a run whose service is paused again and again. Both programs print a child's pid and their endpoints. */
 async function startPausing() {
   const out = join(temporaryDirectory(), 'out');
-  const script = 'sleep 600 & echo $! $KVORUM_ENDPOINTS; wait';
+  const script = 'echo "token file: ${KVORUM_TOKEN_FILE-none}"; sleep 600 & echo $! $KVORUM_ENDPOINTS; wait';
   const flags = ['--seconds', '600', '--seed', '1', '--clients', '1', '--faults', 'app-pause', '--out', out];
-  const running = startCommand(['chaos', ...flags, '--app', script, '--', 'sh', '-c', script], { ownGroup: true });
+  const options = { ownGroup: true, environment: { KVORUM_TOKEN_FILE: join(out, 'token-of-another-cluster') } };
+  const running = startCommand(['chaos', ...flags, '--app', script, '--', 'sh', '-c', script], options);
   const printedBy = async (id: string) => {
     const pattern = new RegExp(`^${id} \\| (\\d+) (\\S+)\\n`, 'm');
     await untilPrints(running, pattern);
@@ -43,6 +44,7 @@ const addressesIn = (text: string): string[] => [...new Set(text.match(/127\.0\.
 test('programs learn no address of a node or a peer link in any protocol, and Ctrl-C leaves no process', async () => {
   const { out, running, app, command, untilPaused } = await startPausing();
   expect(new Set([...app.endpoints, ...command.endpoints]).size).toBe(6);
+  expect(running.stderr()).toContain('command | token file: none');
   const kv = await connectTo(command.endpoints);
   const advertised = addressesIn(JSON.stringify(await kv.members.list()));
   expect(advertised).toHaveLength(3);

@@ -191,6 +191,7 @@ class ChaosSession {
         ...connectionVariables({ ...tls, endpoints: nodes.map(({ id }) => links.addressSeenBy(dialerId, id)) }),
         // A token in this process's environment belongs to another cluster.
         KVORUM_TOKEN: undefined,
+        KVORUM_TOKEN_FILE: undefined,
         KVORUM_CHAOS_SECONDS: String(settings.seconds),
         KVORUM_CHAOS_SEED: String(settings.seed),
       }),
