@@ -47,6 +47,11 @@ const samples: [name: string, content: string, expected: Record<string, string>]
     { 'a/b': '1.10', 'a/c': '{}', big: '12345678901234567890', l: '[1.0,{"x":"é"}]', n: 'null' },
   ],
   [
+    'b.yml',
+    'a: !!omap\n  - x: 007\n  - y: é\nb:\n#old: 1\nc:\n  #old: 1\nd: 1\n',
+    { a: '[{"x":"007"},{"y":"é"}]', b: '', c: '', d: '1' },
+  ],
+  [
     'a.yml',
     'a: &a\n  007: 007\n  7: no\nb:\n  <<: *a\n  7: 1.10\nl: [007, 1.10, no, "1"]\nt: |\n  é\n  y\ne:\nd: !!binary aGk=\n',
     {
@@ -110,6 +115,7 @@ test.each([
   ['a.json', '[{"key": "a", "flags": 0,\n"value": "x y"}]', 'line 2: expected base64'],
   ['a.yaml', 'a: 1\nb: 2\na: 3', 'line 3: duplicate key "a"'],
   ['a.yaml', 'a: 1\nb: #ff0000', 'line 2: the value would end before a #'],
+  ['a.yaml', 'a: # none\n#old: 1\nb: #ops\nc: 1', 'line 3: the value would end before a #'],
   ['a.yaml', 'a: 1\n---\na: 2', /line 2.*one YAML document/],
   ['a.yaml', 'a:\u00a01\nb: 2', /line 1.*no-break space/],
   ['a.yaml', 'a: {{ name }}', 'line 1: a key must be text'],

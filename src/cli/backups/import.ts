@@ -9,7 +9,7 @@ import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import type { NumberedLine } from '../import/entry-lines.js';
 import { bumpRevisionOrWarn } from '../../mirror/raise-revision.js';
-import { openSource, type Source, type SourceOptions } from '../import/source.js';
+import { openSource, type SourceOptions } from '../import/source.js';
 
 export interface ImportOptions extends SourceOptions {
   /** Print the keys instead of writing them. */
@@ -48,7 +48,7 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
       newest = Math.max(newest, modRevision);
     }
   }
-  if (options.isDryRun === true) return printEntries(client, source, options);
+  if (options.isDryRun === true) return printEntries(client, source.entries(), options);
   // With --if-unchanged, the cluster's revision need not be moved forward, because only keys whose exported
   // revisions came from this cluster are written.
   let raised: RevisionBump = { reachedRevision: options.keepRevision === true || only === 'unchanged' ? Infinity : 0 };
@@ -79,10 +79,14 @@ export async function importEntries(client: KvorumClient, options: ImportOptions
 }
 
 /** Prints the keys that an import would set. Only a condition needs the cluster. */
-async function printEntries(client: KvorumClient, source: Source, options: ImportOptions): Promise<void> {
+export async function printEntries(
+  client: KvorumClient,
+  entries: AsyncIterable<NumberedLine> | Iterable<NumberedLine>,
+  options: Omit<ImportOptions, 'file' | 'prefix'>,
+): Promise<void> {
   const { only, json, timeoutMs, signal } = options;
   let count = 0;
-  for await (const batch of splitIntoBatches(source.entries())) {
+  for await (const batch of splitIntoBatches(entries)) {
     const found =
       only === 'all' ? [] : await Promise.all(batch.map(({ key }) => client.get(key, { timeoutMs, signal })));
     for (const { key, value } of batch.filter((line, at) => isWanted(only, line, found[at]))) {

@@ -137,8 +137,8 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
   const { ifAbsent, keepRevision = false, force = false, json = false, timeout: timeoutMs } = flags;
   if (file !== undefined) throw new UsageError('give either a file or --from-etcd, not both');
   if (flags.ifUnchanged) throw new UsageError('--if-unchanged cannot be used with --from-etcd');
-  if ((flags.format ?? flags.keyColumn ?? flags.delimiter ?? flags.dryRun) !== undefined) {
-    throw new UsageError('--format, --key-column, --delimiter and --dry-run cannot be used with --from-etcd');
+  if ((flags.format ?? flags.keyColumn ?? flags.delimiter) !== undefined) {
+    throw new UsageError('--format, --key-column and --delimiter cannot be used with --from-etcd');
   }
   const [, user, password = flags.etcdPassword] = /^([^:]+)(?::(.*))?$/s.exec(flags.etcdUser ?? '') ?? [];
   if (flags.etcdUser !== undefined && (user === undefined || password === undefined)) {
@@ -153,6 +153,7 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
       only: ifAbsent ? 'absent' : 'all',
       keepRevision,
       prefix: flags.prefix,
+      isDryRun: flags.dryRun === true,
       force,
       json,
       timeoutMs,

@@ -6,6 +6,7 @@ import { checkValue } from '../../client/arguments.js';
 import { allowLargeValue } from '../../client/copied-value.js';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import {
+  printEntries,
   splitIntoBatches,
   writeBatch,
   type ImportCounts,
@@ -47,6 +48,7 @@ export async function importFromEtcd(
 
   const summary = await summarizeKeys(read('checking', revision));
   checkAllFit(summary);
+  if (options.isDryRun === true) return printEntries(client, toEntries(readKeys(source, range, revision)), options);
   await raisePast(revision);
   const counts = await copyKeys(client, read('importing', revision), options);
 
@@ -93,20 +95,22 @@ async function copyKeys(
   options: EtcdImportOptions,
 ): Promise<ImportCounts & { leased: number }> {
   const counts = { written: 0, same: 0, left: 0, leased: 0 };
-  const entries = async function* (): AsyncGenerator<NumberedLine> {
-    let lineNumber = 0;
-    for await (const kv of keys) {
-      // Skip leased keys: their lease belongs to a client of etcd, so in kvorum they would never expire.
-      if (kv.lease !== 0) {
-        counts.leased++;
-        continue;
-      }
-      const value = checkValue(allowLargeValue(kv.value));
-      yield { key: Buffer.from(kv.key, 'latin1'), value, modRevision: kv.mod_revision, lineNumber: ++lineNumber };
-    }
-  };
-  for await (const batch of splitIntoBatches(entries())) await writeBatch(client, batch, options, counts);
+  const entries = toEntries(keys, () => counts.leased++);
+  for await (const batch of splitIntoBatches(entries)) await writeBatch(client, batch, options, counts);
   return counts;
+}
+
+/** Skips leased keys: their lease belongs to a client of etcd, so in kvorum they would never expire. */
+async function* toEntries(keys: AsyncIterable<KeyValue>, onLeased?: () => void): AsyncGenerator<NumberedLine> {
+  let lineNumber = 0;
+  for await (const kv of keys) {
+    if (kv.lease !== 0) {
+      onLeased?.();
+      continue;
+    }
+    const value = checkValue(allowLargeValue(kv.value));
+    yield { key: Buffer.from(kv.key, 'latin1'), value, modRevision: kv.mod_revision, lineNumber: ++lineNumber };
+  }
 }
 
 function outdatedError(revision: number, latest: number): KvorumError {

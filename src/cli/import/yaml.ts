@@ -1,6 +1,6 @@
 // Parses a YAML file into a tree that keeps scalars as written, with aliases and merge keys resolved.
 
-import { isAlias, isMap, isNode, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
+import { isAlias, isMap, isNode, isPair, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
 import { quotingAdvice, truncatedValuePattern } from '../terminal/transaction-yaml.js';
 import { parseYamlFile, type YamlFile } from '../terminal/yaml-file.js';
 import { FileError } from './entries.js';
@@ -17,18 +17,20 @@ export function parseYamlTree(text: string, name: string): Tree | undefined {
   const file = parseYamlFile(Buffer.from(text), name, { uniqueKeys: false });
   const { contents } = file.document;
   if (contents === null || (isScalar(contents) && contents.source === '')) return undefined;
-  return new TreeBuilder(file).build(contents, 1, 0);
+  return new TreeBuilder(file, text).build(contents, 1, 0);
 }
 
 class TreeBuilder {
   private readonly file: YamlFile;
+  private readonly text: string;
   /** The parser searches the whole document for each alias. */
   private readonly targets = new Map<Node, Node | undefined>();
   private nodeCount = 0;
   private characterCount = 0;
 
-  constructor(file: YamlFile) {
+  constructor(file: YamlFile, text: string) {
     this.file = file;
+    this.text = text;
   }
 
   build(given: unknown, parentLineNumber: number, depth: number): Tree {
@@ -40,7 +42,9 @@ class TreeBuilder {
       throw new FileError(lineNumber, `the document expands to more than ${nodesMax} values or 64 MiB`);
     }
     if (isMap(node)) return { kind: 'object', lineNumber, fields: this.buildFields(node.items, lineNumber, depth + 1) };
-    if (!isSeq(node)) return buildScalar(isScalar(node) ? node : undefined, lineNumber);
+    // The items of an !!omap or !!pairs list.
+    if (isPair(node)) return { kind: 'object', lineNumber, fields: this.buildFields([node], lineNumber, depth + 1) };
+    if (!isSeq(node)) return buildScalar(isScalar(node) ? node : undefined, this.text, lineNumber);
     return { kind: 'list', lineNumber, items: node.items.map((item) => this.build(item, lineNumber, depth + 1)) };
   }
 
@@ -80,12 +84,19 @@ class TreeBuilder {
   }
 }
 
-function buildScalar(node: Scalar | undefined, lineNumber: number): Tree {
+/** A comment in place of the whole value, as in `color: #fff` or `channel: #ops`, may be the value. */
+function isTruncated({ source, range }: Scalar, fileText: string): boolean {
+  // The node's own `comment` also has the comments on the following lines.
+  const [, comment = ''] = /^[ \t]*#(.*)/.exec(fileText.slice(range?.[1])) ?? [];
+  return truncatedValuePattern.test(comment) || (source === '' && /^[^\s#]/.test(comment));
+}
+
+function buildScalar(node: Scalar | undefined, fileText: string, lineNumber: number): Tree {
   const text = node?.source ?? '';
   if (node?.value instanceof Uint8Array) {
     return { kind: 'scalar', lineNumber, value: node.value, json: JSON.stringify(text.replace(/\s/g, '')) };
   }
-  if (node?.type === 'PLAIN' && truncatedValuePattern.test(node.comment ?? '')) {
+  if (node?.type === 'PLAIN' && isTruncated(node, fileText)) {
     const advice = `${quotingAdvice}, and otherwise put a space after the #`;
     throw new FileError(lineNumber, `the value would end before a #, which YAML reads as a comment; ${advice}`);
   }

@@ -93,6 +93,15 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
   });
   afterAll(cleanUpAll);
 
+  test('a dry run prints the keys without a lease, and neither writes nor raises the revision', async () => {
+    const before = await kv.countWithRevision();
+    const { code, stdout, stderr } = await runImport('--dry-run');
+    expect(code, stderr).toBe(0);
+    expect(stdout).toContain('k/99\t99\n');
+    expect(stderr).toContain('would import 102 keys');
+    expect(await kv.countWithRevision()).toEqual(before);
+  });
+
   test('copies the keys without a lease through the first endpoint that responds, above the revision of etcd', async () => {
     const { code, stdout, stderr } = await runImport('--json');
     expect([code, stderr]).toEqual([0, '']);
