@@ -1,7 +1,10 @@
 // No user starves another: by many tokens, by request records, by renewing its leases or by watches.
 
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { z } from 'zod';
 import { enginesMax } from '../../src/gateway/engine-pool.js';
+import { kitLimits } from '../../src/kit/common/limits.js';
+import { log } from '../../src/kit/index.js';
 import { Authorizer } from '../../src/server/access/authorizer.js';
 import { backendOf, followerOf } from '../gateway/backends.js';
 import { EtcdNode, statusOf } from '../gateway/etcd/harness.js';
@@ -46,7 +49,7 @@ test('request records cannot be used to store data', async () => {
     await codeOf(ada.kv.put(record('ada'), '{}')),
     await codeOf(ada.kv.txn({ success: [{ append: record('ada'), value: 'more' }] })),
     await store(['kvorum/requests/ada/file']),
-    await store([record('ada')], 'x'.repeat(129)),
+    await store([record('ada')], 'x'.repeat(257)),
     await store([record('ada', hour + 25)]),
     await store([record('ada'), record('ada', hour, '1')]),
     await store([record('bob')]),
@@ -60,6 +63,30 @@ test('request records cannot be used to store data', async () => {
   expect((await http.put('/kv/a/1', 'v', as(ada.token, once))).status).toBe(200);
   expect(await admin.count({ prefix: 'kvorum/requests/' })).toBe(1);
   expect(await codeOf(ada.kv.delete({ prefix: 'kvorum/requests/ada/' }))).toBe('OK');
+});
+
+test("the kit's routes record their responses for a user with only a prefix", async () => {
+  const { cluster, user } = await accessWorld({ nodes: 1 });
+  const { kv, token } = await user('ada', readWrite('a/'));
+  await log(kv, 'a/log/', { paid: z.number() }).publish({ type: 'paid', data: 0 });
+  const http = new HttpCaller(cluster);
+  const longId = '"'.repeat(kitLimits.nameBytesMax);
+  const requests = [
+    ['/kit/events?prefix=a/log/', { type: 'paid', data: 1 }, {}],
+    ['/kit/events?prefix=a/log/', { type: 'paid', data: 2, stream: 's', expected: 0 }, { streamVersion: 1 }],
+    ['/kit/tasks?prefix=a/jobs/', { input: 1 }, { id: expect.stringMatching(/^\w{32}$/), isNew: true }],
+    ['/kit/tasks?prefix=a/jobs/', { input: 1, id: longId }, { id: longId, isNew: true }],
+    ['/kit/tasks?prefix=a/jobs/', { input: 1, id: 'j' }, { id: 'j', isNew: true }],
+    ['/kit/tasks/j/send?prefix=a/jobs/', { name: 'go' }, { isNew: true }],
+    ['/kit/tasks/j/cancel?prefix=a/jobs/', undefined, {}],
+  ] as const;
+  for (const [at, [target, body, json]] of requests.entries()) {
+    const send = () => http.post(target, body, as(token, { 'idempotency-key': `k${at}` }));
+    const first = await send();
+    expect(first, first.text).toMatchObject({ status: 200, json });
+    const repeated = await send();
+    expect([repeated.json, repeated.headers['idempotent-replayed']]).toEqual([first.json, 'true']);
+  }
 });
 
 test("no protocol renews or lists a lease without the right to the lease's keys", async () => {

@@ -80,7 +80,7 @@ export interface StartRequest {
   readonly at?: number | undefined;
 }
 
-export function startTask(
+export async function startTask(
   context: Context,
   client: KvorumClient,
   prefix: string,
@@ -88,11 +88,19 @@ export function startTask(
 ): Promise<KitResponse> {
   const { id = newId(client), input, version, key, at } = given;
   const formats = { input: createFormat(jsonSpec(version), 'input'), output: schemalessFormat };
-  return commitOnce(context, client, ['start', checkPrefix(prefix)], async (kv, respondWith) => {
-    respondWith({ id, isNew: true });
-    const { isNew } = await new OpenTask(kv, prefix, formats, parseRetryOptions({})).start(input, { id, key, at });
-    respondWith({ id, isNew });
-  });
+  // A given id may be too long for the request's record, and a repeated request has it anyway.
+  const generated = given.id === undefined ? { id } : {};
+  const { body, isReplayed } = await commitOnce(
+    context,
+    client,
+    ['start', checkPrefix(prefix)],
+    async (kv, respondWith) => {
+      respondWith({ ...generated, isNew: true });
+      const { isNew } = await new OpenTask(kv, prefix, formats, parseRetryOptions({})).start(input, { id, key, at });
+      respondWith({ ...generated, isNew });
+    },
+  );
+  return { body: { id, ...(body as object) }, isReplayed };
 }
 
 export interface TaskAddress {

@@ -15,7 +15,8 @@ export interface WrittenSpan extends KeySpan {
 export const requestRecordsPrefix = 'kvorum/requests/';
 
 const recordKeyPattern = /^kvorum\/requests\/[^/]+\/(\d{1,7})\/[0-9a-f]{64}$/;
-const recordBytesMax = 128;
+/** Enough for the largest response that a route of the kit records (gateway/http/kit-work.ts). */
+const recordBytesMax = 256;
 /** A record is kept until its hour has passed. This allows for a node whose clock runs ahead. */
 const hoursAheadMax = 24;
 
