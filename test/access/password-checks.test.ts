@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { User } from '../../src/kv/access/model.js';
-import { PasswordChecks, passwordCheckLimits } from '../../src/server/access/password-checks.js';
+import { PasswordChecks, passwordCheckLimits, unhashedGuessesMax } from '../../src/server/access/password-checks.js';
 import { bytes } from '../kv/helpers.js';
 
 const fastHash = (password: Uint8Array): string => createHash('sha256').update(password).digest('hex');
@@ -85,6 +85,21 @@ test('a remembered password allows no more guesses than the back-off does', () =
   expect(world.attempt([right])).toEqual(['right']);
   world.attempt(guesses(5).map((guess) => ({ ...guess, isAbandoned: true })));
   expect(world.attempt([right])).toEqual(['OVERLOADED']);
+});
+
+test('many addresses get only a limited number of guesses without a hash', () => {
+  const world = new World();
+  const guess = (count: number) =>
+    world.attempt(guesses(count).map((one, at) => ({ ...one, address: `b${at}`, isAbandoned: true })));
+  const countHashes = () => {
+    expect(world.attempt([right])).toEqual(['right']);
+    return world.hashed.length;
+  };
+  expect(countHashes()).toBe(1);
+  guess(unhashedGuessesMax - 1);
+  expect(countHashes()).toBe(1);
+  guess(1);
+  expect([countHashes(), countHashes()]).toEqual([2, 2]);
 });
 
 test('an address that fills its share of the queue delays another one by two hashes', () => {

@@ -35,6 +35,7 @@ import { levelSnapshotMutants } from './level-snapshots.js';
 import { memberCommandMutants } from './member-commands.js';
 import { lockMutants } from './locks.js';
 import { loginMutants } from './logins.js';
+import { passwordGuessMutants } from './password-guesses.js';
 import { memberMutants } from './members.js';
 import { memoryMutants } from './memory.js';
 import type { Mutant } from './mutant.js';
@@ -112,6 +113,7 @@ export const mutants: readonly Mutant[] = [
   ...etcdMigrationMutants,
   ...accessMutants,
   ...loginMutants,
+  ...passwordGuessMutants,
   ...accessOperationMutants,
   ...chaosProgramMutants,
   ...accessFileMutants,

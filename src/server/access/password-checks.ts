@@ -40,6 +40,17 @@ interface Check {
   attempts: PasswordAttempt[];
 }
 
+/** A password that was right. It holds only while the user's hash is `stored`. */
+interface VerifiedPassword extends Pick<Check, 'digest' | 'stored'> {
+  wrongGuesses: number;
+}
+
+/**
+ * A remembered password is forgotten after this many wrong guesses. They are answered without a hash, and the
+ * back-off is per address, so nothing else would limit the guesses of many addresses.
+ */
+export const unhashedGuessesMax = 100;
+
 /** Limits on the different passwords that wait to be hashed, and on the attempts that wait for one of them. */
 export const passwordCheckLimits = { checksMax: 4_096, addressChecksMax: 1_024, attemptsMax: 16_384 } as const;
 
@@ -50,8 +61,8 @@ export class PasswordChecks {
   private readonly queue = new FairQueue<Check>();
   /** The queued checks and the running one. */
   private readonly checksByDigest = new Map<ByteString, Check>();
-  /** The last right password of each user, oldest first. It holds only while the user's hash is `stored`. */
-  private readonly verifiedByUser = new Map<string, Pick<Check, 'digest' | 'stored'>>();
+  /** The last right password of each user, oldest first. */
+  private readonly verifiedByUser = new Map<string, VerifiedPassword>();
   /** The key of the digests. It never leaves this process. */
   private digestKey: Uint8Array | undefined;
   private attemptCount = 0;
@@ -75,6 +86,7 @@ export class PasswordChecks {
     if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, stored);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
     if (isKnown) this.backOff.failed(address, user);
+    if (isKnown && ++verified.wrongGuesses >= unhashedGuessesMax) this.verifiedByUser.delete(user);
     const shared = this.checksByDigest.get(digest);
     if (this.isFull(address, shared)) return attempt.done(queueFullError());
     this.attemptCount++;
@@ -136,7 +148,7 @@ export class PasswordChecks {
     if (this.isHalted) return;
     const { user, digest, stored, isKnownWrong } = check;
     const isRight = hash !== undefined && stored !== undefined && isSameHash(stored, hash);
-    if (isRight) this.remember(user, { digest, stored });
+    if (isRight) this.remember(user, { digest, stored, wrongGuesses: 0 });
     for (const attempt of this.finish(check)) {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
       else if (isRight) this.succeed(attempt, stored);
@@ -159,7 +171,7 @@ export class PasswordChecks {
     attempt.done(stored);
   }
 
-  private remember(user: string, verified: Pick<Check, 'digest' | 'stored'>): void {
+  private remember(user: string, verified: VerifiedPassword): void {
     this.verifiedByUser.delete(user);
     this.verifiedByUser.set(user, verified);
     const [oldest = user] = this.verifiedByUser.keys();
