@@ -10,7 +10,7 @@ import {
 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { etcdErrors } from '../../src/gateway/etcd/errors.js';
 import { encodeFrame, framePrefix } from '../../src/gateway/etcd/grpc/framing.js';
 import { GrpcServer, type grpcLimits } from '../../src/gateway/etcd/grpc/server.js';
@@ -21,6 +21,7 @@ import {
   type ResponseStream,
 } from '../../src/gateway/etcd/service.js';
 import { systemClock } from '../../src/server/platform.js';
+import { Http2Connection } from '../../src/transport/http2-connection.js';
 import type { TransportLimits } from '../../src/transport/limits.js';
 import { PerTickCounter } from '../gateway/etcd/per-tick-counter.js';
 import { startNode, stopAll } from '../transport/harness.js';
@@ -292,6 +293,22 @@ test('a connection that stalls in its preface, or sends noise after it, is close
     return new Promise((resolve) => socket.once('close', () => resolve(true)));
   });
   expect(await Promise.all(closed)).toEqual(inputs.map(() => true));
+});
+
+test('a preface that waits behind the input of others does not time out', async () => {
+  const { dial } = await serve({ limits: { prefaceTimeoutMs: 20 } });
+  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverPiece').mockReturnValue(false);
+  const timeouts = vi.spyOn(Http2Connection.prototype, 'hasWaitingInput', 'get');
+  cleanups.push(() => vi.restoreAllMocks());
+  const session = dial();
+  let isClosed = false;
+  session.once('close', () => (isClosed = true));
+  await until(() => isClosed || timeouts.mock.calls.length >= 2, 'two preface timeouts');
+  expect(isClosed).toBe(false);
+  const [connection] = deliver.mock.contexts as Http2Connection[];
+  deliver.mockRestore();
+  connection?.stream.emit('resume');
+  expect(await call(session, request)).toBe('0');
 });
 
 test('the protocol is recognised when its first bytes arrive one by one', async () => {
