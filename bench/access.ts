@@ -16,7 +16,7 @@
 // With `--control`, cost and cpu never enable access control and cpu creates no roles, so each ratio should be 1.
 // logins: `--logins` HTTP clients log in at the leader at once, and retry as Retry-After says. The leader has not
 // seen their password before. Target: 1,000 in 5 s without a retry. Also reports the p99 of another client's
-// sequential puts before and meanwhile.
+// sequential puts before and meanwhile. Target: at most twice its value.
 // etcd-logins: the same with gRPC clients, which do not retry.
 
 import { fork } from 'node:child_process';
