@@ -19,6 +19,7 @@ import { reserveReplayMutants } from './reserve-replay.js';
 import { diskMutants } from './disks.js';
 import { electionMutants } from './elections.js';
 import { etcdMigrationMutants } from './etcd-migration.js';
+import { httpCompatibilityMutants } from './http-compatibility.js';
 import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { logDeploymentMutants } from './log-deployments.js';
@@ -109,6 +110,7 @@ export const mutants: readonly Mutant[] = [
   ...taskWaitMutants,
   ...taskChildMutants,
   ...httpMutants,
+  ...httpCompatibilityMutants,
   ...etcdStateMutants,
   ...etcdMigrationMutants,
   ...accessMutants,

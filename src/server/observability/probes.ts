@@ -4,7 +4,7 @@
 import type { HttpHandler, HttpResponse, HttpRoutes } from '../../transport/http.js';
 import type { ServerNode } from '../node.js';
 
-export type ProbedNode = Pick<ServerNode, 'readiness' | 'stateMachine' | 'health'>;
+export type ProbedNode = Pick<ServerNode, 'readiness' | 'stateMachine'>;
 
 /** Resolves with `undefined` if the check passes, otherwise with the reason. */
 type Check = () => Promise<string | undefined>;
@@ -17,11 +17,11 @@ export function createProbeRoutes(node: ProbedNode, hasEtcdApi: boolean): HttpRo
   const hasStore: Check = () =>
     Promise.resolve(node.stateMachine === undefined ? 'the node has no store to read from' : undefined);
   const isReady: Check = () => new Promise((resolve) => node.readiness(resolve));
+  // Unlike etcd's, this passes while space is short. All nodes reach the quota together, and a failing probe would
+  // restart them or take them out of service, although they serve reads and the deletes that free space.
   const health: HttpHandler = async ({ query }) => {
-    const parameters = new URLSearchParams(query);
-    const hasAlarm = node.health?.spaceShortage !== undefined && !parameters.getAll('exclude').includes('NOSPACE');
-    const check = parameters.get('serializable') === 'true' ? hasStore : isReady;
-    const reason = hasAlarm ? 'ALARM NOSPACE' : await check();
+    const check = new URLSearchParams(query).get('serializable') === 'true' ? hasStore : isReady;
+    const reason = await check();
     const body = JSON.stringify({ health: String(reason === undefined), reason: reason ?? '' });
     return { status: reason === undefined ? 200 : 503, contentType: 'application/json', body };
   };

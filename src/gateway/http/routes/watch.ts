@@ -53,7 +53,7 @@ export const watchRoute = route({
     const first = await awaitFirstEvents(queue);
     return {
       status: 200,
-      headers: { ...eventStreamHeaders },
+      headers: eventStreamHeaders(request),
       stream: stream(queue, first, new EventEncoder(backend.env.clock, keysOnly)),
     };
   },
