@@ -389,7 +389,7 @@ describe('children', () => {
     await using f = await setUp();
     const gate = new Gate();
     f.jobs.work(fanOut(f));
-    const slow = intercepting(/c\/wake/, gate.hold)(f.c.client({ name: 'slow' }));
+    const slow = intercepting(/c\/o\//, gate.hold)(f.c.client({ name: 'slow' }));
     workParts(slow, async (input, { step }) => step('s', { run: () => input }));
     const handle = await startSuspended(f, 'a');
     await f.c.waitFor(() => gate.isReached);
